@@ -90,7 +90,7 @@ def test_longest_lists_are_cheap_to_parse_and_write(figure: Figure) -> None:
     took_s = cost_s(partial(documents.complete, documents.LONGEST_PART * 10_000))
     figure("CPU to read a list of 10,000 parts", took_s, "s", at_most=1)
     page = Page(tuple(version(f"some folder/key&{number:06d}") for number in range(1000)))
-    write = partial(xml.list_objects_result, ListQuery("b"), page, marker="", directory=PEOPLE)
+    write = partial(xml.listings.list_objects_result, ListQuery("b"), page, marker="", directory=PEOPLE)
     worst_s = max(cost_s(partial(write, encode=encode)) for encode in (False, True))
     figure("CPU to write a listing of 1,000 keys", worst_s, "s", at_most=0.03)
     # Comparing each name with all the others would take half a minute.

@@ -165,8 +165,8 @@ def documents_follow_references() -> None:
 
 def documents_may_be_long() -> None:
     """S-04: remove the size limits on XML documents, both when receiving and when parsing them."""
-    for module in (xml, read):
-        _put(module, CONFIGURATION_MAX_BYTES=1 << 40, DELETE_MAX_BYTES=1 << 40, COMPLETE_MAX_BYTES=1 << 40)
+    _put(xml, CONFIGURATION_MAX_BYTES=1 << 40)
+    _put(read, CONFIGURATION_MAX_BYTES=1 << 40, DELETE_MAX_BYTES=1 << 40, COMPLETE_MAX_BYTES=1 << 40)
 
 
 # -- Arbitrary input (S-24) --------------------------------------------------------------------------------------

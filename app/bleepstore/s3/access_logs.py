@@ -28,7 +28,7 @@ from bleepstore.s3.access import authorize
 from bleepstore.s3.outcome import PLAIN, HandledOutcome, Protocols
 from bleepstore.s3.request import Headers, S3Request
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
-from bleepstore.s3.xml import Deleted, NotDeleted
+from bleepstore.s3.xml.results import Deleted, NotDeleted
 
 WEBSITE_OPERATIONS: Final = ("GetWebsiteObject", "HeadWebsiteObject")
 

@@ -123,7 +123,7 @@ def render_error(error: S3Error, incoming: Incoming, request_id: str, region: st
             headers.append((ERROR_HEADER, f"{error.code} {quote(error.message, errors='replace')}"))
         return S3Response(error.status, [*headers, ("Content-Type", "application/xml")])
     resource = incoming.raw_target.partition("?")[0]
-    document = xml.error(error, resource=resource, request_id=request_id, host_id=HOST_ID)
+    document = xml.results.error(error, resource=resource, request_id=request_id, host_id=HOST_ID)
     return S3Response(error.status, [*headers, ("Content-Type", "application/xml")], document)
 
 

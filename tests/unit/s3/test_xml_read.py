@@ -23,7 +23,8 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.types import Versioning
 from bleepstore.s3 import xml
-from bleepstore.s3.xml import BucketConfiguration, CompletePart, DeleteItem, tree
+from bleepstore.s3.xml import tree
+from bleepstore.s3.xml.read import BucketConfiguration, CompletePart, DeleteItem
 from tests.support.cases import for_each
 
 NS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
@@ -31,21 +32,21 @@ XSI = 'xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"'
 
 # Every parser, with its expected root element and a body that it accepts.
 READERS: list[tuple[str, Callable[[bytes], object], str]] = [
-    ("CreateBucketConfiguration", xml.read_create_bucket, "<LocationConstraint>eu</LocationConstraint>"),
-    ("Tagging", lambda document: xml.read_tagging(document, 10), "<TagSet/>"),
-    ("VersioningConfiguration", xml.read_versioning, "<Status>Enabled</Status>"),
+    ("CreateBucketConfiguration", xml.read.read_create_bucket, "<LocationConstraint>eu</LocationConstraint>"),
+    ("Tagging", lambda document: xml.read.read_tagging(document, 10), "<TagSet/>"),
+    ("VersioningConfiguration", xml.read.read_versioning, "<Status>Enabled</Status>"),
     (
         "OwnershipControls",
-        xml.read_ownership_controls,
+        xml.read.read_ownership_controls,
         "<Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule>",
     ),
-    ("Delete", xml.read_delete, "<Object><Key>k</Key></Object>"),
+    ("Delete", xml.read.read_delete, "<Object><Key>k</Key></Object>"),
     (
         "CompleteMultipartUpload",
-        xml.read_complete_multipart_upload,
+        xml.read.read_complete_multipart_upload,
         "<Part><PartNumber>1</PartNumber><ETag>e</ETag></Part>",
     ),
-    ("AccessControlPolicy", xml.read_acl, "<Owner><ID>o</ID></Owner><AccessControlList/>"),
+    ("AccessControlPolicy", xml.read.read_acl, "<Owner><ID>o</ID></Owner><AccessControlList/>"),
 ]
 every_reader = pytest.mark.parametrize(("root", "read", "body"), READERS, ids=[root for root, _, _ in READERS])
 
@@ -163,17 +164,17 @@ def test_xinclude_is_ignored_like_any_unknown_element(tmp_path: Path) -> None:
     secret.write_text("<Status>Suspended</Status>")
     include = f'<xi:include xmlns:xi="http://www.w3.org/2001/XInclude" href="{secret}"/>'
     with pytest.raises(IllegalVersioningConfigurationException):
-        xml.read_versioning(f"<VersioningConfiguration>{include}</VersioningConfiguration>".encode())
-    keys = xml.read_delete(f"<Delete><Object><Key>k</Key>{include}</Object></Delete>".encode())
+        xml.read.read_versioning(f"<VersioningConfiguration>{include}</VersioningConfiguration>".encode())
+    keys = xml.read.read_delete(f"<Delete><Object><Key>k</Key>{include}</Object></Delete>".encode())
     assert keys.items == (DeleteItem("k"),)
 
 
 @pytest.mark.parametrize(
     ("read", "limit"),
     [
-        (xml.read_versioning, xml.CONFIGURATION_MAX_BYTES),
-        (xml.read_delete, xml.DELETE_MAX_BYTES),
-        (xml.read_complete_multipart_upload, xml.COMPLETE_MAX_BYTES),
+        (xml.read.read_versioning, xml.CONFIGURATION_MAX_BYTES),
+        (xml.read.read_delete, xml.read.DELETE_MAX_BYTES),
+        (xml.read.read_complete_multipart_upload, xml.read.COMPLETE_MAX_BYTES),
     ],
 )
 def test_a_document_beyond_its_limit_is_not_parsed(read: Callable[[bytes], object], limit: int) -> None:
@@ -187,8 +188,8 @@ def test_a_document_beyond_its_limit_is_not_parsed(read: Callable[[bytes], objec
 # -- Delete
 
 
-def delete(entries: str, rest: str = "") -> xml.DeleteRequest:
-    return xml.read_delete(f"<Delete {NS}>{rest}{entries}</Delete>".encode())
+def delete(entries: str, rest: str = "") -> xml.read.DeleteRequest:
+    return xml.read.read_delete(f"<Delete {NS}>{rest}{entries}</Delete>".encode())
 
 
 @pytest.mark.parametrize(
@@ -269,7 +270,9 @@ def test_quiet_is_true_or_false() -> None:
 
 
 def complete(parts: str) -> tuple[CompletePart, ...]:
-    return xml.read_complete_multipart_upload(f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode())
+    return xml.read.read_complete_multipart_upload(
+        f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode()
+    )
 
 
 def test_parts_are_parsed_with_etags_and_checksums_in_the_clients_order() -> None:
@@ -337,7 +340,7 @@ def test_a_part_number_out_of_range_is_an_invalid_argument(number: str) -> None:
 
 
 def policy(grants: str, owner: str = "<Owner><ID>owner</ID><DisplayName>me</DisplayName></Owner>") -> Acl:
-    return xml.read_acl(
+    return xml.read.read_acl(
         f"<AccessControlPolicy {NS}>{owner}<AccessControlList>{grants}</AccessControlList></AccessControlPolicy>".encode()
     )
 
@@ -387,7 +390,7 @@ def test_an_acl_that_violates_the_schema_is_malformed(grants: str, owner: str) -
 
 def test_an_acl_without_an_access_control_list_is_malformed() -> None:
     with pytest.raises(MalformedACLError):
-        xml.read_acl(b"<AccessControlPolicy><Owner><ID>o</ID></Owner></AccessControlPolicy>")
+        xml.read.read_acl(b"<AccessControlPolicy><Owner><ID>o</ID></Owner></AccessControlPolicy>")
 
 
 def test_unknown_groups_and_email_grantees_are_rejected_with_specific_errors() -> None:
@@ -401,15 +404,15 @@ def test_unknown_groups_and_email_grantees_are_rejected_with_specific_errors() -
 
 
 def test_a_bucket_configuration_is_optional() -> None:
-    assert xml.read_create_bucket(b"") == xml.read_create_bucket(b" \n") == BucketConfiguration()
-    read = xml.read_create_bucket(
+    assert xml.read.read_create_bucket(b"") == xml.read.read_create_bucket(b" \n") == BucketConfiguration()
+    read = xml.read.read_create_bucket(
         b"<CreateBucketConfiguration><LocationConstraint> eu-west-1\n</LocationConstraint>"
         b"<Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags></CreateBucketConfiguration>"
     )
     assert read == BucketConfiguration("eu-west-1", (("a", "b"),))
-    assert xml.read_create_bucket(b"<CreateBucketConfiguration/>") == BucketConfiguration()
+    assert xml.read.read_create_bucket(b"<CreateBucketConfiguration/>") == BucketConfiguration()
     with pytest.raises(S3NotImplemented):
-        xml.read_create_bucket(
+        xml.read.read_create_bucket(
             b"<CreateBucketConfiguration><Location><Name>az</Name></Location></CreateBucketConfiguration>"
         )
 
@@ -419,8 +422,8 @@ def test_tags_are_validated_and_not_stripped() -> None:
         return f"<Tagging><TagSet>{tags}</TagSet></Tagging>".encode()
 
     tag = "<Tag><Key>{}</Key><Value>{}</Value></Tag>"
-    assert xml.read_tagging(tagging(tag.format(" a ", "b") + tag.format("c", "")), 10) == ((" a ", "b"), ("c", ""))
-    assert xml.read_tagging(tagging(""), 10) == ()
+    assert xml.read.read_tagging(tagging(tag.format(" a ", "b") + tag.format("c", "")), 10) == ((" a ", "b"), ("c", ""))
+    assert xml.read.read_tagging(tagging(""), 10) == ()
     errors: list[tuple[str, type[S3Error]]] = [
         (tag.format("", "b"), InvalidTag),
         (tag.format("a", "1") * 2, InvalidTag),
@@ -430,14 +433,14 @@ def test_tags_are_validated_and_not_stripped() -> None:
     ]
     for tags, error in errors:
         with pytest.raises(error):
-            xml.read_tagging(tagging(tags), 10)
+            xml.read.read_tagging(tagging(tags), 10)
     with pytest.raises(MalformedXML):
-        xml.read_tagging(b"<Tagging/>", 10)
+        xml.read.read_tagging(b"<Tagging/>", 10)
 
 
 def test_versioning_is_enabled_or_suspended_without_mfa() -> None:
     def versioning(body: str) -> Versioning:
-        return xml.read_versioning(f"<VersioningConfiguration>{body}</VersioningConfiguration>".encode())
+        return xml.read.read_versioning(f"<VersioningConfiguration>{body}</VersioningConfiguration>".encode())
 
     assert versioning("<Status>Enabled</Status>") is Versioning.ENABLED
     assert versioning("<Status>Suspended</Status><MfaDelete>Disabled</MfaDelete>") is Versioning.SUSPENDED
@@ -452,7 +455,7 @@ def test_versioning_is_enabled_or_suspended_without_mfa() -> None:
 
 def test_ownership_has_one_rule_with_a_known_name() -> None:
     def controls(body: str) -> str:
-        return xml.read_ownership_controls(f"<OwnershipControls>{body}</OwnershipControls>".encode())
+        return xml.read.read_ownership_controls(f"<OwnershipControls>{body}</OwnershipControls>".encode())
 
     rule = "<Rule><ObjectOwnership>{}</ObjectOwnership></Rule>"
     for name in ("BucketOwnerPreferred", "ObjectWriter", "BucketOwnerEnforced"):

@@ -125,7 +125,7 @@ def test_url_encoding_keeps_only_slashes_and_unreserved_characters(text: str, en
 @for_each("code_point", [*range(1, 0x300), 0x2028, 0xD7FF, 0xE000, 0xFFFD, 0xFFFE, 0x10FFFF])
 def test_every_character_round_trips_or_is_written_as_a_character_reference(code_point: int) -> None:
     key = f"a{chr(code_point)}b"
-    document = xml.delete_result([xml.Deleted(key)])
+    document = xml.results.delete_result([xml.results.Deleted(key)])
     allowed = code_point in (9, 10, 13) or (code_point >= 0x20 and code_point not in (0xFFFE, 0xFFFF))
     if allowed:
         found = root_of(document).find(".//{*}Key")
@@ -140,7 +140,7 @@ def test_every_character_round_trips_or_is_written_as_a_character_reference(code
 
 def test_an_error_has_its_context_and_no_namespace() -> None:
     error = NoSuchKey(Key=NASTY)
-    document = xml.error(error, resource="/b/" + NASTY, request_id="0123456789ABCDEF", host_id="host")
+    document = xml.results.error(error, resource="/b/" + NASTY, request_id="0123456789ABCDEF", host_id="host")
     root = root_of(document)
     assert root.tag == "Error"
     assert [child.tag for child in root] == ["Code", "Message", "Key", "Resource", "RequestId", "HostId"]
@@ -153,13 +153,13 @@ def test_an_error_has_its_context_and_no_namespace() -> None:
 
 def test_multi_line_error_context_is_preserved() -> None:
     error = SignatureDoesNotMatch(StringToSign="AWS4\n2026\n", CanonicalRequest="GET\n/\n\n")
-    root = root_of(xml.error(error, resource="/", request_id="R", host_id="H"))
+    root = root_of(xml.results.error(error, resource="/", request_id="R", host_id="H"))
     assert root.findtext("StringToSign") == "AWS4\n2026\n"
     assert root.findtext("CanonicalRequest") == "GET\n/\n\n"
 
 
 def test_boto3_reads_an_error() -> None:
-    document = xml.error(InvalidArgument("No <such> thing"), resource="/", request_id="R", host_id="H")
+    document = xml.results.error(InvalidArgument("No <such> thing"), resource="/", request_id="R", host_id="H")
     parser = botocore.parsers.create_parser("rest-xml")
     shape = MODEL.operation_model("GetObject").output_shape
     parsed = parser.parse({"body": document, "headers": {}, "status_code": 400}, shape)
@@ -169,8 +169,8 @@ def test_boto3_reads_an_error() -> None:
 
 def test_success_documents_have_s3s_namespace() -> None:
     namespace = "{http://s3.amazonaws.com/doc/2006-03-01/}"
-    assert root_of(xml.tagging(())).tag == namespace + "Tagging"
-    assert root_of(xml.location_constraint("us-east-1")).tag == namespace + "LocationConstraint"
+    assert root_of(xml.documents.tagging(())).tag == namespace + "Tagging"
+    assert root_of(xml.documents.location_constraint("us-east-1")).tag == namespace + "LocationConstraint"
 
 
 # -- Listings
@@ -179,14 +179,14 @@ def test_success_documents_have_s3s_namespace() -> None:
 def test_buckets_are_listed_with_their_owner() -> None:
     page = Page((Bucket(1, "one", "alice-id", "eu-west-1", NOON_MS), Bucket(2, "two", "alice-id", "", NOON_MS)))
     parsed = as_boto3(
-        "ListBuckets", xml.list_all_my_buckets_result(page, "alice-id", PEOPLE, prefix="t", next_token="more")
+        "ListBuckets", xml.listings.list_all_my_buckets_result(page, "alice-id", PEOPLE, prefix="t", next_token="more")
     )
     assert parsed["Owner"] == {"ID": "alice-id", "DisplayName": "Alice & Co"}
     assert [bucket["Name"] for bucket in parsed["Buckets"]] == ["one", "two"]
     assert parsed["Buckets"][0]["BucketRegion"] == "eu-west-1"
     assert parsed["Buckets"][0]["CreationDate"].timestamp() * 1000 == NOON_MS
     assert (parsed["Prefix"], parsed["ContinuationToken"]) == ("t", "more")
-    empty = as_boto3("ListBuckets", xml.list_all_my_buckets_result(Page(()), "alice-id", PEOPLE))
+    empty = as_boto3("ListBuckets", xml.listings.list_all_my_buckets_result(Page(()), "alice-id", PEOPLE))
     assert empty["Buckets"] == []
     assert "ContinuationToken" not in empty
 
@@ -195,7 +195,7 @@ def test_buckets_are_listed_with_their_owner() -> None:
 def test_a_v2_listing_shows_keys_prefixes_and_paging(encode: bool) -> None:
     query = ListQuery("b", prefix="p ", delimiter="/+", after="", limit=3)
     page = Page((version(NASTY), version("k2", checksum=None)), (f"p {NASTY}/+",), True, f"p {NASTY}/+")
-    document = xml.list_objects_v2_result(
+    document = xml.listings.list_objects_v2_result(
         query,
         page,
         continuation_token="tok+en/==",
@@ -232,7 +232,7 @@ def test_a_v2_listing_shows_keys_prefixes_and_paging(encode: bool) -> None:
 
 
 def test_an_empty_v2_listing_has_no_contents_and_no_owner() -> None:
-    document = xml.list_objects_v2_result(
+    document = xml.listings.list_objects_v2_result(
         ListQuery("b", limit=0),
         Page(()),
         continuation_token=None,
@@ -243,7 +243,7 @@ def test_an_empty_v2_listing_has_no_contents_and_no_owner() -> None:
     )
     parsed = as_boto3("ListObjectsV2", document)
     assert parsed == {"Name": "b", "Prefix": "", "KeyCount": 0, "MaxKeys": 0, "IsTruncated": False}
-    with_key = xml.list_objects_v2_result(
+    with_key = xml.listings.list_objects_v2_result(
         ListQuery("b"),
         Page((version("k"),)),
         continuation_token="",
@@ -260,14 +260,16 @@ def test_an_empty_v2_listing_has_no_contents_and_no_owner() -> None:
 def test_a_v1_listing_has_a_next_marker_only_with_a_delimiter() -> None:
     page = Page((version("k", owner_id="nobody-id"),), (), True, "k")
     plain = as_boto3(
-        "ListObjects", xml.list_objects_result(ListQuery("b"), page, marker="", directory=PEOPLE, encode=False)
+        "ListObjects", xml.listings.list_objects_result(ListQuery("b"), page, marker="", directory=PEOPLE, encode=False)
     )
     assert plain["Marker"] == ""
     assert "NextMarker" not in plain
     assert plain["Contents"][0]["Owner"] == {"ID": "nobody-id"}
     grouped = as_boto3(
         "ListObjects",
-        xml.list_objects_result(ListQuery("b", delimiter="/"), page, marker="a b", directory=PEOPLE, encode=True),
+        xml.listings.list_objects_result(
+            ListQuery("b", delimiter="/"), page, marker="a b", directory=PEOPLE, encode=True
+        ),
     )
     assert grouped["Marker"] == "a%20b"
     assert grouped["NextMarker"] == "k"
@@ -287,7 +289,7 @@ def test_versions_and_delete_markers_are_listed_in_one_sequence() -> None:
         "null",
     )
     query = VersionQuery("b", delimiter="/", after="key+", limit=4)
-    document = xml.list_versions_result(query, page, version_id_marker="v9", directory=PEOPLE, encode=True)
+    document = xml.listings.list_versions_result(query, page, version_id_marker="v9", directory=PEOPLE, encode=True)
     tags = [child.tag.rpartition("}")[2] for child in root_of(document)]
     assert [tag for tag in tags if tag in ("Version", "DeleteMarker")] == ["DeleteMarker", "Version", "Version"]
     parsed = as_boto3("ListObjectVersions", document)
@@ -306,7 +308,7 @@ def test_versions_and_delete_markers_are_listed_in_one_sequence() -> None:
 
 
 def test_a_last_page_of_versions_has_no_next_markers() -> None:
-    document = xml.list_versions_result(
+    document = xml.listings.list_versions_result(
         VersionQuery("b"),
         Page((version("a"),), last="a", last_id="v"),
         version_id_marker="",
@@ -321,7 +323,9 @@ def test_a_last_page_of_versions_has_no_next_markers() -> None:
 def test_uploads_are_listed_with_owner_initiator_and_checksum() -> None:
     query = UploadQuery("b", prefix="p", delimiter="/", after="k", limit=2)
     page = Page((UPLOAD,), ("p/",), True, "p/ ", "upload-id")
-    document = xml.list_multipart_uploads_result(query, page, upload_id_marker="u", directory=PEOPLE, encode=True)
+    document = xml.listings.list_multipart_uploads_result(
+        query, page, upload_id_marker="u", directory=PEOPLE, encode=True
+    )
     parsed = as_boto3("ListMultipartUploads", document)
     shown = parsed["Uploads"][0]
     assert shown.pop("Initiated").timestamp() * 1000 == NOON_MS
@@ -340,7 +344,7 @@ def test_uploads_are_listed_with_owner_initiator_and_checksum() -> None:
 
 
 def test_parts_are_listed_with_their_checksums() -> None:
-    document = xml.list_parts_result(
+    document = xml.listings.list_parts_result(
         UPLOAD, [part(1), part(7, None)], after=0, limit=2, is_truncated=True, directory=PEOPLE, encode=False
     )
     parsed = as_boto3("ListParts", document)
@@ -356,7 +360,9 @@ def test_parts_are_listed_with_their_checksums() -> None:
         "Size": 5 << 20,
         "ChecksumCRC64NVME": "rosUhgp5mYg=",
     }
-    empty = xml.list_parts_result(UPLOAD, [], after=3, limit=0, is_truncated=False, directory=PEOPLE, encode=False)
+    empty = xml.listings.list_parts_result(
+        UPLOAD, [], after=3, limit=0, is_truncated=False, directory=PEOPLE, encode=False
+    )
     assert "NextPartNumberMarker" not in as_boto3("ListParts", empty)
 
 
@@ -379,12 +385,12 @@ def test_keys_over_the_bulk_size_limit_are_encoded_identically(encode: bool) -> 
 
 
 def test_boto3_parses_multipart_upload_and_copy_results() -> None:
-    begun = as_boto3("CreateMultipartUpload", xml.initiate_multipart_upload_result(UPLOAD))
+    begun = as_boto3("CreateMultipartUpload", xml.results.initiate_multipart_upload_result(UPLOAD))
     assert begun == {"Bucket": "b", "Key": NASTY, "UploadId": "upload-id"}
     checksum = Checksum("CRC32", "AAAAAA==-2", "COMPOSITE")
     done = as_boto3(
         "CompleteMultipartUpload",
-        xml.complete_multipart_upload_result("http://h/b/%20?", "b", NASTY, ETAG + "-2", checksum),
+        xml.results.complete_multipart_upload_result("http://h/b/%20?", "b", NASTY, ETAG + "-2", checksum),
     )
     assert done == {
         "Location": "http://h/b/%20?",
@@ -394,22 +400,22 @@ def test_boto3_parses_multipart_upload_and_copy_results() -> None:
         "ChecksumCRC32": "AAAAAA==-2",
         "ChecksumType": "COMPOSITE",
     }
-    copied = as_boto3("CopyObject", xml.copy_object_result(ETAG, NOON_MS, CRC))["CopyObjectResult"]
+    copied = as_boto3("CopyObject", xml.results.copy_object_result(ETAG, NOON_MS, CRC))["CopyObjectResult"]
     assert copied["ETag"] == f'"{ETAG}"'
     assert (copied["ChecksumCRC64NVME"], copied["ChecksumType"]) == ("rosUhgp5mYg=", "FULL_OBJECT")
     assert copied["LastModified"].timestamp() * 1000 == NOON_MS
-    part_copied = as_boto3("UploadPartCopy", xml.copy_part_result(part(3)))["CopyPartResult"]
+    part_copied = as_boto3("UploadPartCopy", xml.results.copy_part_result(part(3)))["CopyPartResult"]
     assert part_copied["ETag"] == f'"{ETAG}"'
     assert part_copied["ChecksumCRC64NVME"] == "rosUhgp5mYg="
 
 
 def test_the_delete_result_reports_the_outcome_of_each_key() -> None:
-    document = xml.delete_result(
+    document = xml.results.delete_result(
         [
-            xml.Deleted(NASTY),
-            xml.Deleted("k", "v1", is_delete_marker=True, marker_id="v1"),
-            xml.Deleted("m", is_delete_marker=True, marker_id="v2"),
-            xml.NotDeleted("n", "v3", NoSuchKey()),
+            xml.results.Deleted(NASTY),
+            xml.results.Deleted("k", "v1", is_delete_marker=True, marker_id="v1"),
+            xml.results.Deleted("m", is_delete_marker=True, marker_id="v2"),
+            xml.results.NotDeleted("n", "v3", NoSuchKey()),
         ]
     )
     parsed = as_boto3("DeleteObjects", document)
@@ -425,9 +431,10 @@ def test_the_delete_result_reports_the_outcome_of_each_key() -> None:
 
 def test_only_the_requested_object_attributes_are_returned() -> None:
     everything = {"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"}
-    page = xml.PartsPage(3, (part(2), part(4, None)), after=1, limit=2, is_truncated=True)
+    page = xml.results.PartsPage(3, (part(2), part(4, None)), after=1, limit=2, is_truncated=True)
     parsed = as_boto3(
-        "GetObjectAttributes", xml.get_object_attributes_response(version("k", etag=ETAG + "-3"), everything, page)
+        "GetObjectAttributes",
+        xml.results.get_object_attributes_response(version("k", etag=ETAG + "-3"), everything, page),
     )
     assert parsed == {
         "ETag": ETAG + "-3",
@@ -446,9 +453,9 @@ def test_only_the_requested_object_attributes_are_returned() -> None:
         "StorageClass": "STANDARD",
         "ObjectSize": 17,
     }
-    one = xml.get_object_attributes_response(version("k"), {"ObjectSize"}, None)
+    one = xml.results.get_object_attributes_response(version("k"), {"ObjectSize"}, None)
     assert as_boto3("GetObjectAttributes", one) == {"ObjectSize": 17}
-    plain = xml.get_object_attributes_response(version("k", checksum=None), everything, None)
+    plain = xml.results.get_object_attributes_response(version("k", checksum=None), everything, None)
     assert set(as_boto3("GetObjectAttributes", plain)) == {"ETag", "StorageClass", "ObjectSize"}
 
 
@@ -463,25 +470,27 @@ def test_an_acl_round_trips_with_the_grantee_type_as_an_attribute() -> None:
             Grant(GranteeType.CANONICAL_USER, "bob-id", Permission.FULL_CONTROL),
         ),
     )
-    document = xml.access_control_policy(policy, PEOPLE)
+    document = xml.documents.access_control_policy(policy, PEOPLE)
     parsed = as_boto3("GetBucketAcl", document)
     assert parsed["Owner"] == {"ID": "alice-id", "DisplayName": "Alice & Co"}
     assert parsed["Grants"] == [
         {"Grantee": {"URI": acl.ALL_USERS, "Type": "Group"}, "Permission": "READ"},
         {"Grantee": {"ID": "bob-id", "DisplayName": "Bob", "Type": "CanonicalUser"}, "Permission": "FULL_CONTROL"},
     ]
-    assert xml.read_acl(document) == policy
+    assert xml.read.read_acl(document) == policy
 
 
 def test_configuration_documents_round_trip() -> None:
     tags = (("a b", "é"), ("c", ""))
-    assert xml.read_tagging(xml.tagging(tags), 10) == tags
-    assert as_boto3("GetObjectTagging", xml.tagging(())) == {"TagSet": []}
-    assert xml.read_ownership_controls(xml.ownership_controls("ObjectWriter")) == "ObjectWriter"
-    assert xml.read_versioning(xml.versioning_configuration(Versioning.SUSPENDED)) is Versioning.SUSPENDED
-    assert as_boto3("GetBucketVersioning", xml.versioning_configuration(Versioning.UNVERSIONED)) == {}
-    assert root_of(xml.location_constraint("eu-west-1")).text == "eu-west-1"
-    assert root_of(xml.location_constraint("us-east-1")).text is None
+    assert xml.read.read_tagging(xml.documents.tagging(tags), 10) == tags
+    assert as_boto3("GetObjectTagging", xml.documents.tagging(())) == {"TagSet": []}
+    assert xml.read.read_ownership_controls(xml.documents.ownership_controls("ObjectWriter")) == "ObjectWriter"
+    assert (
+        xml.read.read_versioning(xml.documents.versioning_configuration(Versioning.SUSPENDED)) is Versioning.SUSPENDED
+    )
+    assert as_boto3("GetBucketVersioning", xml.documents.versioning_configuration(Versioning.UNVERSIONED)) == {}
+    assert root_of(xml.documents.location_constraint("eu-west-1")).text == "eu-west-1"
+    assert root_of(xml.documents.location_constraint("us-east-1")).text is None
 
 
 def test_unset_configurations_are_parsed_as_empty() -> None:
@@ -491,10 +500,10 @@ def test_unset_configurations_are_parsed_as_empty() -> None:
         "ListBucketInventoryConfigurations",
         "ListBucketIntelligentTieringConfigurations",
     ):
-        assert as_boto3(operation, xml.empty_list("Any")) == {"IsTruncated": False}
+        assert as_boto3(operation, xml.documents.empty_list("Any")) == {"IsTruncated": False}
 
 
 def test_a_storage_class_is_shown_in_listings() -> None:
     page = Page((version("k", attributes=Attributes(storage_class="GLACIER")),))
-    document = xml.list_objects_result(ListQuery("b"), page, marker="", directory=PEOPLE, encode=False)
+    document = xml.listings.list_objects_result(ListQuery("b"), page, marker="", directory=PEOPLE, encode=False)
     assert as_boto3("ListObjects", document)["Contents"][0]["StorageClass"] == "GLACIER"

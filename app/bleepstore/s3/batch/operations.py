@@ -170,12 +170,14 @@ def _put_acl(given: Element, store: Store) -> Template:
     )
     owner = f"<Owner>{element('ID', owner_id)}</Owner>"
     body = document("AccessControlPolicy", owner, f"<AccessControlList>{grants}</AccessControlList>")
-    xml.read_acl(body)
+    xml.read.read_acl(body)
     return Template("PUT", "acl", body=body)
 
 
 def _put_tags(given: Element, _: Store) -> Template:
-    return Template("PUT", "tagging", body=xml.tagging(validate_tags(elements.tags(only(given, "TagSet"), "TagSet"))))
+    return Template(
+        "PUT", "tagging", body=xml.documents.tagging(validate_tags(elements.tags(only(given, "TagSet"), "TagSet")))
+    )
 
 
 def _delete_tags(given: Element, _: Store) -> Template:
@@ -188,7 +190,7 @@ def _restore(given: Element, _: Store) -> Template:
     if (tier := given.child("GlacierJobTier")) is not None:
         choice(tier, ("BULK", "STANDARD"))  # as in RestoreObject, all tiers are equally fast
     body = document("RestoreRequest", element("Days", days))
-    xml.read_restore(body)
+    xml.read.read_restore(body)
     return Template("POST", "restore", body=body)
 
 

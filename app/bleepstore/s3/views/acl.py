@@ -29,4 +29,4 @@ def requested_acl(request: S3Request, owner_id: str) -> Acl:
         return in_headers
     if not body:
         raise MissingSecurityHeader(MissingHeaderName="x-amz-acl")
-    return xml.read_acl(body)
+    return xml.read.read_acl(body)

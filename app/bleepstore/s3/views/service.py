@@ -53,7 +53,7 @@ def list_buckets(request: S3Request) -> S3Response:
         page = replace(page, entries=visible)
     store_id = lookup.store_id(request.store)
     return xml_response(
-        xml.list_all_my_buckets_result(
+        xml.listings.list_all_my_buckets_result(
             page,
             request.principal.id,
             request.store.directory,

@@ -15,7 +15,7 @@ bp = S3Blueprint("bucket_acl")
 @bp.get("/<bucket>", subresource="acl", action="s3:GetBucketAcl")
 def get_bucket_acl(request: S3Request) -> S3Response:
     acl = access.applied_acl(request.bucket, buckets.effective_acl(request.bucket))
-    return xml_response(xml.access_control_policy(acl, request.store.directory))
+    return xml_response(xml.documents.access_control_policy(acl, request.store.directory))
 
 
 @bp.put("/<bucket>", subresource="acl", action="s3:PutBucketAcl")

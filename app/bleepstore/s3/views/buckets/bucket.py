@@ -31,7 +31,7 @@ def create_bucket(request: S3Request) -> S3Response:
             ArgumentValue=shown(namespace),
         )
     acl = acl_from_headers(headers, owner_id, owner_id, request.store.directory)
-    configuration = xml.read_create_bucket(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
+    configuration = xml.read.read_create_bucket(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     request.tag_changes = dict(configuration.tags)
     authorise(request)
     if configuration.tags:
@@ -77,4 +77,4 @@ def head_bucket(request: S3Request) -> S3Response:
 
 @bp.get("/<bucket>", subresource="location", action="s3:GetBucketLocation")
 def get_bucket_location(request: S3Request) -> S3Response:
-    return xml_response(xml.location_constraint(request.bucket.region))
+    return xml_response(xml.documents.location_constraint(request.bucket.region))

@@ -5,18 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from bleepstore.domain.errors import NoSuchCORSConfiguration
+from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.buckets import cors
-    from bleepstore.s3.xml import cors as xml
 else:
     cors = LazyModule("bleepstore.core.buckets.cors")
-    xml = LazyModule("bleepstore.s3.xml.cors")
 
 bp = S3Blueprint("cors")
 
@@ -26,12 +24,12 @@ def get_bucket_cors(request: S3Request) -> S3Response:
     rules = cors.rules(request.bucket)
     if not rules:
         raise NoSuchCORSConfiguration(BucketName=request.bucket.name)
-    return xml_response(xml.cors_configuration(rules))
+    return xml_response(xml.cors.cors_configuration(rules))
 
 
 @bp.put("/<bucket>", subresource="cors", action="s3:PutBucketCORS")
 def put_bucket_cors(request: S3Request) -> S3Response:
-    new = xml.read_cors(read_all(request.payload, CONFIGURATION_MAX_BYTES))
+    new = xml.cors.read_cors(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     cors.put_rules(request.store, request.bucket, new)
     return S3Response(200)
 

@@ -2,20 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from bleepstore.core.encryption import selection as encryption
 from bleepstore.domain.errors import ServerSideEncryptionConfigurationNotFoundError
+from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.s3.xml import encryption as xml
-else:
-    xml = LazyModule("bleepstore.s3.xml.encryption")
 
 bp = S3Blueprint("encryption")
 
@@ -25,12 +17,12 @@ def get_bucket_encryption(request: S3Request) -> S3Response:
     configuration = encryption.configuration_in_force(request.store, request.bucket)
     if configuration is None:
         raise ServerSideEncryptionConfigurationNotFoundError(BucketName=request.bucket.name)
-    return xml_response(xml.encryption_configuration(configuration))
+    return xml_response(xml.encryption.encryption_configuration(configuration))
 
 
 @bp.put("/<bucket>", subresource="encryption", action="s3:PutEncryptionConfiguration")
 def put_bucket_encryption(request: S3Request) -> S3Response:
-    new = xml.read_encryption(read_all(request.payload, CONFIGURATION_MAX_BYTES))
+    new = xml.encryption.read_encryption(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     encryption.put_configuration(request.store, request.bucket, new)
     return S3Response(200)
 

@@ -2,20 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.domain.config.lifecycle import ALL_CLASSES, BY_CLASS
 from bleepstore.domain.errors import InvalidArgument
+from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.s3.xml import lifecycle as xml
-else:
-    xml = LazyModule("bleepstore.s3.xml.lifecycle")
 
 bp = S3Blueprint("lifecycle")
 
@@ -25,7 +18,7 @@ SMALL_OBJECTS = "x-amz-transition-default-minimum-object-size"
 @bp.get("/<bucket>", subresource="lifecycle", action="s3:GetLifecycleConfiguration")
 def get_bucket_lifecycle_configuration(request: S3Request) -> S3Response:
     found = lifecycle.configuration(request.bucket)
-    return xml_response(xml.lifecycle_configuration(found), headers={SMALL_OBJECTS: found.small_objects})
+    return xml_response(xml.lifecycle.lifecycle_configuration(found), headers={SMALL_OBJECTS: found.small_objects})
 
 
 @bp.put("/<bucket>", subresource="lifecycle", action="s3:PutLifecycleConfiguration")
@@ -37,7 +30,7 @@ def put_bucket_lifecycle_configuration(request: S3Request) -> S3Response:
             ArgumentName=SMALL_OBJECTS,
             ArgumentValue=small_objects,
         )
-    new = xml.read_lifecycle(read_all(request.payload, xml.LIFECYCLE_MAX_BYTES), small_objects)
+    new = xml.lifecycle.read_lifecycle(read_all(request.payload, xml.lifecycle.LIFECYCLE_MAX_BYTES), small_objects)
     lifecycle.put_configuration(request.store, request.bucket, new)
     return S3Response(200, [(SMALL_OBJECTS, small_objects)])
 

@@ -56,7 +56,7 @@ def list_objects_v2(request: S3Request) -> S3Response:
     owner_id = versions.owner_of_all(request.bucket)
     query = _list_query(request, after or "", with_owners=directory is not None and owner_id is None)
     page, extras = _with_extras(request, versions.list_current(request.store, query, whole=_has_extras(request)))
-    document = xml.list_objects_v2_result(
+    document = xml.listings.list_objects_v2_result(
         query,
         page,
         continuation_token=token,
@@ -80,7 +80,7 @@ def list_objects(request: S3Request) -> S3Response:
     owner_id = versions.owner_of_all(request.bucket)
     query = _list_query(request, marker, with_owners=owner_id is None)
     page, extras = _with_extras(request, versions.list_current(request.store, query, whole=_has_extras(request)))
-    document = xml.list_objects_result(
+    document = xml.listings.list_objects_result(
         query,
         page,
         marker=marker,
@@ -109,7 +109,7 @@ def list_object_versions(request: S3Request) -> S3Response:
         limit=_limit(request),
     )
     page, extras = _with_extras(request, versions.list_versions(request.store, query, whole=_has_extras(request)))
-    document = xml.list_versions_result(
+    document = xml.listings.list_versions_result(
         query,
         page,
         version_id_marker=query.after_version_id or "",
@@ -129,7 +129,7 @@ def _with_extras(request: S3Request, page: Page[Entry]) -> tuple[Page[Entry], li
     """Return the page, which may be shortened, and the optional elements of each entry if any were requested."""
     page, extras = listed_metadata.describe(request, page) if _asks_for_metadata(request) else (page, [])
     if _asks_for_restores(request):
-        statuses = map(xml.restore_status, page.entries)
+        statuses = map(xml.listings.restore_status, page.entries)
         extras = [status + metadata for status, metadata in zip_longest(statuses, extras, fillvalue="")]
     return page, extras
 

@@ -4,21 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.subresources import EVENTS
-from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.events.notifications import config as notifications
     from bleepstore.s3.views.buckets import listening
-    from bleepstore.s3.xml import notifications as xml
 else:
     notifications = LazyModule("bleepstore.events.notifications.config")
     listening = LazyModule("bleepstore.s3.views.buckets.listening")
-    xml = LazyModule("bleepstore.s3.xml.notifications")
 
 bp = S3Blueprint("notifications")
 
@@ -27,12 +25,12 @@ _LISTENING = ("prefix", "suffix", "ping")
 
 @bp.get("/<bucket>", subresource="notification", action="s3:GetBucketNotification")
 def get_bucket_notification_configuration(request: S3Request) -> S3Response:
-    return xml_response(xml.notification_configuration(notifications.configuration(request.bucket)))
+    return xml_response(xml.notifications.notification_configuration(notifications.configuration(request.bucket)))
 
 
 @bp.put("/<bucket>", subresource="notification", action="s3:PutBucketNotification")
 def put_bucket_notification_configuration(request: S3Request) -> S3Response:
-    rules = xml.read_notification(read_all(request.payload, CONFIGURATION_MAX_BYTES))
+    rules = xml.notifications.read_notification(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     validates = (request.headers.get("x-amz-skip-destination-validation") or "").lower() != "true"
     notifications.put_configuration(request.store, request.bucket, rules, request.request_id, validates=validates)
     return S3Response(200)

@@ -13,12 +13,12 @@ bp = S3Blueprint("ownership")
 
 @bp.get("/<bucket>", subresource="ownershipControls", action="s3:GetBucketOwnershipControls")
 def get_bucket_ownership_controls(request: S3Request) -> S3Response:
-    return xml_response(xml.ownership_controls(buckets.ownership(request.bucket)))
+    return xml_response(xml.documents.ownership_controls(buckets.ownership(request.bucket)))
 
 
 @bp.put("/<bucket>", subresource="ownershipControls", action="s3:PutBucketOwnershipControls")
 def put_bucket_ownership_controls(request: S3Request) -> S3Response:
-    name = xml.read_ownership_controls(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
+    name = xml.read.read_ownership_controls(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     buckets.put_ownership(request.store, request.bucket, name)
     return S3Response(200)
 

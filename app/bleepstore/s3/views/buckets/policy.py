@@ -39,4 +39,4 @@ def delete_bucket_policy(request: S3Request) -> S3Response:
 
 @bp.get("/<bucket>", subresource="policyStatus", action="s3:GetBucketPolicyStatus")
 def get_bucket_policy_status(request: S3Request) -> S3Response:
-    return xml_response(xml.policy_status(is_public=bucket_policy.is_public(request.bucket)))
+    return xml_response(xml.documents.policy_status(is_public=bucket_policy.is_public(request.bucket)))

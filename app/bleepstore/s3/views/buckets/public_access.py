@@ -4,30 +4,28 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.buckets import public_access
-    from bleepstore.s3.xml import public_access as xml
 else:
     public_access = LazyModule("bleepstore.core.buckets.public_access")
-    xml = LazyModule("bleepstore.s3.xml.public_access")
 
 bp = S3Blueprint("public_access")
 
 
 @bp.get("/<bucket>", subresource="publicAccessBlock", action="s3:GetBucketPublicAccessBlock")
 def get_public_access_block(request: S3Request) -> S3Response:
-    return xml_response(xml.public_access_block(public_access.configuration(request.bucket)))
+    return xml_response(xml.public_access.public_access_block(public_access.configuration(request.bucket)))
 
 
 @bp.put("/<bucket>", subresource="publicAccessBlock", action="s3:PutBucketPublicAccessBlock")
 def put_public_access_block(request: S3Request) -> S3Response:
-    new = xml.read_public_access_block(read_all(request.payload, CONFIGURATION_MAX_BYTES))
+    new = xml.public_access.read_public_access_block(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     public_access.put_configuration(request.store, request.bucket, new)
     return S3Response(200)
 

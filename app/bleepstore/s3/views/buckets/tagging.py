@@ -15,12 +15,12 @@ bp = S3Blueprint("bucket_tagging")
 
 @bp.get("/<bucket>", subresource="tagging", action="s3:GetBucketTagging")
 def get_bucket_tagging(request: S3Request) -> S3Response:
-    return xml_response(xml.tagging(buckets.tags(request.bucket)))
+    return xml_response(xml.documents.tagging(buckets.tags(request.bucket)))
 
 
 @bp.put("/<bucket>", subresource="tagging", action="s3:PutBucketTagging")
 def put_bucket_tagging(request: S3Request) -> S3Response:
-    tags = xml.read_tagging(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES), BUCKET_TAGS_MAX)
+    tags = xml.read.read_tagging(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES), BUCKET_TAGS_MAX)
     bucket_tags.replace(request, tags)
     return S3Response(204)
 

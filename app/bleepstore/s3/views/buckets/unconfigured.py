@@ -45,7 +45,7 @@ def _lists(root: str) -> View:
     def list_or_get(request: S3Request) -> S3Response:
         if "id" in request.query:
             raise NoSuchConfiguration(BucketName=request.bucket.name)
-        return xml_response(xml.empty_list(root))
+        return xml_response(xml.documents.empty_list(root))
 
     return list_or_get
 

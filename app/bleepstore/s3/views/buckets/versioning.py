@@ -13,10 +13,8 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.buckets import settings as bucket_settings
-    from bleepstore.s3.xml import bucket_settings as settings_xml
 else:
     bucket_settings = LazyModule("bleepstore.core.buckets.settings")
-    settings_xml = LazyModule("bleepstore.s3.xml.bucket_settings")
 
 bp = S3Blueprint("versioning")
 
@@ -24,7 +22,7 @@ bp = S3Blueprint("versioning")
 @bp.get("/<bucket>", subresource="versioning", action="s3:GetBucketVersioning")
 def get_bucket_versioning(request: S3Request) -> S3Response:
     bucket = request.bucket
-    document = xml.versioning_configuration(bucket.versioning, bucket_settings.mfa_delete(bucket))
+    document = xml.documents.versioning_configuration(bucket.versioning, bucket_settings.mfa_delete(bucket))
     engine = request.store.metadata
     for_senders = {  # specs/replicas.md
         "x-bleepstore-replicas": "1",
@@ -37,8 +35,8 @@ def get_bucket_versioning(request: S3Request) -> S3Response:
 @bp.put("/<bucket>", subresource="versioning", action="s3:PutBucketVersioning")
 def put_bucket_versioning(request: S3Request) -> S3Response:
     body = read_all(request.payload, xml.CONFIGURATION_MAX_BYTES)
-    buckets.put_versioning(request.store, request.bucket, xml.read_versioning(body))
-    mfa_delete = settings_xml.read_mfa_delete(body)
+    buckets.put_versioning(request.store, request.bucket, xml.read.read_versioning(body))
+    mfa_delete = xml.bucket_settings.read_mfa_delete(body)
     if mfa_delete is not None:
         bucket_settings.put_mfa_delete(request.store, request.bucket, mfa_delete)
     return S3Response(200)

@@ -5,18 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from bleepstore.domain.errors import NoSuchWebsiteConfiguration
+from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.buckets import website
-    from bleepstore.s3.xml import website as xml
 else:
     website = LazyModule("bleepstore.core.buckets.website")
-    xml = LazyModule("bleepstore.s3.xml.website")
 
 bp = S3Blueprint("website")
 
@@ -26,12 +24,12 @@ def get_bucket_website(request: S3Request) -> S3Response:
     configuration = website.configuration(request.bucket)
     if configuration is None:
         raise NoSuchWebsiteConfiguration(BucketName=request.bucket.name)
-    return xml_response(xml.website_configuration(configuration))
+    return xml_response(xml.website.website_configuration(configuration))
 
 
 @bp.put("/<bucket>", subresource="website", action="s3:PutBucketWebsite")
 def put_bucket_website(request: S3Request) -> S3Response:
-    new = xml.read_website(read_all(request.payload, CONFIGURATION_MAX_BYTES))
+    new = xml.website.read_website(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     website.put_configuration(request.store, request.bucket, new)
     return S3Response(200)
 

@@ -26,7 +26,7 @@ bp = S3Blueprint("object_acl")
 def get_object_acl(request: S3Request) -> S3Response:
     version = require_object(request)
     acl = access.applied_acl(request.bucket, versions.effective_acl(request.bucket, version))
-    document = xml.access_control_policy(acl, request.store.directory)
+    document = xml.documents.access_control_policy(acl, request.store.directory)
     return xml_response(document, headers=dict(version_header(request, version)))
 
 

@@ -37,7 +37,7 @@ def get_object_attributes(request: S3Request) -> S3Response:
     require_kms(request, version, DECRYPT)
     parts = _parts(request, version) if "ObjectParts" in wanted else None
     headers = [("Last-Modified", http_date(version.modified_ms)), *version_header(request, version)]
-    return xml_response(xml.get_object_attributes_response(version, wanted, parts), headers=dict(headers))
+    return xml_response(xml.results.get_object_attributes_response(version, wanted, parts), headers=dict(headers))
 
 
 def _wanted(request: S3Request) -> frozenset[str]:
@@ -58,7 +58,7 @@ def _wanted(request: S3Request) -> frozenset[str]:
     return names
 
 
-def _parts(request: S3Request, version: Version) -> xml.PartsPage | None:
+def _parts(request: S3Request, version: Version) -> xml.results.PartsPage | None:
     """Return one page of the parts of a multipart object, or None for other objects."""
     manifest = version.content.manifest
     if manifest is None:
@@ -67,4 +67,4 @@ def _parts(request: S3Request, version: Version) -> xml.PartsPage | None:
     after = whole_number(request.headers.get("x-amz-part-number-marker"), "x-amz-part-number-marker", 0)
     numbers = [number for number, _ in multipart.part_sizes(manifest.runs, after, limit + 1)]
     rows: list[Part] = content.part_rows(request.store, manifest, numbers[:limit])
-    return xml.PartsPage(manifest.parts_count, tuple(rows), after, limit, 0 < limit < len(numbers))
+    return xml.results.PartsPage(manifest.parts_count, tuple(rows), after, limit, 0 < limit < len(numbers))

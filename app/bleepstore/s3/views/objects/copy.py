@@ -57,7 +57,7 @@ def copy_object(request: S3Request) -> S3Response:
     condition = write_condition(request)
     stored = copies.copy_object(request.store, new, source, condition, algorithm, source_key)
     request.object_bytes = stored.size_bytes
-    document = xml.copy_object_result(stored.etag, stored.published.modified_ms, stored.checksum)
+    document = xml.results.copy_object_result(stored.etag, stored.published.modified_ms, stored.checksum)
     response_headers = [("Content-Type", "application/xml"), *version_id_header(stored.published)]
     response_headers += new_object_encryption_headers(request, new)
     response_headers += expiration_header(request, stored.size_bytes, new.tags, stored.published.modified_ms)

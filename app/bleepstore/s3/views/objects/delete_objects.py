@@ -38,7 +38,7 @@ def delete_objects(request: S3Request) -> S3Response:
     expected = request.payload.expected
     if expected.content_md5 is None and expected.checksum_algorithm is None:
         raise InvalidRequest("Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
-    document = xml.read_delete(read_all(request.payload, xml.DELETE_MAX_BYTES))
+    document = xml.read.read_delete(read_all(request.payload, xml.read.DELETE_MAX_BYTES))
     permissions = _ItemPermissions(request)
 
     errors = [_item_error(item, permissions) for item in paced(document.items)]
@@ -55,16 +55,16 @@ def delete_objects(request: S3Request) -> S3Response:
     ]
     if documents.ACCESS_LOG in request.bucket.documents:
         access_logs.log_deletions(request, outcomes)
-    shown = [outcome for outcome in outcomes if isinstance(outcome, xml.NotDeleted) or not document.quiet]
-    return xml_response(xml.delete_result(shown))
+    shown = [outcome for outcome in outcomes if isinstance(outcome, xml.results.NotDeleted) or not document.quiet]
+    return xml_response(xml.results.delete_result(shown))
 
 
-def _outcome(item: xml.DeleteItem, removed: Removed | S3Error) -> xml.Deleted | xml.NotDeleted:
+def _outcome(item: xml.read.DeleteItem, removed: Removed | S3Error) -> xml.results.Deleted | xml.results.NotDeleted:
     """Return the Deleted or Error entry of the DeleteObjects response for one item. Items fail independently."""
     if isinstance(removed, S3Error):
-        return xml.NotDeleted(item.key, item.version_id, removed)
+        return xml.results.NotDeleted(item.key, item.version_id, removed)
     marker_id = removed.version_id if removed.is_delete_marker else None
-    return xml.Deleted(item.key, item.version_id, removed.is_delete_marker, marker_id)
+    return xml.results.Deleted(item.key, item.version_id, removed.is_delete_marker, marker_id)
 
 
 class _ItemPermissions:
@@ -81,13 +81,13 @@ class _ItemPermissions:
             else None
         )
 
-    def may_bypass(self, item: xml.DeleteItem) -> bool:
+    def may_bypass(self, item: xml.read.DeleteItem) -> bool:
         """Return whether the caller asked, and is allowed, to bypass governance retention for this item."""
         if self._bypass is None or item.version_id is None:
             return False
         return self._bypass(item.key, self._condition_values(item))
 
-    def may_delete(self, item: xml.DeleteItem) -> bool:
+    def may_delete(self, item: xml.read.DeleteItem) -> bool:
         may = self._current if item.version_id is None else self._version
         if not may(item.key, self._condition_values(item)):
             return False
@@ -98,7 +98,7 @@ class _ItemPermissions:
             return may_compare_version(self._request, item.key, item.version_id)
         return may_compare(self._request, item.key)
 
-    def _condition_values(self, item: xml.DeleteItem) -> Values:
+    def _condition_values(self, item: xml.read.DeleteItem) -> Values:
         """Return a function that supplies the values of policy condition keys for one item of the request."""
         item_values = {"s3:versionid": item.version_id, "s3:if-match": item.etag}
         context = ContextOverride(
@@ -108,7 +108,7 @@ class _ItemPermissions:
         return lambda name: context.policy_value(name, None)
 
 
-def _item_error(item: xml.DeleteItem, permissions: _ItemPermissions) -> S3Error | None:
+def _item_error(item: xml.read.DeleteItem, permissions: _ItemPermissions) -> S3Error | None:
     """Return the error that prevents deleting this item, or None if it may be deleted."""
     try:
         _check(item, permissions)
@@ -117,7 +117,7 @@ def _item_error(item: xml.DeleteItem, permissions: _ItemPermissions) -> S3Error 
     return None
 
 
-def _check(item: xml.DeleteItem, permissions: _ItemPermissions) -> None:
+def _check(item: xml.read.DeleteItem, permissions: _ItemPermissions) -> None:
     """Raise an S3Error if the item's key or version id is invalid, or if the caller may not delete it."""
     check_key(item.key)
     if item.version_id is not None and not is_version_id(item.version_id):
@@ -126,7 +126,7 @@ def _check(item: xml.DeleteItem, permissions: _ItemPermissions) -> None:
         raise AccessDenied
 
 
-def _condition(item: xml.DeleteItem) -> Condition | None:
+def _condition(item: xml.read.DeleteItem) -> Condition | None:
     if item.etag is None and item.size_bytes is None and item.modified_s is None:
         return None
     return Condition(

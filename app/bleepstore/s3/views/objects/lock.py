@@ -7,12 +7,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from bleepstore.core.buckets import object_lock
 from bleepstore.domain.errors import NoSuchObjectLockConfiguration, ObjectLockConfigurationNotFoundError
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import Version
+from bleepstore.s3 import xml
 from bleepstore.s3.access.authorize import reauthorise
 from bleepstore.s3.access.object_lock import bypasses_governance
 from bleepstore.s3.parsing.body import read_all
@@ -21,13 +20,6 @@ from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import require_object
-from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.s3.xml import object_lock as xml
-else:
-    xml = LazyModule("bleepstore.s3.xml.object_lock")
 
 bp = S3Blueprint("object_lock")
 
@@ -37,12 +29,12 @@ def get_object_lock_configuration(request: S3Request) -> S3Response:
     configuration = object_lock.configuration(request.bucket)
     if configuration is None:
         raise ObjectLockConfigurationNotFoundError(BucketName=request.bucket.name)
-    return xml_response(xml.object_lock_configuration(configuration))
+    return xml_response(xml.object_lock.object_lock_configuration(configuration))
 
 
 @bp.put("/<bucket>", subresource="object-lock", action="s3:PutBucketObjectLockConfiguration")
 def put_object_lock_configuration(request: S3Request) -> S3Response:
-    new = xml.read_object_lock(read_all(request.payload, CONFIGURATION_MAX_BYTES))
+    new = xml.object_lock.read_object_lock(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     object_lock.put_configuration(request.store, request.bucket, new)
     return S3Response(200)
 
@@ -58,7 +50,7 @@ def get_object_retention(request: S3Request) -> S3Response:
     lock = _locked(request).lock
     if lock is None or lock.mode is None or lock.until_ms is None:
         raise NoSuchObjectLockConfiguration(Key=request.key)
-    return xml_response(xml.retention(lock.mode, lock.until_ms))
+    return xml_response(xml.object_lock.retention(lock.mode, lock.until_ms))
 
 
 @bp.put(
@@ -70,7 +62,7 @@ def get_object_retention(request: S3Request) -> S3Response:
 )
 def put_object_retention(request: S3Request) -> S3Response:
     version = require_object(request)
-    mode, until = xml.read_retention(read_all(request.payload, CONFIGURATION_MAX_BYTES))
+    mode, until = xml.object_lock.read_retention(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     object_lock.require(request.bucket)
     date_ms = None if until is None else until_ms(until)
     request.late_lock = Lock(mode, date_ms)
@@ -90,7 +82,7 @@ def get_object_legal_hold(request: S3Request) -> S3Response:
     lock = _locked(request).lock
     if lock is None or lock.legal_hold is None:
         raise NoSuchObjectLockConfiguration(Key=request.key)
-    return xml_response(xml.legal_hold(is_on=lock.legal_hold))
+    return xml_response(xml.object_lock.legal_hold(is_on=lock.legal_hold))
 
 
 @bp.put(
@@ -102,7 +94,7 @@ def get_object_legal_hold(request: S3Request) -> S3Response:
 )
 def put_object_legal_hold(request: S3Request) -> S3Response:
     version = require_object(request)
-    is_on = xml.read_legal_hold(read_all(request.payload, CONFIGURATION_MAX_BYTES))
+    is_on = xml.object_lock.read_legal_hold(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     object_lock.require(request.bucket)
     request.late_lock = Lock(legal_hold=is_on)
     reauthorise(request)

@@ -60,7 +60,7 @@ def create_multipart_upload(request: S3Request) -> S3Response:
     if upload.checksum_algorithm and upload.checksum_type:
         headers["x-amz-checksum-algorithm"] = upload.checksum_algorithm
         headers["x-amz-checksum-type"] = upload.checksum_type
-    return xml_response(xml.initiate_multipart_upload_result(upload), headers=headers)
+    return xml_response(xml.results.initiate_multipart_upload_result(upload), headers=headers)
 
 
 @bp.put("/<bucket>/<key:key>", subresource="uploadId", action="s3:PutObject")
@@ -90,12 +90,14 @@ def upload_part_copy(request: S3Request) -> S3Response:
     finally:
         payload.close()
     headers = [*source_version_header(found, source), *written_headers(request, upload)]
-    return xml_response(xml.copy_part_result(part), headers=dict(headers))
+    return xml_response(xml.results.copy_part_result(part), headers=dict(headers))
 
 
 @bp.post("/<bucket>/<key:key>", subresource="uploadId", action="s3:PutObject")
 def complete_multipart_upload(request: S3Request) -> S3Response:
-    listed = xml.read_complete_multipart_upload(read_all(request.payload, xml.COMPLETE_MAX_BYTES, has_checksum=False))
+    listed = xml.read.read_complete_multipart_upload(
+        read_all(request.payload, xml.read.COMPLETE_MAX_BYTES, has_checksum=False)
+    )
     upload = _upload(request)
     require_kms(request, upload, GENERATE, DECRYPT)
     stored = uploads.complete_upload(
@@ -120,7 +122,7 @@ def complete_multipart_upload(request: S3Request) -> S3Response:
 def completion_document(request: S3Request, stored: Stored) -> bytes:
     scheme = "https" if request.is_secure else "http"
     location = f"{scheme}://{request.headers.get('host') or ''}{request.target.raw_path}"
-    return xml.complete_multipart_upload_result(
+    return xml.results.complete_multipart_upload_result(
         location, request.bucket.name, request.key, stored.etag, stored.checksum
     )
 
@@ -145,7 +147,7 @@ def list_parts(request: S3Request) -> S3Response:
     limit = limit_parameter(parameters, "max-parts", PARTS_PAGE_MAX)
     after = whole_number(parameters.get("part-number-marker"), "part-number-marker", default=0)
     parts, is_truncated = uploads.list_parts(request.store, upload, after, limit)
-    document = xml.list_parts_result(
+    document = xml.listings.list_parts_result(
         upload,
         parts,
         after=after,
@@ -176,7 +178,7 @@ def list_multipart_uploads(request: S3Request) -> S3Response:
         after_upload_id=upload_id_marker or None,
         limit=limit_parameter(parameters, "max-uploads", UPLOADS_PAGE_MAX),
     )
-    document = xml.list_multipart_uploads_result(
+    document = xml.listings.list_multipart_uploads_result(
         query,
         uploads.list_uploads(request.store, query),
         upload_id_marker=upload_id_marker,

@@ -17,6 +17,7 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Version, Versioning
+from bleepstore.s3 import xml
 from bleepstore.s3.access.object_lock import bypasses_governance
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.parsing.encryption import encryption_headers, key_of
@@ -29,10 +30,8 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.objects import annotations as core
-    from bleepstore.s3.xml import annotations as xml
 else:
     core = LazyModule("bleepstore.core.objects.annotations")
-    xml = LazyModule("bleepstore.s3.xml.annotations")
 
 bp = S3Blueprint("object_annotations")
 
@@ -75,7 +74,7 @@ def _list(request: S3Request, version: Version) -> S3Response:
     check_prefix(prefix)
     page, has_more = core.page(request.store, version, prefix, decode_token(_TOKEN, token or ""), limit)
     following = encode_token(_TOKEN, page[-1].name) if has_more else None
-    document = xml.list_object_annotations_output(
+    document = xml.annotations.list_object_annotations_output(
         version, page, prefix=prefix, limit=limit, token=token, next_token=following
     )
     return xml_response(document, headers=dict(_version_id(request, version)))
@@ -103,7 +102,7 @@ def put_object_annotation(request: S3Request) -> S3Response:
         **dict(checksum_headers(new.checksum)),
         **dict(_version_headers(request, version)),
     }
-    return xml_response(xml.put_object_annotation_output(version, name), headers=headers)
+    return xml_response(xml.annotations.put_object_annotation_output(version, name), headers=headers)
 
 
 @bp.delete(

@@ -128,7 +128,7 @@ def _headers(request: S3Request, fields: Mapping[str, str]) -> Headers:
         if name == "acl":
             items.append(("x-amz-acl", value))
         elif name == "tagging" and value.strip():
-            tags = xml.read_tagging(value.encode(), OBJECT_TAGS_MAX)
+            tags = xml.read.read_tagging(value.encode(), OBJECT_TAGS_MAX)
             items.append(("x-amz-tagging", urlencode(tags, quote_via=quote)))
         elif name in _HEADER_FIELDS or (name.startswith("x-amz-") and name not in _SIGNATURE_FIELDS):
             items.append((name, value))
@@ -156,7 +156,7 @@ def _response(posted: S3Request, fields: Mapping[str, str], etag: str, headers: 
     headers.append(("Location", location))
     if status != 201:
         return S3Response(status, headers)
-    document = xml.post_response(location, posted.bucket.name, posted.key, etag)
+    document = xml.results.post_response(location, posted.bucket.name, posted.key, etag)
     return xml_response(document, 201, dict(headers))
 
 

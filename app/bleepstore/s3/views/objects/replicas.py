@@ -84,7 +84,7 @@ def copy_object(request: S3Request) -> S3Response:
         raise PreconditionFailed
     replicas.update(request.store, version, tags=tags, acl=acl, lock=lock)
     shown = version if may_read else version._replace(etag="", modified_ms=0, checksum=None)
-    document = xml.copy_object_result(shown.etag, shown.modified_ms, shown.checksum)
+    document = xml.results.copy_object_result(shown.etag, shown.modified_ms, shown.checksum)
     return xml_response(document, headers={VERSION_ID: version_id})
 
 
@@ -116,7 +116,7 @@ def create_multipart_upload(request: S3Request) -> S3Response:
         ordinary_uploads.checksum_type(request),
     )
     headers = dict(new_object_encryption_headers(request, new))
-    return xml_response(xml.initiate_multipart_upload_result(upload), headers=headers)
+    return xml_response(xml.results.initiate_multipart_upload_result(upload), headers=headers)
 
 
 @bp.put(OBJECT, subresource="uploadId", action=REPLICATE_OBJECT)
@@ -133,7 +133,9 @@ def upload_part(request: S3Request) -> S3Response:
 
 @bp.post(OBJECT, subresource="uploadId", action=REPLICATE_OBJECT)
 def complete_multipart_upload(request: S3Request) -> S3Response:
-    listed = xml.read_complete_multipart_upload(read_all(request.payload, xml.COMPLETE_MAX_BYTES, has_checksum=False))
+    listed = xml.read.read_complete_multipart_upload(
+        read_all(request.payload, xml.read.COMPLETE_MAX_BYTES, has_checksum=False)
+    )
     upload, headers = _upload(request), request.headers
     require_kms(request, upload, GENERATE, DECRYPT)
     origin = Origin(replica_id_of(upload), source.modified_ms(headers), source.etag(headers, is_multipart=True))

@@ -28,7 +28,7 @@ bp = S3Blueprint("restore")
     parameters=("versionId",),
 )
 def restore_object(request: S3Request) -> S3Response:
-    days = xml.read_restore(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
+    days = xml.read.read_restore(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     request.looked_up = lookup.version(request.store, request.bucket.name, request.key, request.version_id)
     version = require_object(request)
     if not request.store.metadata.ages:

@@ -26,7 +26,7 @@ bp = S3Blueprint("object_tagging")
 )
 def get_object_tagging(request: S3Request) -> S3Response:
     version = require_object(request)
-    return xml_response(xml.tagging(version.tags), headers=dict(version_header(request, version)))
+    return xml_response(xml.documents.tagging(version.tags), headers=dict(version_header(request, version)))
 
 
 @bp.put(
@@ -39,7 +39,7 @@ def get_object_tagging(request: S3Request) -> S3Response:
 )
 def put_object_tagging(request: S3Request) -> S3Response:
     require_object(request)
-    tags = xml.read_tagging(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES), OBJECT_TAGS_MAX)
+    tags = xml.read.read_tagging(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES), OBJECT_TAGS_MAX)
     request.late_tags = tags
     reauthorise(request)
     return _replaced(request, tags, status=200)
