@@ -28,7 +28,8 @@ from bleepstore.storage.erasure.disk import READ_BLOCKS_MAX, Disk
 from bleepstore.storage.erasure.disks.remote import RemoteDisk
 from bleepstore.storage.erasure.disks.routes import add_routes
 from bleepstore.storage.erasure.pool import Pool
-from bleepstore.storage.peers.client import Identity, Peer
+from bleepstore.storage.peers.client import Peer
+from bleepstore.storage.peers.handshake import Identity
 from bleepstore.storage.peers.server import PeerServer
 
 CALLS_PER_ROUND = 20

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.backup.export.importer import ImportRefused
+from bleepstore.backup.export.file_reader import ImportRefused
 from bleepstore.domain.errors import KeyTooLongError
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.memory import MemoryStore

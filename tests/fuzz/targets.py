@@ -26,10 +26,11 @@ from bleepstore.admin.minio import (
 )
 from bleepstore.core.archives.tar_reader import TarEntry, TarReader
 from bleepstore.core.identities.attachments import checked
-from bleepstore.core.identities.directory import Identities, OpenId
+from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.errors import EntityTooLarge, InvalidRequest, S3Error, S3NotImplemented
 from bleepstore.domain.identity_errors import ExpiredIdentityToken, InvalidIdentityToken
+from bleepstore.domain.openid import OpenId
 from bleepstore.domain.policy import identity as identity_policies, parser as policy_reading
 from bleepstore.domain.policy.conditions import Malformed
 from bleepstore.domain.policy.model import Policy

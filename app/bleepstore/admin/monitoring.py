@@ -21,8 +21,9 @@ from bleepstore.core.integrity import damage
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.observe.metrics.process_collector import read_process, start_time_s
-from bleepstore.observe.metrics.registry import Metrics, live_workers
+from bleepstore.observe.metrics.registry import Metrics
 from bleepstore.observe.metrics.store_collector import disks_of, read_disk
+from bleepstore.observe.metrics.worker_files import live_workers
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ import json
 from typing import Any, Final
 
 from bleepstore.admin.call import date
-from bleepstore.core.identities import directory
+from bleepstore.core.identities import records
 from bleepstore.domain.identities import ARN_PREFIX, ROOT, AccessKey, Group, ManagedPolicy, User
 
 # A caller needs one of these actions to attach or detach policies. The first is the older name.
@@ -48,7 +48,7 @@ def policy(of: ManagedPolicy) -> dict[str, Any]:
         "name": of.name,
         "arn": of.arn,
         "source": BUILT_IN if of.is_builtin else STORE,
-        "replaces_built_in": not of.is_builtin and of.name in directory.BUILT_IN,
+        "replaces_built_in": not of.is_builtin and of.name in records.BUILT_IN,
         "description": of.description,
         "created": date(of.created_ms),
         "updated": date(of.updated_ms),

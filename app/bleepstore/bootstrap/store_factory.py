@@ -232,8 +232,9 @@ def _identities(
 
     @cache
     def identities() -> Identities:
-        from bleepstore.core.identities.directory import Identities, OpenId
+        from bleepstore.core.identities.directory import Identities
         from bleepstore.core.identities.sealing_key import IdentityKey
+        from bleepstore.domain.openid import OpenId
         from bleepstore.observe.identity_log import identity_log
 
         auth = config.auth

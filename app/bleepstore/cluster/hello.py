@@ -19,8 +19,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.cluster.state import Refusal
 from bleepstore.storage.erasure.layout import Layout, Member, Node
-from bleepstore.storage.peers.client import Identity, Peer
+from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.credentials import derive_key
+from bleepstore.storage.peers.handshake import Identity
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -19,8 +19,9 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.managed_rqlite import http_address, raft_address
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.layout import Layout, Node
-from bleepstore.storage.peers.client import Identity, Peer
+from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.errors import RemoteError, UnknownRoute
+from bleepstore.storage.peers.handshake import Identity
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

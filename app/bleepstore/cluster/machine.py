@@ -23,7 +23,8 @@ from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.kinds import host_and_port
 from bleepstore.storage.erasure.background import run_all
 from bleepstore.storage.erasure.pool import Pool
-from bleepstore.storage.peers.server import Identity, PeerServer
+from bleepstore.storage.peers.handshake import Identity
+from bleepstore.storage.peers.server import PeerServer
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -24,7 +24,9 @@ from bleepstore.healing import layout_changes
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.erasure.pool import Pool
-from bleepstore.storage.peers.client import Identity, Peer, PeerUnavailable
+from bleepstore.storage.peers.client import Peer
+from bleepstore.storage.peers.errors import PeerUnavailable
+from bleepstore.storage.peers.handshake import Identity
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

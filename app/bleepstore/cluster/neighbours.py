@@ -13,8 +13,9 @@ from bleepstore.config.kinds import host_and_port
 from bleepstore.domain.errors import S3Error
 from bleepstore.managed_rqlite import joined
 from bleepstore.runtime.may_hang import Job, run_all
-from bleepstore.storage.peers.client import Identity, Peer
+from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.errors import PeerRejected, RemoteError
+from bleepstore.storage.peers.handshake import Identity
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

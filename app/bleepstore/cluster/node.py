@@ -29,7 +29,8 @@ from bleepstore.storage.erasure.layout import Layout, Member, Node, UnreadableLa
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.local import files
 from bleepstore.storage.peers.errors import PeerUnavailable, RemoteError
-from bleepstore.storage.peers.server import Identity, PeerServer
+from bleepstore.storage.peers.handshake import Identity
+from bleepstore.storage.peers.server import PeerServer
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:

@@ -10,7 +10,8 @@ from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Protocol, TypedDict, Unpack
 
 from bleepstore import runtime
-from bleepstore.core.clock.store_clock import Moment, StoreClock
+from bleepstore.core.clock.moment import Moment
+from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.leases import LEASE_EVERY_S, TaskLease, renewing
 from bleepstore.core.store import Store
 from bleepstore.metadata.base import MetadataUnavailable

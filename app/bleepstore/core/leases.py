@@ -11,7 +11,8 @@ from contextlib import contextmanager, suppress
 from typing import Final, Protocol
 
 from bleepstore import runtime
-from bleepstore.core.clock.store_clock import Moment, boot_id
+from bleepstore.core.clock.moment import Moment
+from bleepstore.core.clock.store_clock import boot_id
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties

@@ -92,6 +92,3 @@ def document(name: str) -> str:
 def _named_in(text: str) -> str:
     name: str = json.loads(text)["backend"]
     return name
-
-
-__all__ = ["DOCUMENT", "MAIN", "Placement", "Rule", "document"]

@@ -331,15 +331,3 @@ def _needed_acl(request: S3Request) -> bool:
         return False
     action = request.rule.action_for(request.query)
     return not access.allows(principal, action, bucket, request.target.key, authorize.PolicyContext(request))
-
-
-__all__ = [
-    "DOCUMENT",
-    "PLAIN",
-    "RequestLog",
-    "Protocols",
-    "describe",
-    "log_deletions",
-    "look_up_source",
-    "operation",
-]

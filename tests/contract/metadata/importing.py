@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from bleepstore.backup.export.importer import Importer, ImportRefused, abandon
+from bleepstore.backup.export.file_reader import ImportRefused
+from bleepstore.backup.export.importer import Importer, abandon
 from bleepstore.core.import_state import is_unfinished
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.multipart import runs_of

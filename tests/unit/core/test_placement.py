@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore.core.placement import DOCUMENT, MAIN, Placement, Rule, document
+from bleepstore.core.placement import DOCUMENT, Placement, Rule, document
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Bucket
+from bleepstore.storage.base import MAIN
 from bleepstore.storage.memory.backend import MemoryStorage
 from bleepstore.storage.multi import MultiBackend
 

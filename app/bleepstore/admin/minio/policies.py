@@ -9,7 +9,7 @@ from typing import Any
 from bleepstore import runtime
 from bleepstore.admin.minio.call import NO_GROUP, NO_POLICY, BadRequest, Call, Fields, absent, json_response
 from bleepstore.core.identities import minio_users, policies
-from bleepstore.core.identities.directory import BUILT_IN
+from bleepstore.core.identities.records import BUILT_IN
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Group, ManagedPolicy, PolicyTarget, User
 from bleepstore.domain.identity_errors import NoSuchEntity

@@ -449,6 +449,3 @@ def _save_state(metadata: MetadataStore, state: ImportProgress, saved: str | Non
     if text != saved and not PROGRESS.swap(metadata, state, saved):
         raise ImportRefused("Another import is writing to this metadata store.")
     return text
-
-
-__all__ = ["ImportRefused", "Importer", "Report", "abandon", "bucket_being_filled"]

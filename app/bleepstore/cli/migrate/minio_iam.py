@@ -11,7 +11,7 @@ from bleepstore.cli.migrate.report import Report
 from bleepstore.cli.migrate.service import Service
 from bleepstore.config import ConfigError
 from bleepstore.config.state_file.schema import Entry, State
-from bleepstore.core.identities.directory import BUILT_IN
+from bleepstore.core.identities.records import BUILT_IN
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.identities import ROOT
 from bleepstore.replication.destination import Rejected

@@ -25,7 +25,7 @@ from bleepstore.core.access_logs import spool as spools
 from bleepstore.core.access_logs.config import UNIQUE_LENGTH, acl_for, encryption_for, target_for
 from bleepstore.core.access_logs.spool import Spool, SpooledRecord, SpoolFile
 from bleepstore.core.background import Background, Options, Step
-from bleepstore.core.clock.store_clock import Moment
+from bleepstore.core.clock.moment import Moment
 from bleepstore.core.leases import FileLease
 from bleepstore.core.objects import write as objects
 from bleepstore.core.objects.write import NewObject

@@ -352,6 +352,4 @@ def boot_id() -> str:
         return boot  # before Linux 5.6 all containers share one clock
 
 
-__all__ = ["Moment", "Reading", "Span", "State", "StoreClock", "advanced", "boot_id", "dumped", "loaded"]
-
 NOTE = properties.CLOCK.name  # former name

@@ -14,7 +14,7 @@ from functools import partial
 from typing import TypeVar
 
 from bleepstore import runtime
-from bleepstore.core.clock.store_clock import Moment
+from bleepstore.core.clock.moment import Moment
 from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.delete_guard import DeleteGuard, backends_of
 from bleepstore.core.gc.pins import is_pinned

@@ -9,9 +9,9 @@ from contextlib import suppress
 from itertools import islice
 
 from bleepstore import runtime
-from bleepstore.core.clock.store_clock import Moment
+from bleepstore.core.clock.moment import Moment
 from bleepstore.core.gc import quarantine
-from bleepstore.core.gc.delete_guard import DeleteGuard, backends_of
+from bleepstore.core.gc.delete_guard import DeleteGuard
 from bleepstore.core.gc.garbage import DELETE_WITHIN_S, delete_all
 from bleepstore.core.gc.pins import is_pinned
 from bleepstore.core.gc.quarantine import Census, Quarantine
@@ -198,6 +198,3 @@ def _renamed(blob: BlobRef, name: str) -> BlobRef:
 
 def _take(scan: Iterator[BlobInfo]) -> list[BlobInfo]:
     return list(islice(scan, GARBAGE_SLICE_MAX))
-
-
-__all__ = ["OrphanScanner", "bare_ref", "refs_under_other_names", "backends_of", "other_names", "record_backend_names"]

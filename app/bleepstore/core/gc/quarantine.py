@@ -29,7 +29,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from itertools import chain, islice
 from typing import Final, NamedTuple
 
-from bleepstore.core.clock.store_clock import Moment
+from bleepstore.core.clock.moment import Moment
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef

@@ -5,7 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
-from bleepstore.core.clock.store_clock import LAG_MAX_MS, Moment
+from bleepstore.core.clock.moment import Moment
+from bleepstore.core.clock.store_clock import LAG_MAX_MS
 from bleepstore.core.feed.describe import op_id
 from bleepstore.core.gc.delete_guard import DeleteGuard
 from bleepstore.core.gc.garbage import BATCH_MAX_S, BATCH_ROWS_MAX, has_parts_on, rows_older_than

@@ -16,7 +16,7 @@ from functools import partial
 from typing import Unpack
 
 from bleepstore.core.background import Background, Options, Step
-from bleepstore.core.clock.store_clock import Moment
+from bleepstore.core.clock.moment import Moment
 from bleepstore.core.gc.delete_guard import DeleteGuard, backends_of
 from bleepstore.core.gc.garbage import GarbageCollector
 from bleepstore.core.gc.orphans import OrphanScanner, record_backend_names

@@ -16,7 +16,7 @@ from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities import sessions
-from bleepstore.core.identities.records import BUILT_IN, Records
+from bleepstore.core.identities.records import Records
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.core.identities.sessions import Session, Ties
 from bleepstore.domain.dates import iso_date
@@ -429,6 +429,3 @@ def _federated(principal: Principal, name: str) -> Principal:
     }
     arn = f"{SESSION_ARN_PREFIX}federated-user/{name}"
     return replace(principal, name=name, is_root=False, member=replace(identity, arn=arn, user="", values=own))
-
-
-__all__ = ["BUILT_IN", "Identities", "OpenId", "tag_values"]

@@ -6,7 +6,8 @@ from dataclasses import replace
 from typing import Final
 
 from bleepstore.core.identities.attachments import checked
-from bleepstore.core.identities.directory import BUILT_IN, Identities
+from bleepstore.core.identities.directory import Identities
+from bleepstore.core.identities.records import BUILT_IN
 from bleepstore.core.identities.transaction import NAME_MAX_CHARS, IdentityTransaction, change
 from bleepstore.domain.identities import (
     AccessKey,

@@ -131,19 +131,3 @@ def evaluate_bucket(
     """Evaluate the rules for every version in a bucket, in ascending key order and newest first within a key."""
     for _, same_key in groupby(iterate.versions_of(metadata, bucket, prefix), key=lambda version: version.key):
         yield from evaluate(rules, same_key, day_ms)
-
-
-__all__ = [
-    "DOCUMENT",
-    "Evaluation",
-    "LifecycleReport",
-    "upload_expiration",
-    "configuration",
-    "delete_configuration",
-    "expiration",
-    "evaluate",
-    "evaluate_bucket",
-    "put_configuration",
-    "versions_of",
-    "written_here_ms",
-]

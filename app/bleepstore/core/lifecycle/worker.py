@@ -160,6 +160,3 @@ def _paged(read: Callable[[str, int], Sequence[str]]) -> Iterator[str]:
     while names := read(after, BUCKETS_PAGE):
         yield from names
         after = names[-1]
-
-
-__all__ = ["LifecycleReport", "LifecycleRunner"]

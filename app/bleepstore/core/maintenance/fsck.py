@@ -18,7 +18,8 @@ from itertools import islice
 from bleepstore import runtime
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.gc import quarantine
-from bleepstore.core.gc.orphans import backends_of, bare_ref, other_names, refs_under_other_names
+from bleepstore.core.gc.delete_guard import backends_of
+from bleepstore.core.gc.orphans import bare_ref, other_names, refs_under_other_names
 from bleepstore.core.integrity.expected import ExpectedContent, expected_of
 from bleepstore.core.maintenance import fsck_blobs
 from bleepstore.core.maintenance.fsck_blobs import Problem

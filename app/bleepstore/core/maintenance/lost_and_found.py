@@ -18,7 +18,8 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket
 from bleepstore.core.gc import quarantine
-from bleepstore.core.gc.orphans import backends_of, bare_ref, other_names, refs_under_other_names
+from bleepstore.core.gc.delete_guard import backends_of
+from bleepstore.core.gc.orphans import bare_ref, other_names, refs_under_other_names
 from bleepstore.core.objects import read
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from bleepstore.domain.names import ACCOUNT_ID, shown
-from bleepstore.domain.policy.conditions import Condition, Malformed
+from bleepstore.domain.policy.conditions import Malformed
 from bleepstore.domain.policy.model import PROVIDER, Policy, Principals
 from bleepstore.domain.policy.parser import EVERYBODY, Checks, PolicyCache, Reader, check_syntax, either
 from bleepstore.domain.policy.patterns import Pattern
@@ -179,9 +179,3 @@ def built_in() -> Iterator[tuple[str, str, str]]:
     yield "AmazonS3ReadOnlyAccess", "Read everything in all buckets", text((["s3:Get*", "s3:List*"], "*"))
     yield "IAMFullAccess", "Everything with users, groups, roles and policies", text((["iam:*"], "*"))
     yield "IAMReadOnlyAccess", "Read users, groups, roles and policies", text((["iam:Get*", "iam:List*"], "*"))
-
-
-__all__ = [
-    "Condition", "Policy", "allows_only_sts", "built_in", "check",
-    "check_trust", "load", "load_trust", "other_accounts", "size_chars",
-]  # fmt: skip

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from bleepstore import runtime
 from bleepstore.core.background import BACKOFF_MIN_S, Background, Step, StepObserver
-from bleepstore.core.clock.store_clock import Moment
+from bleepstore.core.clock.moment import Moment
 from bleepstore.core.leases import HeartbeatLease, renewing
 from bleepstore.core.store import Store
 from bleepstore.domain.batch import ENDING, RUNNABLE, UNPREPARED, Counts, Failure, Job, JobFailed, JobStatus

@@ -17,6 +17,7 @@ from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.objects.versions import owner_id
 from bleepstore.core.store import Store
 from bleepstore.domain.acl import Acl, GranteeType, private
+from bleepstore.domain.config.lifecycle import DOCUMENT as LIFECYCLE_DOCUMENT
 from bleepstore.domain.config.reports import OPTIONAL_FIELDS, Configuration
 from bleepstore.domain.encryption import BUCKET_KEY, SSE_C, SSE_KMS, SSE_S3
 from bleepstore.domain.types import NULL_VERSION, Bucket, Version
@@ -69,7 +70,7 @@ def columns_of(store: Store, bucket: Bucket, configuration: Configuration) -> li
 
 def _readers(store: Store, bucket: Bucket) -> dict[str, tuple[Type, Callable[[Version], Any]]]:
     unencrypted = "SSE-S3" if store.encrypted_at_rest else "NOT-SSE"
-    has_acls, has_rules, pace = not is_enforced(bucket), lifecycle.DOCUMENT in bucket.documents, runtime.Yielder()
+    has_acls, has_rules, pace = not is_enforced(bucket), LIFECYCLE_DOCUMENT in bucket.documents, runtime.Yielder()
 
     def acl(version: Version) -> str:
         return _encoded_acl(version.owner_id, version.acl) if has_acls else _encoded_acl(bucket.owner_id, None)

@@ -27,7 +27,6 @@ from bleepstore.observe.metrics.instruments import (
 )
 from bleepstore.observe.metrics.mmap_values import MmapValues
 from bleepstore.observe.metrics.requests import RequestCounts
-from bleepstore.observe.metrics.worker_files import LiveWorker, live_workers
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -219,6 +218,3 @@ def setup(config: Config) -> None:
     for name in ("PROMETHEUS_MULTIPROC_DIR", "prometheus_multiproc_dir"):
         os.environ.pop(name, None)
     worker_files.setup(is_on=config.observability.metrics)
-
-
-__all__ = ["LiveWorker", "Metrics", "NoMetrics", "for_config", "live_workers", "setup"]

@@ -7,6 +7,7 @@ import re
 from urllib.parse import quote
 
 from bleepstore.core.lifecycle import rules as lifecycle
+from bleepstore.domain.config.lifecycle import DOCUMENT as LIFECYCLE_DOCUMENT
 from bleepstore.domain.dates import http_date
 from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, NoSuchKey, NoSuchVersion
 from bleepstore.domain.types import Tags, Upload, Version, Versioning
@@ -55,7 +56,7 @@ def version_header(request: S3Request, version: Version) -> list[tuple[str, str]
 
 def expiration_header(request: S3Request, size_bytes: int, tags: Tags, modified_ms: int) -> list[tuple[str, str]]:
     """Return the `x-amz-expiration` header for a current object, or no header if no lifecycle rule will expire it."""
-    if lifecycle.DOCUMENT not in request.bucket.documents:
+    if LIFECYCLE_DOCUMENT not in request.bucket.documents:
         return []
     verdict = lifecycle.expiration(request.store, request.bucket, request.key, size_bytes, tags, modified_ms)
     if verdict is None:

@@ -16,6 +16,7 @@ from bleepstore.core import lookup
 from bleepstore.core.buckets import website
 from bleepstore.core.store import Store
 from bleepstore.domain.config import cors
+from bleepstore.domain.config.access_logs import DOCUMENT as LOGGING_DOCUMENT
 from bleepstore.domain.config.names import METRICS
 from bleepstore.domain.config.website import Configuration, Redirect, RequestedUrl, location
 from bleepstore.domain.errors import (
@@ -33,7 +34,7 @@ from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.domain.types import Bucket, FileSpan
 from bleepstore.s3 import access_logs, request_filters
 from bleepstore.s3.access.authorize import authorise
-from bleepstore.s3.outcome import Counts, HandledOutcome, Recorder, RequestTracker
+from bleepstore.s3.outcome import PLAIN, Counts, HandledOutcome, Protocols, Recorder, RequestTracker
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.response import VARY, SentBody, start_line
 from bleepstore.s3.routing.service_paths import LISTENER, WEBSITE
@@ -70,7 +71,7 @@ class _Visit:
     headers: Headers
     visited: RequestedUrl
     outcome: HandledOutcome
-    protocols: access_logs.Protocols
+    protocols: Protocols
     is_secure: bool
 
 
@@ -152,7 +153,7 @@ class Websites:
         key = outcome.key = target.key or ""
         scheme = "https" if is_secure else "http"
         visited = RequestedUrl(scheme, environ.get("HTTP_HOST", ""), key, environ.get("QUERY_STRING", ""))
-        protocols = environ.get("bleepstore.protocols", access_logs.PLAIN[1])
+        protocols = environ.get("bleepstore.protocols", PLAIN[1])
         visit = _Visit(
             raw_target, target.raw_path, environ["bleepstore.fields"], visited, outcome, protocols, is_secure
         )
@@ -170,7 +171,7 @@ class Websites:
         return response
 
     def _observe(self, visit: _Visit, bucket: Bucket, request: S3Request | None = None) -> None:
-        if access_logs.DOCUMENT in bucket.documents:
+        if LOGGING_DOCUMENT in bucket.documents:
             visit.outcome.access_log = access_logs.describe(
                 bucket, visit.raw_target, visit.headers, self._store, request, visit.protocols
             )

@@ -19,8 +19,6 @@ from bleepstore.storage.peers.errors import ErrorClasses, PeerRejected, PeerUnav
 from bleepstore.storage.peers.handshake import Identity
 from bleepstore.storage.peers.wire import BadMessage, Chunk, Fields, Wire
 
-__all__ = ["Channel", "Identity", "Peer", "PeerRejected", "PeerUnavailable"]
-
 SILENCE_MAX_S: Final = 2.0  # a node that works on a request sends heartbeats more often than this
 CALL_MAX_S: Final = 30.0
 IDLE_MAX_S: Final = 60.0  # shorter than the server's limit, so that the server rarely closes a connection first

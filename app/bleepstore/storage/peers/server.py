@@ -25,8 +25,6 @@ from bleepstore.storage.peers.errors import ErrorClasses, PeerRejected, UnknownR
 from bleepstore.storage.peers.handshake import Identity
 from bleepstore.storage.peers.wire import BadMessage, Chunk, Fields, Wire
 
-__all__ = ["Identity", "PeerServer", "Session"]
-
 CONNECTIONS_MAX: Final = 2_048
 HANDSHAKES_MAX: Final = 256  # connections that have not authenticated yet; a further one displaces the oldest
 HANDSHAKE_MAX_S: Final = 5.0

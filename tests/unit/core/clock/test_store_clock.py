@@ -8,18 +8,8 @@ from collections.abc import Callable
 import pytest
 
 from bleepstore.core.clock import store_clock
-from bleepstore.core.clock.store_clock import (
-    NOTE,
-    SPANS_MAX,
-    Moment,
-    Reading,
-    Span,
-    State,
-    StoreClock,
-    advanced,
-    dumped,
-    loaded,
-)
+from bleepstore.core.clock.moment import Moment, Span
+from bleepstore.core.clock.store_clock import NOTE, SPANS_MAX, Reading, State, StoreClock, advanced, dumped, loaded
 from bleepstore.core.gc.sweep import LEASE, Sweeper
 from bleepstore.core.leases import LEASE_TTL_MS
 from bleepstore.domain.errors import SlowDown

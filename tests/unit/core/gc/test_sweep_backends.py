@@ -13,11 +13,12 @@ import pytest
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.maintenance.fsck import Severity, fsck
-from bleepstore.core.placement import MAIN, Placement, Rule
+from bleepstore.core.placement import Placement, Rule
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Content, Health
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.storage.base import MAIN
 from bleepstore.storage.memory.backend import MemoryStorage
 from bleepstore.storage.multi import MultiBackend
 from tests.contract.storage_contract import put

@@ -15,13 +15,13 @@ from bleepstore.core.maintenance.move_copy import SURE_S
 from bleepstore.core.objects import copies
 from bleepstore.core.objects.read import open_content
 from bleepstore.core.objects.write import NewObject
-from bleepstore.core.placement import MAIN, Placement, Rule
+from bleepstore.core.placement import Placement, Rule
 from bleepstore.core.store import Limits, Store
 from bleepstore.domain.errors import BlobMissing, InternalError, NoSuchBucket, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Content, NewBucket, NewVersion, Version, Versioning, VersionQuery
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
-from bleepstore.storage.base import ObjectStorage, name_in
+from bleepstore.storage.base import MAIN, ObjectStorage, name_in
 from bleepstore.storage.memory.backend import MemoryStorage, MemoryWriter
 from bleepstore.storage.multi import MultiBackend
 from tests.contract.storage_contract import put, read_all

@@ -10,7 +10,7 @@ from itertools import count
 
 import pytest
 
-from bleepstore.backup.export.importer import ImportRefused
+from bleepstore.backup.export.file_reader import ImportRefused
 from bleepstore.domain.errors import MetadataTooLarge
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.engines import dynamodb as engine, dynamodb_guards as guards
