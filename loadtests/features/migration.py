@@ -21,7 +21,7 @@ from contextlib import closing, contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
-from bleepstore.replication.client import Client
+from bleepstore.s3_client.client import Client
 from loadtests.support import peers
 from loadtests.support.prepare import Signer
 from tests.migration.sides import keys_of, put_parts

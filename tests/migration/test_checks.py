@@ -14,8 +14,8 @@ from bleepstore.cli.migrate.service import Service
 from bleepstore.cli.migrate.transfer import BUFFERED_MAX_BYTES, Transfer
 from bleepstore.cli.migrate.versions import read_stored
 from bleepstore.config import ConfigError
-from bleepstore.replication.client import Client
-from bleepstore.replication.destination import Rejected
+from bleepstore.s3_client.client import Client
+from bleepstore.s3_client.errors import Rejected
 from loadtests.support import peers
 from tests.migration.sides import client_of, migrate, put_parts, refusal, rewrite
 from tests.migration.test_later_runs import destination

@@ -13,7 +13,7 @@ import pytest
 from bleepstore.cli.migrate import inventory
 from bleepstore.cli.migrate.report import Report
 from bleepstore.cli.migrate.service import Service
-from bleepstore.replication.client import Client
+from bleepstore.s3_client.client import Client
 from loadtests.support import peers
 from tests.migration.sides import client_of, migrate, noted, put_parts, refusal, rewrite
 from tests.support.comparer import assert_alike

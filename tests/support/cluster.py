@@ -26,8 +26,9 @@ from botocore.exceptions import ClientError
 from bleepstore import managed_rqlite
 from bleepstore.cluster import hello, state
 from bleepstore.cluster.hello import Hello
-from bleepstore.cluster.voters.rqlite_api import RaftMember, RqliteApi
+from bleepstore.cluster.voters.rqlite_api import RqliteApi
 from bleepstore.config import Config, load_config
+from bleepstore.metadata.rqlite_http import RaftMember
 from bleepstore.storage.peers import credentials
 from bleepstore.storage.peers.errors import PeerUnavailable
 from tests.support import process_tree

@@ -68,13 +68,15 @@ def sign_headers(
     signed = tuple(sorted(values))
     key = signing_key(credential.secret_key, scope.date, region, service)
     path, query = canonical_path(parts.path), canonical_query(query_pairs(parts.query))
-    signature = _signature(key, timestamp, scope, canonical_request(method, path, query, values, signed, payload_hash))
-    authorization = (
-        f"{ALGORITHM} Credential={scope.access_key}/{scope.text}, "
-        f"SignedHeaders={';'.join(signed)}, Signature={signature}"
-    )
-    sent.append(("authorization", authorization))
-    return Signed(sent, ChunkSigner(key, timestamp, scope.text, signature))
+    request = canonical_request(method, path, query, values, signed, payload_hash)
+    header, signature = authorization(key, timestamp, scope, signed, request)
+    return Signed([*sent, ("authorization", header)], ChunkSigner(key, timestamp, scope.text, signature))
+
+
+def authorization(key: bytes, timestamp: str, scope: Scope, signed: Sequence[str], request: bytes) -> tuple[str, str]:
+    """Return the Authorization header for a canonical request, and the signature in it."""
+    signature, credential = _signature(key, timestamp, scope, request), f"{scope.access_key}/{scope.text}"
+    return f"{ALGORITHM} Credential={credential}, SignedHeaders={';'.join(signed)}, Signature={signature}", signature
 
 
 def presign(

@@ -6,6 +6,8 @@ import http.client
 import sys
 from typing import TYPE_CHECKING
 
+from bleepstore.util.tls_client import tls_context
+
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
@@ -52,6 +54,6 @@ def _connection(host: str, port: int, *, is_secure: bool) -> http.client.HTTPCon
     import ssl
 
     # Skip verification: the certificate does not cover this address, and the request contains no secrets.
-    context = ssl.create_default_context()
+    context = tls_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     return http.client.HTTPSConnection(host, port, timeout=TIMEOUT_S, context=context)

@@ -9,7 +9,9 @@ import ssl
 from typing import Any, Final
 
 from bleepstore.config import ConfigError
+from bleepstore.util.http_client import open_socket
 from bleepstore.util.text_files import plain_path
+from bleepstore.util.tls_client import tls_context
 
 _PEM: Final = re.compile(rb"-----BEGIN CERTIFICATE-----(.*?)-----END", re.DOTALL)
 
@@ -17,7 +19,7 @@ _PEM: Final = re.compile(rb"-----BEGIN CERTIFICATE-----(.*?)-----END", re.DOTALL
 def trusting(cert_file: str) -> ssl.SSLContext:
     """Return a context for blocking sockets that trusts this file, or else the system's CAs. Raises: ConfigError."""
     if not cert_file:
-        return ssl.create_default_context()
+        return tls_context()
     context = _PinningContext(ssl.PROTOCOL_TLS_CLIENT)
     try:
         with plain_path(cert_file) as path:
@@ -35,7 +37,7 @@ class _PinningContext(ssl.SSLContext):
     """
 
     def trust(self, path: str) -> None:
-        self._by_name = ssl.create_default_context(cafile=path)
+        self._by_name = tls_context(path)
         self._by_name.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         self.load_verify_locations(path)
         self.verify_flags, self.check_hostname = self._by_name.verify_flags, False
@@ -49,6 +51,4 @@ class _PinningContext(ssl.SSLContext):
             return secured
         # Python can check a name only during a handshake, so connect again. No request has been sent yet.
         secured.close()
-        sock = socket.create_connection(address, timeout_s)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        return self._by_name.wrap_socket(sock, *args, **options)
+        return self._by_name.wrap_socket(open_socket(address, timeout_s), *args, **options)

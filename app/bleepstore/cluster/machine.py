@@ -18,9 +18,9 @@ from bleepstore.cluster.voters import rqlited, voter_reports
 from bleepstore.cluster.voters.joining import Joiner
 from bleepstore.cluster.voters.repair import CheckedProcess
 from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
-from bleepstore.cluster.voters.rqlite_api import RaftMember
 from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.kinds import host_and_port
+from bleepstore.metadata.rqlite_http import RaftMember
 from bleepstore.storage.erasure.background import run_all
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.handshake import Identity

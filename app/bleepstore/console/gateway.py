@@ -10,7 +10,6 @@ import hashlib
 import json
 import time
 from collections.abc import Callable, Mapping
-from contextlib import closing
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple, TypeVar
 from urllib.parse import quote, urlencode
@@ -24,16 +23,18 @@ from bleepstore.auth.signing import sign_headers
 from bleepstore.console import xml
 from bleepstore.console.context import region, services, visitor
 from bleepstore.console.errors import Failure
+from bleepstore.s3 import internal_client
+from bleepstore.s3.internal_client import Refused, Stream
 from bleepstore.s3.outcome import PLAIN
 from bleepstore.s3.parsing.body import Wire
 from bleepstore.s3.parsing.unhashed_body import ReceivedBody
 from bleepstore.s3.request import Headers, S3Request, S3Response
-from bleepstore.s3.response import SentBody, start_line
 from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.s3.routing.router import level_of
 from bleepstore.s3.routing.rule import Needs, Rule
 from bleepstore.s3.routing.service_paths import ADMIN, LISTENER
 from bleepstore.s3.routing.target import parse_target
+from bleepstore.util import xml_reader
 
 HOST: Final = "console"  # without a dot, so that it can never name a bucket or a website
 _PASSED_ON: Final = ("user-agent", "x-forwarded-for", "x-forwarded-proto")
@@ -42,34 +43,26 @@ T = TypeVar("T")
 Fields = Mapping[str, str | None]  # query parameters or headers; those that are None are left out
 
 
-class Stream(NamedTuple):
-    """A successful S3 response, with header names in lower case. The receiver must close `body`."""
-
-    status: int
-    headers: dict[str, str]
-    body: SentBody
-
-
 class Reply(NamedTuple):
     headers: dict[str, str]
     content: bytes
 
     @property
     def document(self) -> xml.Element:
-        return xml.parse(self.content)
+        return xml_reader.parse(self.content, is_lenient=True)
 
 
 def target(bucket: str = "", key: str | None = None, query: Fields | None = None) -> str:
     """Return the path and query of an S3 request."""
     if key == "":  # the request would apply to the bucket
         raise Failure("The object has no name.")
-    return f"/{quote(bucket, safe='')}{'' if key is None else f'/{quote(key)}'}{_query(query)}"
+    return internal_client.target(bucket, key, _query(query).removeprefix("?"))
 
 
 def s3(method: str, path: str, body: bytes | xml.Element | Wire = b"", headers: Fields | None = None) -> Reply:
     """Send a request to the S3 port's APIs, and read the whole response. Raises: Failure."""
     found = stream(method, path, body, headers)
-    return Reply(found.headers, _read(found.body))
+    return Reply(found.headers, found.read())
 
 
 def stream(method: str, path: str, body: bytes | xml.Element | Wire = b"", headers: Fields | None = None) -> Stream:
@@ -92,7 +85,7 @@ def run(operation: str, action: str, path: str, view: Callable[[S3Request], T]) 
     parsed, query = parse_target(path, HOST, ())
     needs = Needs.NOTHING if parsed.bucket is None else Needs.BUCKET
     rule = Rule(operation, "GET", level_of(parsed), action, respond, "", needs, frozenset(query), judges=not action)
-    _read(_handle(_signed("GET", path, b"", {}), Routed(parsed, query, rule)).body)
+    _handle(_signed("GET", path, b"", {}), Routed(parsed, query, rule)).read()
     return results[0]
 
 
@@ -122,7 +115,7 @@ def iam(action: str, version: str = "2010-05-08", **parameters: object) -> xml.E
     """Call an action of IAM or, before the login and with that API's version, of STS. Raises: Failure."""
     form = urlencode({"Action": action, "Version": version, **parameters}).encode()
     incoming = _signed("POST", "/", form, {"content-type": "application/x-www-form-urlencoded"}, "iam")
-    return xml.parse(_read(_handle(incoming, None).body))
+    return xml_reader.parse(_handle(incoming, None).read(), is_lenient=True)
 
 
 def _query(fields: Fields | None) -> str:
@@ -152,17 +145,10 @@ def _signed(method: str, path: str, body: bytes | Wire, fields: Fields, service:
 
 
 def _handle(incoming: Incoming, routed: Routed | None) -> Stream:
-    response, tracker = services().pipeline.handle(incoming, routed)
-    body, status = SentBody(response, tracker, tracker.begin), response.status
-    if status < 400:
-        return Stream(status, {name.lower(): value for name, value in start_line(response)[1]}, body)
-    error = xml.parse(_read(body) or b"<Error/>")  # a response to HEAD has no body
-    message = error.findtext(".//Message") or HTTPStatus(status).phrase
-    if message in ("Access Denied", "Forbidden"):
-        message = "Your permissions do not allow this."
-    raise Failure(message, status, error.findtext(".//Code", ""), error.findtext("Key", ""))
-
-
-def _read(body: SentBody) -> bytes:
-    with closing(body):
-        return b"".join(body)
+    try:
+        return internal_client.send(services().pipeline, incoming, routed)
+    except Refused as error:
+        message = error.reason or HTTPStatus(error.status).phrase
+        if message in ("Access Denied", "Forbidden"):
+            message = "Your permissions do not allow this."
+        raise Failure(message, error.status, error.code, error.key) from None

@@ -1,4 +1,4 @@
-"""Builds the XML of the console's S3 requests, and parses the server's own responses."""
+"""Builds the XML of the console's S3 requests."""
 
 from __future__ import annotations
 
@@ -10,15 +10,6 @@ from bleepstore.console.errors import Failure
 from bleepstore.runtime import paced
 
 Element: TypeAlias = etree._Element
-
-
-def parse(document: bytes) -> Element:
-    """Return the root element, without namespaces. S3 may quote keys with characters that XML forbids."""
-    root = etree.fromstring(document, etree.XMLParser(recover=True, resolve_entities=False))
-    for each in root.iter("*"):
-        each.tag = etree.QName(each).localname
-    etree.cleanup_namespaces(root)
-    return root
 
 
 def build(name: str, /, **children: object) -> Element:

@@ -32,7 +32,7 @@ async def list_buckets(call: Call, request: pb.ListBucketsRequest) -> pb.ListBuc
     return pb.ListBucketsResponse(
         buckets=[
             pb.ListBucketsResponse.Bucket(name=text_in(each, "Name"), created=time_in(each, "CreationDate"))
-            for each in page.iter("{*}Bucket")
+            for each in page.iter("Bucket")
         ],
         next_continuation_token=text_in(page, "ContinuationToken"),
     )
@@ -58,8 +58,8 @@ async def list_objects(call: Call, request: pb.ListObjectsRequest) -> pb.ListObj
                 last_modified=time_in(each, "LastModified"),
                 storage_class=text_in(each, "StorageClass"),
             )
-            for each in page.iter("{*}Contents")
+            for each in page.iter("Contents")
         ],
-        common_prefixes=[unquote_plus(text_in(each, "Prefix")) for each in page.iter("{*}CommonPrefixes")],
+        common_prefixes=[unquote_plus(text_in(each, "Prefix")) for each in page.iter("CommonPrefixes")],
         next_continuation_token=text_in(page, "NextContinuationToken"),
     )

@@ -31,6 +31,7 @@ from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.grpc_api.errors import Rejected
 from bleepstore.grpc_api.relay import HOST, Body, Exchange
 from bleepstore.grpc_api.settings import Settings
+from bleepstore.util import xml_reader
 
 DOCUMENT_MAX_BYTES: Final = 16 << 20  # more than the longest page of a listing
 
@@ -146,7 +147,7 @@ def credential_in(metadata: Mapping[str, str], address: str, *, is_secure: bool)
 
 
 async def read_document(exchange: Exchange) -> etree._Element:
-    return etree.fromstring(await exchange.read(DOCUMENT_MAX_BYTES))
+    return xml_reader.parse(await exchange.read(DOCUMENT_MAX_BYTES))
 
 
 def _headers_in(metadata: Iterable[tuple[str, str | bytes]]) -> Iterable[tuple[str, str]]:
@@ -173,6 +174,5 @@ async def _rejection(exchange: Exchange) -> Rejected:
     if not body:  # a response to HEAD; it lacks the header if the HTTP parser has rejected the request
         code, _, message = exchange.headers.get(ERROR_HEADER, "BadRequest The request is too large.").partition(" ")
         return Rejected(exchange.status, code, unquote(message))
-    document = etree.fromstring(body, etree.XMLParser(recover=True))  # a key may have characters that XML forbids
-    message, key = document.findtext("Message", ""), document.findtext("Key")
-    return Rejected(exchange.status, document.findtext("Code", ""), f"{message} Key: {key}" if key else message)
+    code, message, key = (xml_reader.text(body, name) for name in ("Code", "Message", "Key"))
+    return Rejected(exchange.status, code, f"{message} Key: {key}" if key else message)

@@ -97,7 +97,7 @@ def checksum_in(headers: Mapping[str, str]) -> pb.Checksum | None:
 
 
 def text_in(element: etree._Element, name: str) -> str:
-    return element.findtext(f"{{*}}{name}") or ""
+    return element.findtext(name, "")
 
 
 def time_in(element: etree._Element, name: str) -> datetime:

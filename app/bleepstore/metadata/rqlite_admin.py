@@ -13,7 +13,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, BinaryIO, Final
 
 from bleepstore.metadata.base import MetadataUnavailable
-from bleepstore.util.http_client import Dialer
+from bleepstore.metadata.rqlite_http import (
+    Dialer,
+    leader_in,
+)
 
 if TYPE_CHECKING:
     from bleepstore.config.metadata import Raft
@@ -65,13 +68,13 @@ class RqliteAdmin:
         reason = "no node knows a leader"
         for url in settings.urls:
             try:
-                members = cls(settings, url)._json("GET", "/nodes?ver=2&timeout=1s", b"", STATUS_MAX_S)["nodes"]
+                reply = _beginning(cls(settings, url)._request("GET", "/nodes?ver=2&timeout=1s", b"", STATUS_MAX_S))
+                if leader := leader_in(reply):
+                    return cls(settings, leader)
             except MetadataUnavailable as error:
                 reason = error.advice
-                continue
-            for member in members or ():
-                if member.get("leader") and member.get("api_addr"):
-                    return cls(settings, member["api_addr"])
+            except OSError as error:
+                reason = f"{url}: {error}"
         raise MetadataUnavailable(f"rqlite's leader cannot be found: {reason}")
 
     def stats(self) -> RaftStats:

@@ -5,6 +5,6 @@
 * `watcher` starts a scan when the destination may have lost replicas, and retries FAILED versions.
 * `sender` decides what to send, with the help of `comparison`, and records the outcome with the version.
 * `destination` is what a sender writes to: a bucket of this store (`local`), of another BleepStore (`remote`), or of any
-  other service (`ordinary`). `client` sends the requests.
+  other service (`ordinary`). The package `s3_client` sends the requests.
 * `progress` stores a destination's counters, and `status` reports them with the lag.
 """

@@ -1,4 +1,4 @@
-"""The interface of a bucket that receives replicas, and the two ways in which a request to it can fail."""
+"""The interface of a bucket that receives replicas."""
 
 from __future__ import annotations
 
@@ -7,28 +7,11 @@ from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 
 from bleepstore.domain.config.replication import Rule
-from bleepstore.domain.errors import InvalidRequest, ServiceUnavailable
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import Tags, Version
+from bleepstore.s3_client.errors import Rejected
 
 SUBJECTS: Final = ("tags", "acl", "retention", "legal_hold")  # what can change in a stored version
-
-
-class Unavailable(ServiceUnavailable):
-    """The destination accepts nothing at the moment. The message does not contain its address."""
-
-
-class Rejected(InvalidRequest):
-    """A request was refused. `answer` is the service's HTTP status, or 0 if the refusal is this server's own."""
-
-    def __init__(
-        self, reason: str, answer: int = 0, remote_code: str = "", region: str = "", *, is_marker: bool = False
-    ) -> None:
-        super().__init__(reason)
-        self.answer = answer
-        self.remote_code = remote_code
-        self.region = region  # the bucket's region, if the service named it
-        self.is_marker = is_marker  # the request named a delete marker
 
 
 class Unfit(Rejected):

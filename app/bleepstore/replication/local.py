@@ -20,7 +20,8 @@ from bleepstore.domain.errors import NoSuchBucket, QuotaExceeded
 from bleepstore.domain.types import Bucket, NewVersion, Tags, Version, Versioning
 from bleepstore.replication.comparison import metadata_of
 from bleepstore.replication.config import local_id
-from bleepstore.replication.destination import Destination, Found, Rejected, Unavailable, lock_for
+from bleepstore.replication.destination import Destination, Found, lock_for
+from bleepstore.s3_client.errors import Rejected, Unavailable
 
 
 class LocalBucket(Destination):

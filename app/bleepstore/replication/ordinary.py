@@ -17,9 +17,10 @@ from bleepstore.domain.names import is_seed_id
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import NULL_VERSION, Version
 from bleepstore.replication import comparison, headers, pieces
-from bleepstore.replication.client import Pairs
-from bleepstore.replication.destination import Found, Rejected, Unfit, lock_for
+from bleepstore.replication.destination import Found, Unfit, lock_for
 from bleepstore.replication.remote import NO_ACLS, VERSION_ID, RemoteBucket, element
+from bleepstore.s3_client.client import Pairs
+from bleepstore.s3_client.errors import Rejected
 
 _NO_VERSIONS: Final = "the destination keeps no versions of this key"
 

@@ -18,7 +18,7 @@ from bleepstore.domain import multipart
 from bleepstore.domain.encryption import CRC, SSE_C, Seal, sealed_bytes
 from bleepstore.domain.errors import BlobMissing
 from bleepstore.domain.types import Checksum, Content, Part, Version
-from bleepstore.replication.client import Stream
+from bleepstore.s3_client.client import Stream
 
 BUFFERED_MAX_BYTES: Final = 256 << 10  # a longer body is read while it is sent
 RECUT_MIN_BYTES: Final = 16 << 20  # the size of the parts into which an object is cut anew

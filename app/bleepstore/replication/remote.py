@@ -21,10 +21,11 @@ from bleepstore.domain.errors import NoSuchUpload, S3Error
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import NULL_VERSION, Bucket, Tags, Version
 from bleepstore.replication import headers, pieces
-from bleepstore.replication.client import Client, Pairs, Response
-from bleepstore.replication.destination import Destination, Found, Rejected, Unavailable, lock_for
+from bleepstore.replication.destination import Destination, Found, lock_for
 from bleepstore.replication.headers import Headers
 from bleepstore.replication.pieces import Piece
+from bleepstore.s3_client.client import Client, Pairs, Response
+from bleepstore.s3_client.errors import Rejected, Unavailable
 
 PARTS_AT_ONCE: Final = 4
 VERSION_ID: Final = "x-amz-version-id"

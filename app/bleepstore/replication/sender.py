@@ -29,10 +29,11 @@ from bleepstore.domain.types import NULL_VERSION, REPLICA, Bucket, Content, Vers
 from bleepstore.domain.types.objects import ReplicationChange
 from bleepstore.metadata.base import OutcomeUnknown, attempts_at
 from bleepstore.replication import comparison, targets
-from bleepstore.replication.destination import Destination, Found, Rejected, Unavailable, Unfit
+from bleepstore.replication.destination import Destination, Found, Unfit
 from bleepstore.replication.local import LocalBucket
 from bleepstore.replication.ordinary import OrdinaryBucket
 from bleepstore.replication.remote import BleepStoreBucket
+from bleepstore.s3_client.errors import Rejected, Unavailable
 
 KEYS_AT_ONCE: Final = 32  # for each destination
 INTERNAL_ERRORS_MAX: Final = 5  # attempts for a version that gets the status 500, here or at the destination

@@ -22,9 +22,9 @@ from bleepstore.domain.names import broken_bucket_rule, new_op_id, shown
 from bleepstore.domain.types import Bucket
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata.base import attempts_at
-from bleepstore.replication.client import Client
-from bleepstore.replication.destination import Rejected, Unavailable
 from bleepstore.replication.remote import probe
+from bleepstore.s3_client.client import Client
+from bleepstore.s3_client.errors import Rejected, Unavailable
 
 DEFAULT_REGION: Final = "us-east-1"
 SECRET_MAX_CHARS: Final = 256

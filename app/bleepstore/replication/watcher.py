@@ -14,8 +14,9 @@ from bleepstore.domain.config.replication import Rule
 from bleepstore.domain.replication_state import COMPLETED
 from bleepstore.domain.types import VersionQuery
 from bleepstore.replication import scan, targets
-from bleepstore.replication.destination import Rejected, Unavailable
 from bleepstore.replication.sender import Sender
+from bleepstore.runtime.back_off import pause_after
+from bleepstore.s3_client.errors import Rejected, Unavailable
 
 CHECK_EVERY_S: Final = 30.0
 REFILL_PAUSE_MS: Final = 3_600_000  # in case something at the destination keeps deleting replicas
@@ -148,7 +149,8 @@ def next_retry_ms(watch: Watch) -> int:
     if last is None or last.ended_ms is None:
         return 0
     cost_s = max(last.checked // RETRY_VERSIONS_PER_S, last.counts.failed_bytes // RETRY_BYTES_PER_S)
-    return last.ended_ms + max(min(RETRY_PAUSE_MIN_MS << watch.failed_retries, RETRY_PAUSE_MAX_MS), cost_s * 1_000)
+    pause_ms = pause_after(watch.failed_retries + 1, RETRY_PAUSE_MIN_MS, RETRY_PAUSE_MAX_MS)
+    return last.ended_ms + max(pause_ms, cost_s * 1_000)
 
 
 def _without_scan_before(moment_ms: int, old: Progress) -> Progress:

@@ -8,7 +8,7 @@ if TYPE_CHECKING:
     import ssl
 
 
-def tls_context(ca_file: str, cert_file: str, key_file: str) -> ssl.SSLContext:
+def tls_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -> ssl.SSLContext:
     """Return a client context that trusts only `ca_file`, or the system's authorities if it is "". Raises: OSError."""
     import ssl
 

@@ -9,14 +9,14 @@ from contextlib import ExitStack, closing
 import pytest
 
 from bleepstore import runtime
-from bleepstore.config.state_file.bucket_settings import parse
 from bleepstore.core.replication_progress import Scan
 from bleepstore.domain.replication_state import COMPLETED, FAILED, PENDING, Copy
 from bleepstore.domain.types import Version
 from bleepstore.replication import targets
-from bleepstore.replication.destination import Unavailable
 from bleepstore.replication.sender import Sender
 from bleepstore.replication.watcher import CHECK_EVERY_S, EXPIRY_MIN_MS, REFILL_PAUSE_MS, Watcher
+from bleepstore.s3_client.errors import Unavailable
+from bleepstore.util.xml_reader import parse
 from tests.support.fault_proxy import ALWAYS, Action, Exchange, Fault, FaultProxy, answer, receive_body
 from tests.support.replication import ON, Service, Site, listing, rule, settings, versioned
 from tests.support.servers import boto_client

@@ -21,7 +21,7 @@ LAYERS = (
     ("domain",),
     ("config", "runtime"),
     ("observe", "metadata", "storage", "keys", "auth"),
-    ("managed_rqlite",),
+    ("managed_rqlite", "s3_client"),
     ("registry", "core"),
     ("events", "healing", "replication", "select"),
     ("backup",),

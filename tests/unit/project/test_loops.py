@@ -56,7 +56,6 @@ ENDS = {
         "metadata/engines/postgres_pool.close",
     ],
     "`Attempts.after` raises": ["storage/remote/download._read", "storage/remote/retry.run"],
-    "a destination that is silent for SILENCE_MAX_S is cut off": ["replication/client._patiently"],
     "WAIT_MAX_S passes": ["storage/remote/part_memory.take"],
 }
 

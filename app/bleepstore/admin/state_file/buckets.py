@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from bleepstore.admin.state_file.sections import Field, InvalidState, Omitted, Section, fixed_field, quota_field
 from bleepstore.admin.state_file.targets import REMOTE_TARGETS, has_stale_rules
-from bleepstore.admin.state_file.workspace import Pairs, Refused, Workspace
+from bleepstore.admin.state_file.workspace import Pairs, Workspace
 from bleepstore.auth.authz.resource import bucket_policy
 from bleepstore.config.state_file import bucket_settings
 from bleepstore.config.state_file.bucket_settings import SETTINGS, SMALL_OBJECTS, SMALL_OBJECTS_HEADER
@@ -23,6 +23,7 @@ from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
 from bleepstore.domain.identities import ROOT
 from bleepstore.domain.types import Bucket
 from bleepstore.runtime import offload_scan, paced
+from bleepstore.s3.internal_client import Refused
 
 _BLOCK: Final = "public_access_block"
 _RULE_IDS: Final = {"lifecycle": "ID", "replication": "ID", "notifications": "Id"}

@@ -6,10 +6,11 @@ import mimetypes
 from collections.abc import Collection
 from dataclasses import replace
 
-from bleepstore.admin.state_file.workspace import Refused, Workspace
+from bleepstore.admin.state_file.workspace import Workspace
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.names import new_seed_id
 from bleepstore.runtime import paced
+from bleepstore.s3.internal_client import Refused
 
 
 def missing(space: Workspace, bucket: str, keys: Collection[str]) -> list[str]:

@@ -17,8 +17,8 @@ from bleepstore.domain.identity_errors import DeleteConflict
 from bleepstore.events.notifications import config as notifications, targets
 from bleepstore.replication import targets as remote
 from bleepstore.replication.config import local_id
-from bleepstore.replication.destination import Unavailable
 from bleepstore.runtime import paced
+from bleepstore.s3_client.errors import Unavailable
 
 
 def has_stale_rules(space: Workspace, name: str) -> bool:

@@ -9,13 +9,12 @@ from functools import cached_property
 from urllib.parse import quote, urlencode
 
 from bleepstore.auth.disabled import DisabledAuthenticator
-from bleepstore.config.state_file.bucket_settings import parse
 from bleepstore.core.feed.state import FeedState
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.sealing_key import NOTE as IDENTITY_KEY, TARGETS_NOTE
 from bleepstore.core.iterate import bucket_names
 from bleepstore.core.store import KnownUsers, Store
-from bleepstore.domain.errors import NoSuchBucket, S3Error
+from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.identities import Actor, Kind
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.principals import Principal
@@ -25,12 +24,9 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 from bleepstore.runtime import Yielder, paced, yield_now
+from bleepstore.s3 import internal_client
 from bleepstore.s3.outcome import Recorder
-from bleepstore.s3.parsing.unhashed_body import ReceivedBody
 from bleepstore.s3.pipeline import Pipeline
-from bleepstore.s3.request import Headers
-from bleepstore.s3.response import SentBody
-from bleepstore.s3.routing.routed import Incoming
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.settings import Settings
 from bleepstore.s3.views import BLUEPRINTS
@@ -40,15 +36,6 @@ Pairs = Sequence[tuple[str, str]]
 
 def unrecorded(*_: object, **__: object) -> None:
     """Log nothing."""
-
-
-class Refused(S3Error):
-    """The error response to a request of `Workspace.s3`."""
-
-    def __init__(self, status: int, body: bytes) -> None:
-        error = parse(body)
-        super().__init__(error.findtext("Message", ""))
-        vars(self).update(status=status, code=error.findtext("Code", ""))
 
 
 @dataclass
@@ -71,16 +58,10 @@ class Workspace:
     ) -> tuple[dict[str, str], bytes]:
         """Pass a request to S3's views, and return the response's headers and body. Raises: Refused."""
         self._yielder.pause()
-        target = f"/{quote(bucket, safe='')}/{quote(key)}?{urlencode(query, quote_via=quote)}".rstrip("?")
-        incoming = Incoming(
-            method, target, Headers(list(headers)), ReceivedBody(None, body), self.by.remote_address, True
-        )
-        response, tracker = self._pipeline.handle(incoming)
-        with closing(SentBody(response, unrecorded if method == "GET" or self.is_rehearsal else tracker)) as chunks:
-            content = b"".join(chunks)
-        if response.status >= 400:
-            raise Refused(response.status, content)
-        return dict(response.headers), content
+        target = internal_client.target(bucket, key, urlencode(query, quote_via=quote))
+        incoming = internal_client.unsigned(method, target, headers, body, self.by.remote_address)
+        response = internal_client.send(self._pipeline, incoming, is_logged=method != "GET" and not self.is_rehearsal)
+        return response.headers, response.read()
 
     @contextmanager
     def rehearsal(self, users: Iterable[str]) -> Iterator[Workspace]:

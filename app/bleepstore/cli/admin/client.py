@@ -169,6 +169,3 @@ def _connection(url: str, cert_file: str) -> http.client.HTTPConnection:
     if parts.scheme == "http":
         return http.client.HTTPConnection(host, parts.port, timeout=TIMEOUT_S)
     return http.client.HTTPSConnection(host, parts.port, timeout=TIMEOUT_S, context=trusting(cert_file))
-
-
-__all__ = ["ENDPOINT_VARIABLE", "AdminClient", "AdminError", "trusting"]

@@ -35,7 +35,7 @@ from bleepstore.config.state_file.bucket_settings import SETTINGS
 from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import Entry
 from bleepstore.domain.errors import S3Error
-from bleepstore.replication.client import Client
+from bleepstore.s3_client.client import Client
 
 ADMIN_WAIT_MAX_S: Final = 3_600
 

@@ -16,7 +16,7 @@ from bleepstore.cli.migrate.service import Service
 from bleepstore.config import ConfigError
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.names import HOST_ID
-from bleepstore.replication.destination import Rejected, Unavailable
+from bleepstore.s3_client.errors import Rejected, Unavailable
 
 BUCKET_PAGES_MAX: Final = 1_000
 

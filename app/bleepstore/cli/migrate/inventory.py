@@ -27,7 +27,7 @@ from bleepstore.cli.migrate.versions import Listed
 from bleepstore.config import ConfigError
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.types import NULL_VERSION
-from bleepstore.replication.destination import Rejected
+from bleepstore.s3_client.errors import Rejected
 from bleepstore.util.text_files import read_text
 
 LARGE_PAGE_VERSIONS: Final = 30_000  # fits into a response even if the keys are as long as S3 allows

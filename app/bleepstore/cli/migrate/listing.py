@@ -14,10 +14,11 @@ from urllib.parse import parse_qsl, unquote_plus
 from bleepstore import runtime
 from bleepstore.cli.migrate.service import Service
 from bleepstore.cli.migrate.versions import CUSTOMER_KEY, Listed, Properties, encoded_tags
-from bleepstore.config.state_file.bucket_settings import Element, parse
+from bleepstore.config.state_file.bucket_settings import Element
 from bleepstore.replication import headers
-from bleepstore.replication.client import Pairs
-from bleepstore.replication.destination import Rejected
+from bleepstore.s3_client.client import Pairs
+from bleepstore.s3_client.errors import Rejected
+from bleepstore.util.xml_reader import parse
 
 POLL_S: Final = 0.01
 VERSIONS: Final = ("versions", "")

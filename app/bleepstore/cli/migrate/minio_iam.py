@@ -14,7 +14,7 @@ from bleepstore.config.state_file.schema import Entry, State
 from bleepstore.core.identities.records import BUILT_IN
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.identities import ROOT
-from bleepstore.replication.destination import Rejected
+from bleepstore.s3_client.errors import Rejected
 from bleepstore.util.text_files import TEXT_MAX_BYTES, read_bytes
 
 _FILES: Final = ("policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings")

@@ -30,9 +30,9 @@ from bleepstore.cli.migrate.versions import (
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.names import is_seed_id
 from bleepstore.domain.types import NULL_VERSION
-from bleepstore.replication.destination import Rejected, Unavailable
 from bleepstore.replication.headers import ENCRYPTION, exact_date
 from bleepstore.replication.remote import REPLICA
+from bleepstore.s3_client.errors import Rejected, Unavailable
 
 RELISTS_MAX: Final = 5  # of a key that changes while it is copied
 

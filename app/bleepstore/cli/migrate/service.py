@@ -5,16 +5,16 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable
-from contextlib import closing, suppress
+from contextlib import suppress
 from functools import cached_property, partial
 from typing import Final, TypeVar
 from urllib.parse import unquote
 
-from bleepstore import runtime
 from bleepstore.cli.trust import trusting
 from bleepstore.config import ConfigError
-from bleepstore.replication.client import Client, Pairs, Response
-from bleepstore.replication.destination import Rejected, Unavailable
+from bleepstore.runtime.back_off import retry
+from bleepstore.s3_client.client import Client, Pairs, Response
+from bleepstore.s3_client.errors import Rejected, Unavailable
 
 DOCUMENT_MAX_BYTES: Final = 64 << 20
 PAUSES_S: Final = (0.5, 2.0, 5.0, 10.0)  # between the attempts at a request
@@ -33,18 +33,16 @@ class TooLarge(Rejected):
 
 def patiently(call: Callable[[], T]) -> T:
     """Repeat a call while its failure may pass, unless an inner call has done so. Raises: Unavailable, Rejected."""
-    for pause_s in PAUSES_S:
-        try:
-            return call()
-        except (Unavailable, Rejected) as error:
-            if _REPEATED in getattr(error, "__notes__", ()) or (isinstance(error, Rejected) and error.answer != 500):
-                raise
-        runtime.sleep(pause_s)
     try:
-        return call()
+        return retry(call, (Unavailable, Rejected), PAUSES_S, only_if=_may_pass)
     except (Unavailable, Rejected) as error:
-        error.add_note(_REPEATED)
+        if _may_pass(error):
+            error.add_note(_REPEATED)
         raise
+
+
+def _may_pass(error: Exception) -> bool:
+    return _REPEATED not in getattr(error, "__notes__", ()) and (not isinstance(error, Rejected) or error.answer == 500)
 
 
 class Service:
@@ -128,13 +126,8 @@ class Service:
             url = f"https://s3.{error.region}.amazonaws.com" if _AWS.fullmatch(self.url) else self.url
             self.client = self.client.in_region(error.region, url)
             download = self.client.download(key, query, headers)
-        body = bytearray()
-        with closing(download):
-            for chunk in download:
-                body += chunk
-                if len(body) > max_bytes:
-                    raise TooLarge(f"a response of {self.title} is larger than {max_bytes} bytes")
-        return Response(200, download.headers, bytes(body))
+        reason = f"a response of {self.title} is larger than {max_bytes} bytes"
+        return download.whole(max_bytes, partial(TooLarge, reason))
 
 
 def open_source(given: str, cert_file: str) -> Service:

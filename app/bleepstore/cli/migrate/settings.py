@@ -19,8 +19,9 @@ from bleepstore.cli.migrate.service import Service
 from bleepstore.config.state_file import bucket_settings
 from bleepstore.config.state_file.schema import Entry, Invalid, Location, State, conformed, name_of
 from bleepstore.domain.config.names import MINIO_VERSIONING_ELEMENTS
-from bleepstore.replication.client import Pairs
-from bleepstore.replication.destination import Rejected
+from bleepstore.s3_client.client import Pairs
+from bleepstore.s3_client.errors import Rejected
+from bleepstore.util import xml_reader
 
 _NOUNS: Final = {"keys": "key", "users": "user", "groups": "group", "policies": "policy", "buckets": "bucket"}
 _CREATED: Final = "(created)"  # journalled before an identity is created
@@ -63,7 +64,7 @@ def read_bucket(source: Service, name: str, skipped: Collection[str], report: Re
 
 
 def _note_versioning_exceptions(document: bytes, bucket: str, report: Report) -> None:
-    for child in bucket_settings.parse(document).iterchildren(*MINIO_VERSIONING_ELEMENTS):
+    for child in xml_reader.parse(document).iterchildren(*MINIO_VERSIONING_ELEMENTS):
         value = (child.findtext("Prefix") or child.text or "").strip()
         if value not in ("", "false"):
             report.note(f"{child.tag} is left out, so all keys keep their versions here", f"bucket {bucket}: {value}")

@@ -22,10 +22,10 @@ from bleepstore.cli.migrate.versions import ACCEPT_GZIP, METADATA, Listed, read_
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES
 from bleepstore.domain import digests
 from bleepstore.domain.errors import S3Error
-from bleepstore.replication.client import Download, Pairs, Response, Stream
-from bleepstore.replication.destination import Rejected
 from bleepstore.replication.headers import ENCRYPTION, Headers, exact_date
 from bleepstore.replication.remote import PARTS_AT_ONCE, REPLICA, REPLICATING, completion
+from bleepstore.s3_client.client import Download, Pairs, Response, Stream
+from bleepstore.s3_client.errors import Rejected
 
 BUFFERED_MAX_BYTES: Final = 1 << 20  # a larger object is streamed
 PART_BYTES: Final = 1 << 30  # if the source does not tell the sizes of its parts

@@ -16,8 +16,8 @@ from bleepstore.domain.names import VERSION_TIME_DIGITS, has_version_time, is_ve
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import NULL_VERSION
 from bleepstore.replication import headers
-from bleepstore.replication.client import Response
-from bleepstore.replication.destination import Rejected
+from bleepstore.s3_client.client import Response
+from bleepstore.s3_client.errors import Rejected
 
 CUSTOMER_KEY: Final = "SSE-C"
 ACCEPT_GZIP: Final = ("accept-encoding", "gzip")

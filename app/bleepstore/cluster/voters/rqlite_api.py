@@ -4,25 +4,21 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from bleepstore.managed_rqlite import USER, http_url
+from bleepstore.metadata.rqlite_http import (
+    Dialer,
+    RaftMember,
+    RqliteConnection,
+    members_in,
+)
 from bleepstore.storage.peers.credentials import SERVER_NAME
-from bleepstore.util.http_client import Connection, Dialer
 
 REPLY_MAX_S: Final = 5.0
 
 # To respond, rqlite contacts every member. It waits this long for those that are frozen.
 _MEMBERS: Final = "/nodes?ver=2&nonvoters&timeout=500ms"
-_FIELDS: Final = ("id", "addr", "voter", "leader", "reachable")
-
-
-class RaftMember(NamedTuple):
-    id: str
-    address: str
-    is_voter: bool
-    is_leader: bool  # true only if the leader also responds
-    is_reachable: bool
 
 
 class RqliteApi:
@@ -32,15 +28,11 @@ class RqliteApi:
         self.errors = ""  # the messages of the statements that failed in the last query
         self._url = http_url(address)
         self._dialer = Dialer(USER, password, ca_file, SERVER_NAME)
-        self._connection: Connection | None = None
+        self._connection: RqliteConnection | None = None
 
     def members(self) -> list[RaftMember]:
         """Return the members of the Raft cluster, as this node knows them."""
-        try:
-            found = json.loads(self._request("GET", _MEMBERS))["nodes"] or ()
-            return [RaftMember(*(each[name] for name in _FIELDS)) for each in found]
-        except (ValueError, KeyError, TypeError) as error:
-            raise OSError("rqlite's list of nodes is malformed") from error
+        return members_in(self._request("GET", _MEMBERS))
 
     def status(self) -> Any:
         """Return the section `store` of this node's status. No other member is contacted."""

@@ -31,8 +31,8 @@ from bleepstore.util import durable_files, file_modes
 
 if TYPE_CHECKING:
     from bleepstore.cluster.hello import Hello
-    from bleepstore.cluster.voters.rqlite_api import RaftMember
     from bleepstore.config import Config
+    from bleepstore.metadata.rqlite_http import RaftMember
 
 DISK_MAX_S: Final = 10.0
 SINGLE_START_MAX_S: Final = 60.0

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from lxml import etree
 
 from bleepstore.config.state_file.schema import Entry, Invalid, Location, Schema, resolved, root
+from bleepstore.util.xml_reader import parse
 
 Element: TypeAlias = etree._Element
 # Sends a GET with this query to a bucket. Returns the headers and the body, or None if there is no such setting.
@@ -18,7 +19,6 @@ SMALL_OBJECTS: Final = "TransitionDefaultMinimumObjectSize"  # a part of the lif
 SMALL_OBJECTS_HEADER: Final = "x-amz-transition-default-minimum-object-size"
 PAGES_MAX: Final = 11  # a bucket has up to 1,000 configurations of a kind, and a page has 100
 
-_S3_NAMESPACE: Final = b' xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 _XSI: Final = "{http://www.w3.org/2001/XMLSchema-instance}"
 
 
@@ -53,19 +53,6 @@ SETTINGS: Final = {
     "metrics": Setting("metrics", "MetricsConfiguration", is_list=True),
     "replication": Setting("replication", "ReplicationConfiguration"),
 }
-
-
-def parse(document: bytes) -> Element:
-    """Return the root of an XML document, without namespaces and comments. Raises: ValueError."""
-    # Removing the root's declaration is much faster than renaming all elements of a listing.
-    document = document[:200].replace(_S3_NAMESPACE, b"", 1) + document[200:]
-    try:
-        top = etree.fromstring(document, etree.XMLParser(resolve_entities=False, remove_comments=True))
-    except etree.XMLSyntaxError as error:
-        raise ValueError(f"the response is not valid XML: {error}") from None
-    for each in top.iter("*") if b"xmlns" in document else ():
-        each.tag = each.tag.rpartition("}")[2]
-    return top
 
 
 def read(name: str, get: Get) -> Any:

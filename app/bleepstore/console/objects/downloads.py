@@ -15,6 +15,7 @@ from bleepstore.console.guards import SANDBOX_POLICY
 from bleepstore.console.objects import kinds, paths, selection
 from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.properties import only
+from bleepstore.s3.internal_client import Stream
 from bleepstore.s3.routing.subresources import ARCHIVE
 from bleepstore.s3.views.objects.downloads import KEYS_MAX
 
@@ -58,11 +59,11 @@ def archive(bucket: str) -> flask.Response:
     return _attachment(found, f"{paths.basename(items[0] or bucket) if len(items) == 1 else bucket}.zip")
 
 
-def _attachment(found: gateway.Stream, name: str) -> flask.Response:
+def _attachment(found: Stream, name: str) -> flask.Response:
     disposition = f"attachment; filename*=UTF-8''{quote(name, safe='')}"
     return _response(found, {"content-type": "application/octet-stream", "content-disposition": disposition})
 
 
-def _response(found: gateway.Stream, headers: dict[str, str]) -> flask.Response:
+def _response(found: Stream, headers: dict[str, str]) -> flask.Response:
     headers |= {**only(found.headers, _PASSED_ON), "content-security-policy": SANDBOX_POLICY}
     return flask.Response(found.body, found.status, headers, direct_passthrough=True)  # the server can use sendfile

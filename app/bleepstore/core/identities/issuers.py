@@ -28,6 +28,7 @@ from bleepstore import runtime
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.openid import OpenId
 from bleepstore.util.text_files import plain_path, read_secret
+from bleepstore.util.tls_client import tls_context
 from bleepstore.version import __version__
 
 KEYS_AGE_MAX_S: Final = 3_600.0
@@ -222,11 +223,11 @@ def _tls(configured: OpenId | None) -> ssl.SSLContext | None:
     """Return a TLS context that trusts only the configured CAs, or None to use the system's CAs."""
     if configured is None or not configured.ca_file:
         return None
-    # Avoid `create_default_context`: from Python 3.13 on, it rejects the certificates of older Kubernetes clusters.
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     try:
         with plain_path(configured.ca_file) as path:
-            context.load_verify_locations(path)
+            context = tls_context(path)
     except OSError as error:
         raise Unreachable(f"auth.openid_ca_file: {configured.ca_file}: {error}") from None
+    # From Python 3.13 on, the default flags reject the certificates of older Kubernetes clusters.
+    context.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST
     return context

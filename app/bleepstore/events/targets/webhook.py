@@ -8,13 +8,13 @@ import hmac
 import socket
 import struct
 import time
-from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final, TypeVar
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
 from urllib.parse import unquote, urlsplit
 
 from bleepstore.events.targets.base import Message, Refused, Unreachable
 from bleepstore.events.targets.driver import TIMEOUT_S, Driver
-from bleepstore.util.http_client import SILENCE_S, Connection
+from bleepstore.util.http_client import SILENCE_S, Connection, dial
 from bleepstore.util.tls_client import tls_context
 from bleepstore.version import __version__
 
@@ -27,55 +27,8 @@ RESPONSE_MAX_BYTES: Final = 256 * 1024  # the head and the body together
 _ABOUT_THE_MESSAGE: Final = frozenset({400, 413, 415, 422})  # any other status concerns the receiver as a whole
 _SILENCE: Final = struct.pack("ll", 0, int(SILENCE_S * 1_000_000))
 
-A = TypeVar("A")
-R = TypeVar("R")
 
-
-class _Connection(Connection):
-    """A connection to a server that we do not trust: each exchange has a limit on its total time and its size."""
-
-    def __init__(self, opened: socket.socket, *, is_secure: bool) -> None:
-        super().__init__(opened, "")
-        self._received_bytes = 0
-        if not is_secure:
-            # Python implements its timeouts with a poll() before each call. The kernel's timeouts halve the system
-            # calls, and after each of those this thread must win the GIL back from a busy event loop. The ssl module
-            # ignores them.
-            opened.settimeout(None)
-            opened.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _SILENCE)
-            opened.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _SILENCE)
-
-    def post(self, request: bytes, wait_max_s: float) -> int:
-        """Send a complete request and return the response's status. Raises: OSError."""
-        self._until_s, self._received_bytes = time.monotonic() + wait_max_s, 0
-        self._send(request)
-        status, headers = self._response_head()
-        while status < 200:
-            status, headers = self._response_head()
-        try:
-            for _ in self._body(status, headers):
-                pass
-        except OSError:  # only the status counts
-            self.is_reusable = False
-        if self._buffer:  # surplus bytes would be taken for the next response
-            self.is_reusable = False
-        return status
-
-    def _patiently(self, call: Callable[[A], R], argument: A) -> R:
-        while time.monotonic() < self._until_s:
-            if self._received_bytes > RESPONSE_MAX_BYTES:
-                raise OSError(f"the response is longer than {RESPONSE_MAX_BYTES} bytes")
-            try:
-                result = call(argument)
-            except (TimeoutError, BlockingIOError):
-                continue
-            if isinstance(result, bytes):
-                self._received_bytes += len(result)
-            return result
-        raise TimeoutError
-
-
-class WebhookTarget(Driver[_Connection]):
+class WebhookTarget(Driver[Connection]):
     """A 2xx status confirms a request. Redirects are not followed, and proxy variables are ignored.
 
     If `batch_max` is above 1, every request's body is a JSON array of messages. `signing_secret` holds one or more
@@ -95,9 +48,7 @@ class WebhookTarget(Driver[_Connection]):
         batch_max: int = 1,
     ) -> None:
         super().__init__(timeout_s, batch_max)
-        parts = urlsplit(url)
-        self._is_secure = parts.scheme == "https"
-        self._address = parts.hostname or "", parts.port or (443 if self._is_secure else 80)
+        parts = self._url = urlsplit(url)
         self._tls_files = ca_file, cert_file, key_file
         self._tls: tuple[ssl.SSLContext, float] | None = None  # and the time until which it is used
         keys = (base64.b64decode(secret.removeprefix("whsec_")) for secret in signing_secret.split())
@@ -115,21 +66,24 @@ class WebhookTarget(Driver[_Connection]):
             lines.append(f"Authorization: {auth_token if ' ' in auth_token else f'Bearer {auth_token}'}")
         self._head = "\r\n".join(lines).encode()
 
-    def _connect(self) -> _Connection:
-        context = self._context() if self._is_secure else None
-        opened = socket.create_connection(self._address, self._timeout_s)
-        opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if context is not None:
-            opened = context.wrap_socket(opened, server_hostname=self._address[0])
-        return _Connection(opened, is_secure=self._is_secure)
+    def _connect(self) -> Connection:
+        opened = dial(self._url, self._timeout_s, self._context)
+        if self._url.scheme != "https":
+            # Python implements its timeouts with a poll() before each call. The kernel's timeouts halve the system
+            # calls, and after each of those this thread must win the GIL back from a busy event loop. The ssl module
+            # ignores them.
+            opened.settimeout(None)
+            opened.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _SILENCE)
+            opened.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _SILENCE)
+        return Connection(opened)
 
-    def _publish(self, connection: _Connection, batch: Sequence[Message]) -> int:
+    def _publish(self, connection: Connection, batch: Sequence[Message]) -> int:
         if self._batch_max == 1:
             request = self._request(batch[0].id.encode(), batch[0].body)
         else:
             batch_id = hashlib.sha256(" ".join(each.id for each in batch).encode()).hexdigest()[:32]
             request = self._request(batch_id.encode(), b"[%b]" % b",".join(each.body for each in batch))
-        status = connection.post(request, self._timeout_s)
+        status = self._post(connection, request)
         if status >= 300:
             hint = "; redirects are not followed" if status < 400 else ""
             raise (Refused if status in _ABOUT_THE_MESSAGE else Unreachable)(f"the webhook answered {status}{hint}")
@@ -137,12 +91,26 @@ class WebhookTarget(Driver[_Connection]):
             self.close()
         return len(batch)
 
-    def _probe(self, connection: _Connection) -> None:
+    def _probe(self, connection: Connection) -> None:
         """Open a second connection, because HTTP has no request that every receiver ignores."""
         self._connect().close()
 
-    def _disconnect(self, connection: _Connection) -> None:
+    def _disconnect(self, connection: Connection) -> None:
         connection.abort()
+
+    def _post(self, connection: Connection, request: bytes) -> int:
+        """Send a request and return the response's status. The receiver is not trusted to end its response."""
+        connection.limit(self._timeout_s, RESPONSE_MAX_BYTES)
+        connection.send(request)
+        status, headers = connection.read_head()
+        while status < 200:
+            status, headers = connection.read_head()
+        try:
+            for _ in connection.read_body(status, headers):
+                pass
+        except OSError:  # only the status counts
+            connection.is_reusable = False
+        return status
 
     def _context(self) -> ssl.SSLContext:
         """Loading certificates takes milliseconds, and some receivers close the connection after every request."""

@@ -20,7 +20,13 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
-from bleepstore.util.http_client import Connection, Dialer, NotSent, Response
+from bleepstore.metadata.rqlite_http import (
+    Dialer,
+    NotSent,
+    Response,
+    RqliteConnection,
+    leader_in,
+)
 from bleepstore.util.voter_flags import DAMAGE_ERRORS
 
 REPLY_MAX_S: Final = 10.0  # timeout for a node that the other nodes still name as their leader
@@ -91,7 +97,7 @@ class RqliteClient:
         self._leader = self._nodes[0]  # where the next request goes
         self._confirmed = ""  # the last node that served a request as the leader or was named as the leader
         self._dialer = Dialer(username, password, ca_file, tls_server_name)
-        self._idle: dict[str, list[Connection]] = {}
+        self._idle: dict[str, list[RqliteConnection]] = {}
         self._silent_until_s: dict[str, float] = {}
         self._lock = Lock()
         self._down_since_s = math.inf  # the time of the first failure since the cluster last responded
@@ -254,14 +260,13 @@ class RqliteClient:
             if has_response and self._is_silent(node):
                 break
             try:
-                members = json.loads(self._send(node, "GET", _NODES, None, CHECK_MAX_S).body)["nodes"]
-            except (OSError, ValueError, KeyError, TypeError):
+                leader = leader_in(self._send(node, "GET", _NODES, None, CHECK_MAX_S).body)
+            except OSError:
                 continue
             has_response = True
-            for member in members:
-                if member.get("leader") and member.get("api_addr"):
-                    leader = self._confirmed = str(member["api_addr"])
-                    return leader
+            if leader:
+                self._confirmed = leader
+                return leader
         return ""
 
     def _in_order(self) -> list[str]:
@@ -308,7 +313,7 @@ class RqliteClient:
         for connection in idle:
             connection.close()
 
-    def _borrow(self, node: str, wait_max_s: float) -> Connection:
+    def _borrow(self, node: str, wait_max_s: float) -> RqliteConnection:
         with self._lock:
             idle = self._idle.get(node)
             if idle:

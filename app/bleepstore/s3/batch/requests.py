@@ -6,10 +6,7 @@ encryption, events, access logs and the audit log therefore apply as they do to 
 
 from __future__ import annotations
 
-import html
-import re
 from collections.abc import Iterable
-from contextlib import closing
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
@@ -21,13 +18,13 @@ from bleepstore.domain.errors import NoSuchKey, NoSuchVersion, S3Error
 from bleepstore.domain.principals import Principal
 from bleepstore.jobs.batch import roles
 from bleepstore.jobs.batch.session import Block, RequestFailed, Target
+from bleepstore.s3 import internal_client
 from bleepstore.s3.batch import definitions
 from bleepstore.s3.batch.operations import Header
 from bleepstore.s3.outcome import Recorder
 from bleepstore.s3.pipeline import Pipeline
-from bleepstore.s3.request import Headers, S3Request, S3Response
-from bleepstore.s3.response import SentBody
-from bleepstore.s3.routing.routed import Incoming, Routed
+from bleepstore.s3.request import S3Request, S3Response
+from bleepstore.s3.routing.routed import Routed
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.rule import Level, Rule
 from bleepstore.s3.routing.target import parse_target
@@ -35,7 +32,6 @@ from bleepstore.s3.settings import Settings
 
 # Policies that demand Signature Version 4 in a header are satisfied, as they are by AWS's own requests.
 _HEADERS: Final = (("authorization", "AWS4-HMAC-SHA256"), ("user-agent", "bleepstore-batch"))
-_MESSAGE = re.compile(r"<Message>(.*?)</Message>", re.DOTALL)
 
 
 class Server(NamedTuple):
@@ -87,7 +83,7 @@ class RoleSession:
                 return Block(b"", location.etag or "", 0)
             raise
         size_bytes = found.get("content-range", f"/{len(data)}").rpartition("/")[2]
-        return Block(data, found.values["etag"].strip('"'), int(size_bytes))
+        return Block(data, found["etag"].strip('"'), int(size_bytes))
 
     def write(self, report: Report, key: str, body: bytes, content_type: str) -> None:
         headers = [("content-type", content_type), *_owner_header(report.expected_owner)]
@@ -107,18 +103,16 @@ class RoleSession:
 
     def _send(
         self, method: str, target: str, headers: Iterable[Header], body: bytes = b"", rule: Rule | None = None
-    ) -> tuple[Headers, bytes]:
+    ) -> tuple[dict[str, str], bytes]:
         """Return the headers and the body of the response. `rule` is for an operation that clients cannot call."""
-        incoming = Incoming(method, target, Headers((*_HEADERS, *headers)), _BytesWire(body), "", is_secure=True)
+        incoming = internal_client.unsigned(method, target, (*_HEADERS, *headers), body)
         routed = None if rule is None else Routed(*parse_target(target, "", ()), rule)
-        response, tracker = self._pipeline().handle(incoming, routed)
-        with closing(SentBody(response, tracker, tracker.begin)) as sent:
-            data = b"".join(sent)
-        if response.status >= 300:
-            message = _MESSAGE.search(data.decode(errors="replace"))
-            code = tracker.outcome.code or "InternalError"
-            raise RequestFailed(TaskResult(response.status, code, html.unescape(message[1]) if message else code))
-        return Headers(response.headers), data
+        try:
+            response = internal_client.send(self._pipeline(), incoming, routed)
+        except internal_client.Refused as error:
+            code = error.code or "InternalError"
+            raise RequestFailed(TaskResult(error.status, code, error.reason or code)) from None
+        return response.headers, response.read()
 
     def _pipeline(self) -> Pipeline:
         """Return a pipeline with the role's present rights, so that a change to them applies to the next task."""
@@ -154,38 +148,8 @@ _REPLICATE: Final = Rule(
 
 def _target(bucket: str, key: str, version_id: str | None = None, subresource: str = "") -> str:
     query = "&".join(filter(None, (subresource, version_id and f"versionId={quote(version_id)}")))
-    return f"/{quote(bucket, safe='')}/{quote(key)}{'?' if query else ''}{query}"
+    return internal_client.target(bucket, key, query)
 
 
 def _owner_header(expected_owner: str | None) -> list[Header]:
     return [] if expected_owner is None else [("x-amz-expected-bucket-owner", expected_owner)]
-
-
-class _BytesWire:
-    """A request body that has already arrived. Implements `s3.parsing.body.Wire`."""
-
-    is_chunked = awaits_continue = is_abandoned = False
-
-    def __init__(self, body: bytes) -> None:
-        self.length = len(body)
-        self._rest = memoryview(body)
-
-    @property
-    def is_consumed(self) -> bool:
-        return not self._rest
-
-    def wait(self) -> bool:
-        return not self.is_consumed
-
-    def read(self, max_bytes: int) -> bytes:
-        taken, self._rest = self._rest[:max_bytes], self._rest[max_bytes:]
-        return bytes(taken)
-
-    receive = read
-
-    def read_into(self, room: memoryview) -> int | None:
-        if self.is_consumed:
-            return None
-        taken = self.read(len(room))
-        room[: len(taken)] = taken
-        return len(taken)

@@ -11,16 +11,18 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from copy import copy
-from functools import lru_cache
-from html import unescape
-from typing import Final, NamedTuple, Protocol, TypeVar
+from functools import lru_cache, partial
+from typing import Final, NamedTuple, Protocol
 from urllib.parse import urlsplit
 
 from bleepstore import runtime
 from bleepstore.auth import canonical, payload_mode
-from bleepstore.auth.credentials import write_timestamp
-from bleepstore.replication.destination import Rejected, Unavailable
-from bleepstore.util.http_client import Connection
+from bleepstore.auth.credentials import Scope, write_timestamp
+from bleepstore.auth.signing import authorization
+from bleepstore.s3_client.errors import Rejected, Unavailable
+from bleepstore.util import xml_reader
+from bleepstore.util.http_client import Connection, Head, dial
+from bleepstore.util.tls_client import tls_context
 
 CONNECT_MAX_S: Final = 10.0
 SILENCE_MAX_S: Final = 120.0  # a service may need this long to complete a multipart upload
@@ -28,7 +30,6 @@ CONTINUE_MAX_S: Final = 1.0  # some proxies never send "100 Continue", and wait 
 IDLE_MAX_S: Final = 15.0  # a firewall may silently forget an older connection
 CONNECTING_MAX: Final = 4  # threads that resolve the name and shake hands
 RESPONSE_MAX_BYTES: Final = 1 << 20
-PIECE_MAX_BYTES: Final = 1 << 19
 REASON_MAX_CHARS: Final = 300
 # These statuses say nothing about the object. Status 500 may, so the sender limits the attempts after it.
 _PASSING: Final = frozenset({408, 429, 502, 503, 504, 507})
@@ -43,8 +44,6 @@ _PASSING_CODES: Final = frozenset(
 )
 _EXPECT: Final = b"\r\nexpect: 100-continue"
 
-A = TypeVar("A")
-R = TypeVar("R")
 Pairs = Sequence[tuple[str, str]]
 
 _signing_key = lru_cache(maxsize=256)(canonical.signing_key)
@@ -69,12 +68,10 @@ class Response(NamedTuple):
     body: bytes
 
     def texts(self, name: str) -> list[str]:
-        """Return the text of each XML element with this name. S3 writes such elements without attributes."""
-        _, *pieces = self.body.decode(errors="replace").replace(f"<{name}/>", f"<{name}></").split(f"<{name}>")
-        return [unescape(piece.partition("</")[0]) for piece in pieces]
+        return xml_reader.texts(self.body, name)
 
     def text(self, name: str) -> str:
-        return next(iter(self.texts(name)), "")
+        return xml_reader.text(self.body, name)
 
 
 class Download:
@@ -94,15 +91,15 @@ class Download:
             raise Unavailable(f"no complete response: {error.strerror or error}") from error
         self._is_read = True
 
-    def whole(self) -> Response:
-        """Read a short body, and close the download."""
-        received = b""
+    def whole(self, max_bytes: int = RESPONSE_MAX_BYTES, too_long: Callable[[], Exception] | None = None) -> Response:
+        """Read the body, and close the download. Raises: Unavailable, or the error from `too_long`."""
+        received = bytearray()
         with closing(self):
             for piece in self:
                 received += piece
-                if len(received) > RESPONSE_MAX_BYTES:
-                    raise Unavailable("the response is too long")
-        return Response(self.status, self.headers, received)
+                if len(received) > max_bytes:
+                    raise too_long() if too_long else Unavailable("the response is too long")
+        return Response(self.status, self.headers, bytes(received))
 
     def close(self) -> None:
         if self._is_read:
@@ -189,14 +186,10 @@ class Client:
         if self._token:
             values["x-amz-security-token"] = self._token
         names = sorted(values.keys() - {"accept-encoding"})  # which proxies rewrite
-        scope = f"{timestamp[:8]}/{self.region}/s3/aws4_request"
+        scope = Scope(self.access_key, timestamp[:8], self.region, canonical.SERVICE, canonical.TERMINAL)
         request = canonical.canonical_request(method, path, parameters, values, names, payload_mode.UNSIGNED_PAYLOAD)
         signing_key = _signing_key(self._secret_key, timestamp[:8], self.region)
-        signature = canonical.sign(signing_key, canonical.string_to_sign(timestamp, scope, request))
-        values["authorization"] = (
-            f"{canonical.ALGORITHM} Credential={self.access_key}/{scope}, "
-            f"SignedHeaders={';'.join(names)}, Signature={signature}"
-        )
+        values["authorization"], _ = authorization(signing_key, timestamp, scope, names, request)
         if isinstance(body, Stream):
             values |= {"content-length": str(body.size_bytes), "expect": "100-continue"}
         elif method in ("PUT", "POST"):
@@ -233,13 +226,11 @@ class Client:
             connection.close()
 
     def _connect(self) -> _Connection:
-        host, is_secure = self._url.hostname or "", self._url.scheme == "https"
-        opened = socket.create_connection((host, self._url.port or (443 if is_secure else 80)), CONNECT_MAX_S)
-        opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if not is_secure:
-            return _Connection(opened)
-        self._tls = self._tls or ssl.create_default_context()
-        return _Connection(self._tls.wrap_socket(opened, server_hostname=host))
+        return _Connection(dial(self._url, CONNECT_MAX_S, self._context))
+
+    def _context(self) -> ssl.SSLContext:
+        self._tls = self._tls or tls_context()
+        return self._tls
 
 
 def _error_in(response: Response) -> Unavailable | Rejected:
@@ -255,31 +246,32 @@ class _Connection(Connection):
     """A connection that lets other greenlets run while it waits."""
 
     def __init__(self, opened: socket.socket) -> None:
-        super().__init__(opened, "")
+        super().__init__(opened)
         opened.setblocking(False)
+        self._descriptor = opened.fileno()
         self._has_body = True
-        self._silence_max_s = SILENCE_MAX_S
+        self.wait = partial(_wait_on_hub, self._descriptor, SILENCE_MAX_S)
         self._sends_continue = True
 
-    def request(self, head: bytes, body: bytes | Stream) -> tuple[int, dict[str, str]]:
+    def request(self, head: bytes, body: bytes | Stream) -> Head:
         self._has_body = not head.startswith(b"HEAD")
         if isinstance(body, Stream):
             return self._stream(head, body)
-        self._send(head + body)
-        runtime.wait_for_socket(self._socket.fileno(), SILENCE_MAX_S, is_write=False)  # a read would find nothing yet
+        self.send(head + body)
+        runtime.wait_for_socket(self._descriptor, SILENCE_MAX_S, is_write=False)  # a read would find nothing yet
         return self._final_head()
 
     def body(self, status: int, headers: dict[str, str]) -> Iterator[bytes]:
-        return self._body(status, headers) if self._has_body else iter(())
+        return self.read_body(status, headers) if self._has_body else iter(())
 
-    def _stream(self, head: bytes, body: Stream) -> tuple[int, dict[str, str]]:
-        self._send(head)
+    def _stream(self, head: bytes, body: Stream) -> Head:
+        self.send(head)
         early = self._early_head() if self._sends_continue and _EXPECT in head else None
         if early is None or early[0] < 200:
             try:
                 with closing(body.open()) as chunks:
                     for chunk in runtime.paced(chunks):
-                        self._send(chunk)
+                        self.send(chunk)
             except (ConnectionError, ssl.SSLError):
                 early = self._early_head()  # the service may have said why it closed the connection
                 if early is None or early[0] < 300:
@@ -289,40 +281,28 @@ class _Connection(Connection):
         self.is_reusable = False  # the service has answered without the body, and may still expect it
         return early
 
-    def _early_head(self) -> tuple[int, dict[str, str]] | None:
+    def _early_head(self) -> Head | None:
         """Wait briefly for a response. If none comes, the next request on this connection does not wait."""
-        self._silence_max_s = CONTINUE_MAX_S
+        self.wait = partial(_wait_on_hub, self._descriptor, CONTINUE_MAX_S)
         try:
-            return self._response_head()
+            return self.read_head()
         except TimeoutError:
             self._sends_continue = False
             return None
         finally:
-            self._silence_max_s = SILENCE_MAX_S
+            self.wait = partial(_wait_on_hub, self._descriptor, SILENCE_MAX_S)
 
-    def _final_head(self) -> tuple[int, dict[str, str]]:
-        status, headers = self._response_head()
+    def _final_head(self) -> Head:
+        status, headers = self.read_head()
         while status < 200:
             self._sends_continue = True
-            status, headers = self._response_head()
+            status, headers = self.read_head()
         return status, headers
 
-    def _pieces(self, size_bytes: int) -> Iterator[bytes]:
-        """Pass on what arrives, without a copy in the buffer."""
-        while size_bytes > 0:
-            piece = self._take(min(size_bytes, len(self._buffer)))
-            piece = piece or self._patiently(self._socket.recv, min(size_bytes, PIECE_MAX_BYTES))
-            if not piece:
-                raise ConnectionError("the server closed the connection")
-            size_bytes -= len(piece)
-            yield piece
 
-    def _patiently(self, call: Callable[[A], R], argument: A) -> R:
-        while True:
-            try:
-                return call(argument)
-            except BlockingIOError:
-                is_write = call == self._socket.send
-            except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
-                is_write = isinstance(error, ssl.SSLWantWriteError)
-            runtime.wait_for_socket(self._socket.fileno(), self._silence_max_s, is_write=is_write)
+def _wait_on_hub(descriptor: int, silence_max_s: float, error: OSError, is_write: bool) -> None:
+    if isinstance(error, ssl.SSLWantReadError | ssl.SSLWantWriteError):
+        is_write = isinstance(error, ssl.SSLWantWriteError)
+    elif not isinstance(error, BlockingIOError):
+        raise error
+    runtime.wait_for_socket(descriptor, silence_max_s, is_write=is_write)
