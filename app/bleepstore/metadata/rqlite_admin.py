@@ -6,6 +6,7 @@ Source: "Monitoring rqlite", "Backup and restore" and "Clustering", rqlite docum
 from __future__ import annotations
 
 import json
+import re
 import time
 from collections.abc import Callable, Generator, Iterable
 from contextlib import closing
@@ -17,6 +18,7 @@ from bleepstore.metadata.rqlite_http import (
     Dialer,
     leader_in,
 )
+from bleepstore.runtime.back_off import every, retry
 
 if TYPE_CHECKING:
     from bleepstore.config.metadata import Raft
@@ -29,7 +31,7 @@ LOAD_MAX_BYTES: Final = 1 << 30  # `load` passes the database through the Raft l
 SMALL_MAX_BYTES: Final = 16 << 20  # above this, `boot` is preferred: `load` holds several copies in memory
 REPLY_MAX_BYTES: Final = 1 << 20
 
-_BUSY: Final = ("CAS conflict", "MRSW conflict")  # another backup or a joining node holds a lock
+_BUSY: Final = re.compile("(CAS|MRSW) conflict")  # another backup or a joining node holds a lock
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,19 +114,19 @@ class RqliteAdmin:
 
     def download(self, file: BinaryIO, progress: Callable[[], object]) -> None:
         """Write a consistent copy of the node's database to `file`. Wait while the node sends another copy."""
-        until_s = time.monotonic() + TRANSFER_MAX_S
-        while True:
-            try:
-                with closing(self._request("GET", "/db/backup", b"", TRANSFER_MAX_S)) as pieces:
-                    for piece in pieces:
-                        file.write(piece)
-                        progress()
-                return
-            except MetadataUnavailable as error:
-                if not any(each in error.advice for each in _BUSY) or time.monotonic() > until_s:
-                    raise
+
+        def attempt() -> None:
+            with closing(self._request("GET", "/db/backup", b"", TRANSFER_MAX_S)) as pieces:
+                for piece in pieces:
+                    file.write(piece)
+                    progress()
+
+        def pause(seconds: float) -> None:
             progress()
-            time.sleep(BUSY_PAUSE_S)
+            time.sleep(seconds)
+
+        pauses_s = every(BUSY_PAUSE_S, for_s=TRANSFER_MAX_S)
+        retry(attempt, MetadataUnavailable, pauses_s, only_if=lambda error: _BUSY.search(error.advice), sleep=pause)
 
     def boot(self, path: str) -> None:
         """Replace the database of a cluster that has only this node. The file may have any size."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import difflib
 import sys
-import time
 from collections.abc import Iterator
+from functools import partial
 from typing import Any, Final
 
 import yaml
@@ -16,6 +16,7 @@ from bleepstore.cli.terminal import printable_lines
 from bleepstore.config import ConfigError
 from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import root, with_escapes
+from bleepstore.runtime.back_off import every, retry
 
 PAUSE_S: Final = 1.0  # between attempts to reach a server that is not responding yet
 WAIT_MAX_S: Final = 3_600
@@ -73,16 +74,8 @@ def _apply(client: AdminClient, options: Options) -> None:
 
 
 def _wait(client: AdminClient, seconds: int) -> None:
-    until_s = time.monotonic() + seconds
-    while True:
-        try:
-            client.request("GET", "status")
-        except AdminError as error:
-            if (error.status and error.status < 500) or time.monotonic() >= until_s:
-                raise
-            time.sleep(PAUSE_S)
-        else:
-            return
+    ask = partial(client.request, "GET", "status")
+    retry(ask, AdminError, every(PAUSE_S, for_s=seconds), only_if=lambda error: not error.status or error.status >= 500)
 
 
 def _seed(client: AdminClient, file: StateFile, *, is_dry: bool) -> Iterator[Row]:
