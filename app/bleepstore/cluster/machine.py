@@ -21,7 +21,7 @@ from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
 from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.kinds import host_and_port
 from bleepstore.metadata.rqlite_http import RaftMember
-from bleepstore.storage.erasure.background import run_all
+from bleepstore.runtime.may_hang import run_all
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.handshake import Identity
 from bleepstore.storage.peers.server import PeerServer

@@ -11,7 +11,6 @@ from urllib.parse import quote, urlencode
 from bleepstore.auth.disabled import DisabledAuthenticator
 from bleepstore.core.feed.state import FeedState
 from bleepstore.core.identities.directory import Identities
-from bleepstore.core.identities.sealing_key import NOTE as IDENTITY_KEY, TARGETS_NOTE
 from bleepstore.core.iterate import bucket_names
 from bleepstore.core.store import KnownUsers, Store
 from bleepstore.domain.errors import NoSuchBucket
@@ -20,9 +19,11 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.quotas import Limits
 from bleepstore.domain.types import NewBucket
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
+from bleepstore.metadata.system_property import Transfer
 from bleepstore.runtime import Yielder, paced, yield_now
 from bleepstore.s3 import internal_client
 from bleepstore.s3.outcome import Recorder
@@ -95,9 +96,9 @@ class Workspace:
 
 
 def _copy_settings(metadata: MetadataStore, copy: MetadataStore) -> None:
-    for name in (IDENTITY_KEY, TARGETS_NOTE):
-        if text := metadata.note(name):
-            copy.put_note(name, text, None)
+    for each in properties.kept_by(Transfer.REHEARSAL):
+        if text := each.read(metadata):
+            each.offer(copy, text)
     for kind in Kind:
         after = ""
         while page := metadata.identities(kind, after, IDENTITY_EDITS_MAX):
