@@ -395,6 +395,4 @@ def _derived(text: str, salt: str, rounds: int) -> bytes:
     return pbkdf2_hmac("sha256", text.encode(), bytes.fromhex(salt), rounds, KEY_BYTES)
 
 
-NOTE = properties.IDENTITY_KEY.name  # former name
-TARGETS_NOTE = properties.TARGETS.name  # former name
 EPOCHS_NOTE = properties.KEY_EPOCHS.name  # former name

@@ -9,11 +9,12 @@ import pytest
 
 from bleepstore.core.clock import store_clock
 from bleepstore.core.clock.moment import Moment, Span
-from bleepstore.core.clock.store_clock import NOTE, SPANS_MAX, Reading, State, StoreClock, advanced, dumped, loaded
+from bleepstore.core.clock.store_clock import SPANS_MAX, Reading, State, StoreClock, advanced, dumped, loaded
 from bleepstore.core.gc.sweep import LEASE, Sweeper
 from bleepstore.core.leases import LEASE_TTL_MS
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Content
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import BlobCondemned, MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from tests.unit.core.world import START_MS, World
@@ -296,13 +297,13 @@ def test_clock_state_round_trips_and_invalid_state_is_ignored() -> None:
 def test_processes_of_one_machine_agree_without_writing_each_time(world: World) -> None:
     one, two = StoreClock(world.store), StoreClock(world.store)
     one.read()
-    noted = world.metadata.note(NOTE)
+    noted = world.metadata.note(properties.CLOCK.name)
     world.unwatched(30)
     assert one.read() == two.read()
-    assert world.metadata.note(NOTE) == noted
+    assert world.metadata.note(properties.CLOCK.name) == noted
     world.unwatched(40)
     assert two.read() == one.read()
-    assert world.metadata.note(NOTE) != noted
+    assert world.metadata.note(properties.CLOCK.name) != noted
 
 
 def test_the_sweep_runs_when_a_full_disk_prevents_saving_the_clock(world: World) -> None:
