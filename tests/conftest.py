@@ -24,9 +24,9 @@ from tests.support.servers import RunningServer
 # By default, every run draws the same examples. To vary them, tests/groups passes --hypothesis-seed together with a
 # random profile.
 settings.register_profile(
-    "default", deadline=None, max_examples=100, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
+    "default", deadline=None, max_examples=25, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
 )
-settings.register_profile("random", parent=settings.get_profile("default"), derandomize=False)
+settings.register_profile("random", parent=settings.get_profile("default"), max_examples=200, derandomize=False)
 settings.register_profile("nightly", parent=settings.get_profile("random"), max_examples=2_000)
 settings.load_profile(os.environ.get("BLEEPSTORE_TEST_PROFILE", "default"))
 # Hypothesis mixes literals from all imported modules into its examples, so the examples would depend on which tests ran
