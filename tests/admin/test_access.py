@@ -51,6 +51,7 @@ def test_a_policy_allows_its_actions_and_no_others(admin: Admin, name: str) -> N
     assert allowed == {"GetStatus", "GetMetrics", "GetStorageStatus", "GetStorageStats", "GetFeedStatus", *of_cluster}
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("policy", ["consoleAdmin", "AdministratorAccess"])
 def test_an_administrator_may_do_everything_but_what_is_reserved_for_root(admin: Admin, name: str, policy: str) -> None:
     keys = user_with(admin, name, policy)

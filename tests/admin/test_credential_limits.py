@@ -105,6 +105,7 @@ def test_a_limited_key_cannot_lift_its_limits_or_take_over_a_less_limited_key(
     assert key.iam("UpdateAccessKey", AccessKeyId=wide.keys.access_key, Status="Active").status == 403
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("limit", [{"policy": document(*NO_PUT)}, {"expires": END}])
 def test_a_limited_key_cannot_enable_a_user_who_has_a_less_limited_key(root: Caller, limit: dict[str, Any]) -> None:
     """Fails if `inheritance.switched` does not check the user's keys."""

@@ -12,6 +12,8 @@ from tests.admin.callers import Caller, allow, deny, done, element, text
 from tests.server.wire import Answer
 from tests.support.signing import Keys
 
+pytestmark = pytest.mark.ci
+
 NO_POLICY = {"Version": "", "Statement": None}
 
 

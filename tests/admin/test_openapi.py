@@ -47,6 +47,7 @@ def test_documented_actions_match_those_that_each_view_requires() -> None:
     }
 
 
+@pytest.mark.ci
 def test_the_document_is_valid_and_has_the_current_version() -> None:
     require_python("openapi_spec_validator", "openapi-spec-validator").validate(document())
     assert document()["info"]["version"] == __version__
@@ -57,6 +58,7 @@ def test_the_document_is_valid_and_has_the_current_version() -> None:
         assert each.node["description"].endswith(".")
 
 
+@pytest.mark.ci
 def test_every_operation_responds_as_documented(admin: Admin, administered: RunningServer, name: str) -> None:
     """Every operation must return a successful response at least once."""
     admin.answered.clear()

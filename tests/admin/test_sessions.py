@@ -38,6 +38,7 @@ def role(root: Caller) -> str:
     return root.role(allow("*"))
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("kind", ["stored", "configured", "root"])
 def test_one_command_revokes_all_sessions_of_a_user(root: Caller, role: str, run: Run, kind: str) -> None:
     """Fails if `Identities._origin` does not compare the revocation."""

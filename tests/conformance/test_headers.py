@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import secrets
-from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -12,7 +11,8 @@ import pytest
 from botocore.exceptions import ClientError
 
 from bleepstore.domain.digests import CHECKSUM_ALGORITHMS, checksum_of
-from tests.s3.conftest import customer_key
+from tests.conftest import StartServer
+from tests.s3.conftest import customer_key, ring
 from tests.support.servers import RunningServer
 
 DESCRIBED = {
@@ -24,14 +24,9 @@ PART = bytes(5 << 20)
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
+def server(shared_server: StartServer) -> RunningServer:
     """A server with encryption keys, so that every encryption parameter can be tested."""
-    ring = f"one:{base64.b64encode(bytes(32)).decode()}"
-    running = RunningServer(tmp_path_factory.mktemp("headers") / "data", environ={"BLEEPSTORE_ENCRYPTION_KEYS": ring})
-    try:
-        yield running.start()
-    finally:
-        running.kill9()
+    return shared_server(environ={"BLEEPSTORE_ENCRYPTION_KEYS": ring("first", "second")})
 
 
 @pytest.fixture(scope="module")
@@ -202,14 +197,14 @@ def test_delete_honours_size_and_modification_time_preconditions(s3: Any, bucket
 
 def test_sse_kms_accepts_an_encryption_context_and_a_bucket_key(s3: Any, bucket: str) -> None:
     context = base64.b64encode(b'{"team": "a"}').decode()
-    asked = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "one", "SSEKMSEncryptionContext": context}
+    asked = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "first", "SSEKMSEncryptionContext": context}
     s3.put_object(Bucket=bucket, Key="k", Body=b"x", BucketKeyEnabled=True, **asked)
     s3.copy_object(Bucket=bucket, Key="copy", CopySource={"Bucket": bucket, "Key": "k"}, BucketKeyEnabled=True, **asked)
     created = s3.create_multipart_upload(Bucket=bucket, Key="parts", BucketKeyEnabled=True, **asked)
     assert created["ServerSideEncryption"] == "aws:kms"
     for key in ("k", "copy"):
         found = s3.get_object(Bucket=bucket, Key=key)
-        assert (found["SSEKMSKeyId"], found["Body"].read()) == ("one", b"x")
+        assert (found["SSEKMSKeyId"], found["Body"].read()) == ("first", b"x")
 
 
 def test_a_legal_hold_protects_only_its_own_version(s3: Any) -> None:

@@ -12,6 +12,7 @@ from bleepstore.s3.views import BLUEPRINTS
 from tests.conformance.model import operations
 from tests.iam.conftest import Account
 from tests.s3 import raw
+from tests.s3.naming import fresh_name
 from tests.support.servers import RunningServer
 
 RULES = [
@@ -31,17 +32,25 @@ def target_of(rule: Rule, bucket: str) -> str:
     return f"{path}?{'&'.join(parameters)}" if parameters else path
 
 
+@pytest.fixture(scope="module")
+def untouched(s3: Any) -> str:
+    """A bucket with the object "k", for requests that must change nothing."""
+    name = fresh_name()
+    s3.create_bucket(Bucket=name)
+    s3.put_object(Bucket=name, Key="k", Body=b"kept")
+    return name
+
+
 @pytest.mark.parametrize("rule", RULES)
-def test_a_wrong_expected_bucket_owner_is_rejected(server: RunningServer, s3: Any, bucket: str, rule: Rule) -> None:
+def test_a_wrong_expected_bucket_owner_is_rejected(server: RunningServer, untouched: str, rule: Rule) -> None:
     """If the bucket has a different owner, every operation is rejected before it has any effect."""
-    s3.put_object(Bucket=bucket, Key="k", Body=b"kept")
     headers = {"x-amz-expected-bucket-owner": "123456789012"}
     if rule.copies:
-        headers["x-amz-copy-source"] = f"/{bucket}/k"
-    reply = raw.request(server, rule.method, target_of(rule, bucket), b"x", headers)
+        headers["x-amz-copy-source"] = f"/{untouched}/k"
+    reply = raw.request(server, rule.method, target_of(rule, untouched), b"x", headers)
     assert reply.status == 403
     assert rule.method == "HEAD" or reply.code == "AccessDenied"
-    assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"kept"
+    assert raw.request(server, "GET", f"/{untouched}/k").body == b"kept"
 
 
 def test_the_expected_owner_is_the_account_id_or_the_canonical_id(server: RunningServer, s3: Any, bucket: str) -> None:

@@ -19,6 +19,7 @@ MARKDOWN = {
 }
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("limit", MARKDOWN)
 def test_markdown_beyond_a_limit_is_shown_as_text(site, root, limit):
     bucket = site.bucket({"plain.md": "# é <b>", "costly.md": "<b>\n\n" + MARKDOWN[limit]})

@@ -42,6 +42,7 @@ def test_automatic_address_yields_to_other_settings(variables, address):
     assert load_config({}, {"BLEEPSTORE_SERVER_CONSOLE_BIND": "auto", **variables}).console_address == address
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("flags", "peer", "status"),
     [({}, "192.0.2.1", 403), ({}, "127.0.0.1", 302), ({"auth.secret_key": "a-secret-of-its-own"}, "192.0.2.1", 302)],
@@ -57,6 +58,7 @@ def test_console_with_the_default_secret_serves_only_its_own_machine(tmp_path, f
         assert run_wsgi_app(application, request, buffered=True)[1].startswith(str(status))
 
 
+@pytest.mark.ci
 def test_s3_port_leads_to_the_console_and_the_service_paths_stay(site):
     assert start_page(site.server) == f"{site.url}/"
     assert start_page(site.server, Host="mapped.test:80") == "/docs"

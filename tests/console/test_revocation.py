@@ -39,6 +39,7 @@ def share(site, client, bucket, key="a"):
     return [html.unescape(each) for each in re.findall("<pre.*?>(.*?)</pre>", page, re.DOTALL)]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("ending", ENDINGS)
 def test_what_a_stored_key_began_ends_for_good(site, ending):
     bucket, user, keys = site.bucket({"a": b"1"}), site.user(allow("s3:*")).access_key, Keys(unique("key"), SECRET)

@@ -54,6 +54,7 @@ def test_user_without_permissions_sees_and_changes_nothing(site):
     assert site.contents(bucket) == {"a.txt": b"hidden bytes", "unlisted.txt": b""}
 
 
+@pytest.mark.ci
 def test_no_view_fails_on_empty_input(site, root):
     for method, path in routes(site.bucket({"a": b"kept"})):
         if path != "/logout":

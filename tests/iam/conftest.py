@@ -8,6 +8,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -59,16 +60,22 @@ class Account:
         for policy in policies:
             self.root.attach_user_policy(UserName=name, PolicyArn=f"arn:aws:iam::aws:policy/{policy}")
         key = self.root.create_access_key(UserName=name)["AccessKey"]
-        keys = key["AccessKeyId"], key["SecretAccessKey"]
-        return User(name, keys, self.client(*keys), boto_client(self.server.endpoint, *keys))
+        return User(name, (key["AccessKeyId"], key["SecretAccessKey"]), self)
 
 
 @dataclass(frozen=True)
 class User:
     name: str
     keys: tuple[str, str] = field(repr=False)
-    iam: Any = field(repr=False)
-    s3: Any = field(repr=False)
+    account: Account = field(repr=False)
+
+    @cached_property
+    def iam(self) -> Any:
+        return self.account.client(*self.keys)
+
+    @cached_property
+    def s3(self) -> Any:
+        return boto_client(self.account.server.endpoint, *self.keys)
 
     def allow(self, account: Account, *actions: str, resource: str = "*", effect: str = "Allow", **more: Any) -> None:
         """Give the user an inline policy with one statement."""

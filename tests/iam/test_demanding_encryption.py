@@ -16,6 +16,8 @@ from tests.iam.test_key_spellings import KEY_ID, deny_puts
 from tests.s3.conftest import ring
 from tests.s3.naming import fresh_name
 
+pytestmark = pytest.mark.ci
+
 MANUAL = Path(__file__).parents[2] / "docs" / "encryption.md"
 AT_AWS = "arn:aws:kms:eu-west-1:111122223333:key/1234abcd"
 

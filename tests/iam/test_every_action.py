@@ -14,6 +14,8 @@ from hypothesis import HealthCheck, given, settings, strategies as st
 from bleepstore.iam.actions import ACTIONS
 from tests.iam.conftest import Account, User, policy, running
 
+pytestmark = pytest.mark.ci
+
 ARN = "arn:aws:iam::000000000000"
 NAMES = sorted(name for name, action in ACTIONS.items() if action.service == "iam")
 MODEL = botocore.session.get_session().get_service_model("iam")

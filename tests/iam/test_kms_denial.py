@@ -134,6 +134,7 @@ def is_refused(way: Callable[[Scene], object], scene: Scene) -> bool:
     return status == 403
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "name", [each if each in COMMON else pytest.param(each, marks=pytest.mark.full) for each in WAYS]
 )

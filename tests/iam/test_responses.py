@@ -13,6 +13,8 @@ from bleepstore.iam.actions import ACTIONS
 from bleepstore.iam.unsupported import UNSUPPORTED
 from tests.iam.conftest import ANSWERED, Account, code_of, policy
 
+pytestmark = pytest.mark.ci
+
 TRUST = json.dumps(
     {
         "Version": "2012-10-17",

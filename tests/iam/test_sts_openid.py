@@ -45,6 +45,8 @@ from tests.support.ports import free_port
 from tests.support.servers import GUARD, RunningServer
 from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
 
+pytestmark = pytest.mark.ci
+
 CALLERS = 12  # number of callers that wait for one provider at the same time
 
 

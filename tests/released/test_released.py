@@ -23,14 +23,16 @@ from tests.support.waiting import PATIENCE_S, wait_until
 # Acceptable reasons for a command to refuse: the store uses the memory backend, or it has just been moved from another
 # machine.
 REFUSALS = ("are in the memory of the server process", "may still be running elsewhere")
-QUICK = ("schema5-local", "schema8-v0.4-local")  # the stores that `make test` opens
+QUICK = "schema8-v0.4-local"  # the store that `make test` opens
+READ_WHOLE = ("schema5-local", QUICK)  # in the other stores, only the scrub reads all of the similar objects
 ERASURE = "schema8-v0.6-erasure"  # three disks with the code 2+1; the third was away when the last blob was written
 
 
-def _cases(names: list[str]) -> list[Any]:
-    """Leave all but the QUICK stores to CI, and the one that needs Redis to `make test-full`."""
-    marks = {name: pytest.mark.full if database_of(name) is Redis else pytest.mark.ci for name in names}
-    return [pytest.param(name, marks=() if name in QUICK else marks[name]) for name in names]
+def _marks(name: str) -> list[pytest.MarkDecorator]:
+    """Leave all but the QUICK store to CI, and the one that needs Redis to `make test-full`."""
+    if name == QUICK:
+        return []
+    return [pytest.mark.full if database_of(name) is Redis else pytest.mark.ci]
 
 
 def _is_sampled(key: str) -> bool:
@@ -39,9 +41,12 @@ def _is_sampled(key: str) -> bool:
 
 
 @pytest.mark.parametrize(
-    "is_read", [pytest.param(_is_sampled, id="sample"), pytest.param(bool, id="all", marks=pytest.mark.full)]
+    ("name", "is_read"),
+    [
+        *(pytest.param(name, _is_sampled, id=f"{name}-sample", marks=_marks(name)) for name in NAMES),
+        *(pytest.param(name, bool, id=f"{name}-all", marks=pytest.mark.full) for name in READ_WHOLE),
+    ],
 )
-@pytest.mark.parametrize("name", _cases(NAMES))
 def test_data_stored_by_a_released_version_is_served_unchanged(
     name: str, is_read: Callable[[str], bool], tmp_path: Path
 ) -> None:
@@ -61,7 +66,10 @@ def test_data_stored_by_a_released_version_is_served_unchanged(
         _command(server, "scrub")
 
 
-@pytest.mark.parametrize("name", _cases([name for name in NAMES if name not in WITHOUT_IDENTITIES]))
+@pytest.mark.ci
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=_marks(name)) for name in NAMES if name not in WITHOUT_IDENTITIES]
+)
 def test_keys_policies_and_quotas_of_a_released_store_still_apply(name: str, tmp_path: Path) -> None:
     with restored(name, tmp_path) as server:
         before = json.loads((tmp_path / "identities.json").read_text())
@@ -114,6 +122,7 @@ def test_migration_computes_user_quota_usage_of_a_released_store(tmp_path: Path)
         metadata.close()
 
 
+@pytest.mark.ci
 def test_dump_comparison_detects_a_missing_blob(tmp_path: Path) -> None:
     with restored("schema5-local", tmp_path) as server:
         before = {"versioned": json.loads((tmp_path / "dump.json").read_text())["versioned"]}

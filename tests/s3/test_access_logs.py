@@ -180,6 +180,7 @@ def test_only_the_owner_may_read_or_change_the_configuration(server: RunningServ
     assert refusal(alice.put_bucket_logging, Bucket=source, BucketLoggingStatus={}) == (403, "AccessDenied")
 
 
+@pytest.mark.ci
 def test_server_without_a_data_directory_rejects_access_logging(tmp_path: Any) -> None:
     environ = {"BLEEPSTORE_METADATA_ENGINE": "memory", "BLEEPSTORE_STORAGE_BACKEND": "memory"}
     server = RunningServer(tmp_path / "data", environ=environ)

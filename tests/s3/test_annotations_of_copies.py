@@ -18,6 +18,8 @@ from tests.s3.naming import fresh_name, refusal
 from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import PATIENCE_S
 
+pytestmark = pytest.mark.ci
+
 RING = "first:" + base64.b64encode(hashlib.sha256(b"first").digest()).decode()
 TEXTS = {"a": b"first text", "b": b"second text " * 30_000}
 

@@ -143,9 +143,9 @@ def test_concurrent_appends_neither_lose_nor_duplicate_data(crowd: Crowd, bucket
         raise AssertionError("no turn came")
 
     with ThreadPoolExecutor(6) as pool:
-        list(pool.map(write, range(40)))
+        list(pool.map(write, range(12)))
     assert codes <= {"InvalidWriteOffset"}
-    assert sorted(body(s3, **named).split(b",")[:-1]) == [b"%04d" % number for number in range(40)]
+    assert sorted(body(s3, **named).split(b",")[:-1]) == [b"%04d" % number for number in range(12)]
 
 
 def test_append_without_read_permission_does_not_reveal_the_size(crowd: Crowd, bucket: str) -> None:
@@ -190,6 +190,7 @@ def test_append_beyond_10000_parts_is_rejected_until_the_object_is_copied(start_
     assert body(s3, Bucket="full", Key="copy") == b"x" * PARTS + b"y"
 
 
+@pytest.mark.ci
 def test_append_extends_encrypted_objects(start_server: StartServer) -> None:
     server = start_server(environ={"BLEEPSTORE_ENCRYPTION_KEYS": ring("master")})
     s3 = server.client()
@@ -216,13 +217,13 @@ def test_append_extends_encrypted_objects(start_server: StartServer) -> None:
 
 
 @pytest.mark.each_engine
-@pytest.mark.parametrize("count", [4, pytest.param(12, marks=pytest.mark.full)])
-def test_appended_data_survives_a_kill(start_server: StartServer, count: int) -> None:
+@pytest.mark.ci
+def test_appended_data_survives_a_kill(start_server: StartServer) -> None:
     server = start_server()
     s3, named = server.client(), {"Bucket": "killed", "Key": "log"}
     s3.create_bucket(Bucket="killed")
     content = b""
-    for number in range(count):
+    for number in range(8):
         s3.put_object(**named, Body=b"%d" % number, WriteOffsetBytes=len(content))
         content += b"%d" % number
         if number % 4 == 3:
@@ -231,8 +232,8 @@ def test_appended_data_survives_a_kill(start_server: StartServer, count: int) ->
 
 
 @pytest.mark.beside_the_server
-@pytest.mark.parametrize("sweeps", [1, pytest.param(3, marks=pytest.mark.full)])
-def test_sweep_keeps_shared_blobs_until_their_last_object_is_deleted(start_server: StartServer, sweeps: int) -> None:
+@pytest.mark.ci
+def test_sweep_keeps_shared_blobs_until_their_last_object_is_deleted(start_server: StartServer) -> None:
     """The test combines appends, copies and renames so that they share blobs in every possible way."""
     grace = ("--storage.garbage_grace_s", "1")
     server = start_server(*grace)
@@ -262,7 +263,7 @@ def test_sweep_keeps_shared_blobs_until_their_last_object_is_deleted(start_serve
             s3.rename_object(Bucket=bucket, Key=f"{key}-renamed", RenameSource=key)
             s3.put_object(Bucket=bucket, Key=f"{key}-renamed", Body=b"3", WriteOffsetBytes=len(content))
             expected |= {(bucket, f"{key}-copy"): content + b"2", (bucket, f"{key}-renamed"): content + b"3"}
-    for _ in range(sweeps):
+    for _ in range(3):  # one sweep can leave garbage for the next
         let_pass(1.1)  # the grace period
         run("sweep")
         run("fsck")

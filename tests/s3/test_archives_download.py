@@ -108,6 +108,7 @@ def test_archive_of_listed_keys_keeps_their_order_and_duplicates(crowd: Crowd, b
         ] * 3
 
 
+@pytest.mark.ci
 @pytest.mark.each_engine
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_archive_spans_several_listing_pages(crowd: Crowd, own: str, kind: str) -> None:
@@ -119,6 +120,7 @@ def test_archive_spans_several_listing_pages(crowd: Crowd, own: str, kind: str) 
     assert unpacked(reply) == files
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("first", [["train/1.txt"] * KEPT_MAX, ["train/3.bin"] * 2], ids=["many", "large"])
 def test_the_end_of_a_long_list_is_checked_first_and_sent_last(crowd: Crowd, bucket: str, first: list[str]) -> None:
     """The server keeps only the `first` objects from its check, and looks up the others again."""
@@ -235,6 +237,7 @@ def test_archive_request_with_another_method_or_on_an_object_is_rejected(crowd: 
         assert crowd.request(method, target(path), by=crowd.alice).code == "MethodNotAllowed"
 
 
+@pytest.mark.ci
 @pytest.mark.each_backend
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_archive_that_fails_midway_is_detectably_incomplete(crowd: Crowd, own: str, kind: str) -> None:
@@ -275,6 +278,7 @@ def read_members(body: bytes, seen: list[str]) -> None:
             tar.extractfile(member).read()  # type: ignore[union-attr]
 
 
+@pytest.mark.ci
 @own_server_only
 @pytest.mark.skipif(on_cluster.VARIABLE in os.environ, reason="a node holds no file open between two reads")
 def test_client_disconnect_leaves_no_blob_file_open(crowd: Crowd, own: str) -> None:
@@ -301,6 +305,7 @@ def open_blobs(server: RunningServer) -> list[str]:
 CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 
 
+@pytest.mark.ci
 @pytest.mark.each_backend
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_archive_includes_encrypted_and_multipart_objects(encrypting: RunningServer, kind: str) -> None:

@@ -79,8 +79,10 @@ def keys(s3: Any, bucket: str) -> list[str]:
 
 
 @pytest.mark.each_backend
-@pytest.mark.parametrize("form", [tarfile.PAX_FORMAT, tarfile.GNU_FORMAT])
-@pytest.mark.parametrize("pack", [bytes, gzip.compress, bz2.compress])
+@pytest.mark.parametrize(
+    ("pack", "form"),
+    [(bytes, tarfile.PAX_FORMAT), (gzip.compress, tarfile.GNU_FORMAT), (bz2.compress, tarfile.PAX_FORMAT)],
+)
 def test_each_file_becomes_an_object(s3: Any, bucket: str, pack: Any, form: int) -> None:
     body = pack(tar(FILES.items(), form=form))
     headers = put(s3, bucket, body)
@@ -89,6 +91,7 @@ def test_each_file_becomes_an_object(s3: Any, bucket: str, pack: Any, form: int)
     assert (headers["x-bleepstore-objects-stored"], headers["x-bleepstore-files-left-out"]) == (str(len(FILES)), "0")
 
 
+@pytest.mark.ci
 @pytest.mark.each_engine
 def test_many_small_files_are_all_stored_and_the_later_duplicate_wins(s3: Any, bucket: str) -> None:
     """The files fill several batches. One name occurs twice, and its later entry wins."""
@@ -240,6 +243,7 @@ def test_snowball_upload_from_mc_is_unpacked(crowd: Crowd, s3: Any, bucket: str,
     assert stored(s3, bucket) == FILES
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("count", [300, pytest.param(6_000, marks=pytest.mark.full)])
 def test_kill_during_unpacking_leaves_only_complete_objects(
     start_server: StartServer, metadata_engine: str | None, count: int

@@ -121,6 +121,7 @@ def test_parts_are_stored_on_the_buckets_backend(start_server: StartServer, tmp_
     assert read(s3, "frozen", "k") == body(1, 5 * MIB) + body(9)
 
 
+@pytest.mark.ci
 def test_copy_writes_a_new_blob_only_across_backends(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path))
     s3 = server.client()
@@ -157,6 +158,7 @@ def test_copy_writes_a_new_blob_only_across_backends(start_server: StartServer, 
     assert "-2" in s3.head_object(Bucket="plain", Key="again")["ETag"]
 
 
+@pytest.mark.ci
 def test_cross_backend_copy_of_a_corrupted_source_fails(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path))
     s3 = server.client()
@@ -170,6 +172,7 @@ def test_cross_backend_copy_of_a_corrupted_source_fails(start_server: StartServe
     assert blobs(tmp_path / "cold") == []
 
 
+@pytest.mark.ci
 def test_health_is_reported_separately_for_each_backend(start_server: StartServer, tmp_path: Path) -> None:
     """If a named backend cannot be opened, the server must still start and serve buckets on the other backends."""
     (tmp_path / "cold").write_bytes(b"no directory")
@@ -251,6 +254,7 @@ def test_requests_to_each_backend_are_counted(start_server: StartServer, tmp_pat
     assert seconds['backend="main",op="put"'] > 0
 
 
+@pytest.mark.ci
 def test_backend_is_not_instrumented_when_metrics_are_off() -> None:
     from bleepstore.config import load_config
     from bleepstore.observe.metrics import registry as metrics

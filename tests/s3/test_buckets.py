@@ -84,6 +84,7 @@ def test_other_regions_are_rejected(server: RunningServer, region: str, code: st
     assert raw.request(server, "HEAD", f"/{name}").status == 404
 
 
+@pytest.mark.ci
 def test_server_without_a_region_accepts_and_reports_any_region(shared_server: StartServer) -> None:
     server = shared_server("--server.region", "")
     name = fresh_name()
@@ -150,6 +151,7 @@ def test_account_regional_name_without_the_right_suffix_is_rejected(s3: Any, end
     s3.create_bucket(Bucket=name, BucketNamespace="global")
 
 
+@pytest.mark.ci
 def test_account_regional_name_must_match_the_buckets_region(shared_server: StartServer) -> None:
     server = shared_server("--server.region", "")
     headers, names = {"x-amz-bucket-namespace": "account-regional"}, [fresh_name(), fresh_name()]
@@ -196,6 +198,7 @@ def test_recreating_a_bucket_that_has_a_public_acl_is_a_conflict(s3: Any) -> Non
     assert len(s3.get_bucket_acl(Bucket=name)["Grants"]) == 2
 
 
+@pytest.mark.ci
 def test_recreating_a_bucket_outside_us_east_1_is_a_conflict(shared_server: StartServer) -> None:
     server = shared_server("--server.region", "")
     name = fresh_name()

@@ -171,7 +171,7 @@ def test_only_the_owner_may_access_the_cors_configuration(crowd: Crowd) -> None:
 # -- Responses to cross-origin requests --------------------------------------------------------------------------
 
 
-@pytest.fixture(scope="module", params=["true", "false"], ids=["short way", "WSGI"])
+@pytest.fixture(scope="module", params=["true", pytest.param("false", marks=pytest.mark.ci)], ids=["short way", "WSGI"])
 def pages(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[RunningServer]:
     """A server with the buckets "ruled", which has RULE, and "plain", which has none."""
     environ = {"BLEEPSTORE_SERVER_SHORT_WAY": request.param}
@@ -352,6 +352,7 @@ def is_repeated(short_way: FastPath, target: str, headers: dict[str, str], times
     return answer is not None
 
 
+@pytest.mark.ci
 @pytest.mark.needs_sqlite
 def test_only_cross_origin_requests_to_buckets_with_rules_bypass_the_response_cache(short_way: FastPath) -> None:
     assert is_repeated(short_way, "/ruled/k", {}, times=0)

@@ -21,6 +21,7 @@ from tests.reliability.aftermath import without_progress
 from tests.s3.conftest import Crowd, ring
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name
+from tests.support.cases import ci_except
 from tests.support.servers import RunningServer, boto_client
 
 MIB = 1 << 20
@@ -71,7 +72,7 @@ def put(s3: Any, bucket: str, key: str, data: bytes, kind: str, size: str) -> di
 
 
 @pytest.mark.each_backend
-@pytest.mark.parametrize("size", SIZES)
+@pytest.mark.parametrize("size", ci_except(SIZES, "empty", "inline", "frame", "blob"))
 @pytest.mark.parametrize("kind", KINDS)
 def test_objects_round_trip_with_every_kind_of_encryption(s3: Any, bucket: str, kind: str, size: str) -> None:
     data = secrets.token_bytes(SIZES[size])
@@ -109,6 +110,7 @@ COPIES = [
 ]
 
 
+@pytest.mark.ci
 @pytest.mark.each_backend
 @pytest.mark.parametrize(("size", "source", "target"), COPIES)
 def test_objects_can_be_copied_between_all_kinds_of_encryption(
@@ -233,6 +235,7 @@ def command(server: RunningServer, *arguments: str, **environ: str) -> subproces
     return subprocess.run(run, env=kept | environ, capture_output=True, text=True, timeout=120)
 
 
+@pytest.mark.ci
 @pytest.mark.needs_sqlite
 def test_no_plaintext_is_on_disk_and_fsck_and_backup_need_no_keys(own: RunningServer, tmp_path: Path) -> None:
     s3 = boto_client(own.endpoint, own.access_key, own.secret_key)
@@ -281,8 +284,8 @@ def test_objects_stay_readable_after_key_rotation_until_their_master_key_is_remo
         s3.get_object(Bucket="b-ucket", Key="old")
 
 
-@pytest.mark.parametrize("kills", [1, pytest.param(3, marks=pytest.mark.full)])
-def test_encrypted_objects_are_readable_after_a_kill_during_uploads(own: RunningServer, kills: int) -> None:
+@pytest.mark.ci
+def test_encrypted_objects_are_readable_after_a_kill_during_uploads(own: RunningServer) -> None:
     s3 = boto_client(own.endpoint, own.access_key, own.secret_key)
     s3.create_bucket(Bucket="b-ucket")
     acknowledged: dict[str, bytes] = {}
@@ -295,7 +298,7 @@ def test_encrypted_objects_are_readable_after_a_kill_during_uploads(own: Running
             return
         acknowledged[str(number)] = data
 
-    for begin in range(0, 100 * kills, 100):
+    for begin in (0, 100):
         with ThreadPoolExecutor(8) as pool:
             done = [pool.submit(write, number) for number in range(begin, begin + 60)]
             done[25].result()

@@ -124,6 +124,7 @@ def test_object_of_50_tb_can_be_completed_read_renamed_and_deleted(server: Runni
     s3.delete_object(Bucket=NAMED["Bucket"], Key="renamed", IfMatchSize=TOTAL_BYTES)
 
 
+@pytest.mark.ci
 def test_multipart_object_one_byte_over_the_size_limit_is_rejected(start_server: StartServer) -> None:
     server = start_server("--server.max_object_size_bytes", "10485759")
     s3 = server.client()

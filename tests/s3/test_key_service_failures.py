@@ -155,6 +155,7 @@ def test_malformed_token_file_is_reported_without_calling_vault_or_leaking_the_t
     assert not service.asked
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("general", ["REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"])
 @pytest.mark.parametrize(("kind", "variable"), [("vault", "VAULT_CACERT"), ("aws", "AWS_CA_BUNDLE")])
 def test_service_specific_ca_bundle_overrides_the_general_one(

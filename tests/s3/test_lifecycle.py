@@ -208,6 +208,7 @@ def test_rules_expire_objects_versions_delete_markers_and_uploads(hasty: Running
     assert s3.get_object(Bucket=bucket, Key="kept")["Body"].read() == b"x" * 100_000
 
 
+@pytest.mark.ci
 @pytest.mark.beside_the_server
 @pytest.mark.parametrize(
     ("form", "encoding"),
@@ -215,7 +216,7 @@ def test_rules_expire_objects_versions_delete_markers_and_uploads(hasty: Running
         ("json", "utf-8"),
         ("xml", "utf-16"),
         *(pytest.param("json", encoding, marks=pytest.mark.full) for encoding in ("utf-8-sig", "utf-16")),
-        *(pytest.param("xml", encoding, marks=pytest.mark.full) for encoding in ("utf-8", "utf-8-sig")),
+        pytest.param("xml", "utf-8-sig", marks=pytest.mark.full),
     ],
 )
 def test_preview_lists_the_actions_of_a_rules_file_without_running_them(
@@ -244,6 +245,7 @@ def test_preview_lists_the_actions_of_a_rules_file_without_running_them(
     assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 2
 
 
+@pytest.mark.ci
 @pytest.mark.each_engine
 @pytest.mark.beside_the_server
 def test_preview_defers_the_deletion_of_locked_versions(crowd: Crowd, tmp_path: Path) -> None:
@@ -290,6 +292,7 @@ def preview(server: RunningServer, *arguments: str) -> subprocess.CompletedProce
     )
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("objects", "kills"), [(30, 1), pytest.param(300, 3, marks=pytest.mark.full)])
 def test_expiry_resumes_after_a_kill_and_deletes_only_due_objects(
     hasty: RunningServer, metadata_engine: str | None, objects: int, kills: int

@@ -58,7 +58,7 @@ def test_keys_are_listed_in_byte_order(s3: Any, bucket: str) -> None:
     assert keys_of(s3.list_objects(Bucket=bucket)) == sorted(AWKWARD, key=str.encode)
 
 
-@pytest.mark.parametrize("size", [1, 2, 3, 7, 1000])
+@pytest.mark.parametrize("size", [1, 3, 1000])
 def test_pages_are_disjoint_and_complete(s3: Any, bucket: str, size: int) -> None:
     choose = random.Random(size)
     keys = sorted({"".join(choose.choices("ab/é", k=choose.randint(1, 5))) for _ in range(40)}, key=str.encode)

@@ -40,6 +40,7 @@ def read(server: RunningServer) -> bytes:
     return bytes(server.client().get_object(Bucket="b-ucket", Key="k")["Body"].read())
 
 
+@pytest.mark.ci
 def test_server_refuses_to_start_with_a_different_key_under_a_known_name(server: Configured) -> None:
     """This test fails if recovery does not compare the keys."""
     write(server.start())

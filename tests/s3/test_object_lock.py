@@ -268,6 +268,7 @@ def attacks(rule: Rule, bucket: str, versions: dict[str, str]) -> Iterator[tuple
             yield rule.method, f"/{bucket}/{key}" + (f"?{query}" if query else ""), body
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("who", [pytest.param("bob", marks=pytest.mark.full), "root"])
 def test_no_operation_bypasses_a_lock(crowd: Crowd, locked: str, who: str) -> None:
     """S-25: The callers are the bucket owner, and a user who may do everything except bypass governance mode.
@@ -311,6 +312,7 @@ def test_no_operation_bypasses_a_lock(crowd: Crowd, locked: str, who: str) -> No
 MAY_BYPASS = {"DeleteObject", "DeleteObjects", "PutObjectRetention"}
 
 
+@pytest.mark.ci
 def test_version_can_be_deleted_after_its_retention_expires(start_server: StartServer, tmp_path: Path) -> None:
     clock = Clock(tmp_path)
     s3 = start_server(**clock.fields).client()

@@ -83,6 +83,7 @@ def test_policy_can_require_if_none_match_only_on_operations_that_create_objects
     s3.complete_multipart_upload(**complete, IfNoneMatch="*")
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("trusted", "said", "is_secure"),
     [

@@ -220,6 +220,7 @@ def test_changed_rule_applies_to_the_next_preflight(server: RunningServer, s3: A
         configure(rule())
 
 
+@pytest.mark.ci
 def test_preflight_works_for_virtual_hosts_and_presigned_urls(start_server: StartServer) -> None:
     server = start_server("--server.domain", "s3.test")
     s3 = server.client()

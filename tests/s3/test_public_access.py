@@ -47,6 +47,7 @@ def grantees(acl: dict[str, Any]) -> list[str]:
 # -- the document ------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.ci
 def test_public_access_block_is_absent_until_set_and_survives_a_restart(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     absent = (404, "NoSuchPublicAccessBlockConfiguration")

@@ -55,6 +55,7 @@ def post_form(crowd: Crowd, bucket: str, **fields: str) -> raw.Reply:
 # -- Requester Pays ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.ci
 def test_request_payment_configuration_persists_until_changed(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     assert s3.get_bucket_request_payment(Bucket=bucket)["Payer"] == "BucketOwner"

@@ -44,6 +44,7 @@ def test_a_configuration_is_replaced_and_deleted_by_its_id_and_kind(s3: Any, buc
     assert found == {"Id": "all", "StorageClassAnalysis": {}}
 
 
+@pytest.mark.ci
 @pytest.mark.each_engine
 def test_concurrent_puts_lose_nothing_and_are_listed_in_pages(s3: Any, bucket: str) -> None:
     ids = [f"{number:03}" for number in range(PAGE_MAX + 2)]
@@ -77,6 +78,7 @@ def test_inventory_and_analytics_configurations_are_listed_in_pages(s3: Any, buc
         assert [each["Id"] for page in (first, last) for each in page[member]] == ids
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("count", "filter_"),
     [

@@ -138,6 +138,7 @@ def test_errors_use_the_error_response_wrapper_that_the_go_sdk_expects(server: R
         assert reply.xml.findtext(f"{NAMESPACE}RequestId") == reply.headers["x-amz-request-id"]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("short_way", ["true", pytest.param("false", marks=pytest.mark.full)])
 def test_buckets_named_like_the_api_version_or_account_id_do_not_clash_with_s3_control(
     start_server: StartServer, short_way: str

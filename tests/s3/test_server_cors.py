@@ -13,6 +13,8 @@ from tests.server.wire import Answer, Wire, ask, get
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 
+pytestmark = pytest.mark.ci
+
 STRANGER = "https://stranger.example.org"
 TIMES = 6  # the first responses are computed, and later ones may come from the cache
 

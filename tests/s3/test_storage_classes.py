@@ -80,7 +80,7 @@ def upload(s3: Any, bucket: str, key: str, data: bytes, **more: Any) -> None:
     s3.complete_multipart_upload(Bucket=bucket, Key=key, UploadId=id_, MultipartUpload={"Parts": parts})
 
 
-@pytest.mark.parametrize("name", ["cold", "GLACIER"])
+@pytest.mark.parametrize("name", [pytest.param("cold", marks=pytest.mark.ci), "GLACIER"])
 def test_storage_class_selects_its_backend(s3: Any, bucket: str, cold: Path, name: str) -> None:
     data = secrets.token_bytes(6 * MIB)
     s3.put_object(Bucket=bucket, Key="hot", Body=data)

@@ -26,7 +26,7 @@ from tests.support.waiting import PATIENCE_S
 NAME = "unhashed"
 
 
-@pytest.fixture(scope="module", params=["true", "false"])
+@pytest.fixture(scope="module", params=["true", pytest.param("false", marks=pytest.mark.ci)])
 def place(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
     """A server with one bucket, once with the fast path and once without it."""
     server = RunningServer(tmp_path_factory.mktemp("unhashed") / "data", ("--server.short_way", request.param))

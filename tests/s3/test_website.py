@@ -313,6 +313,7 @@ def test_website_configuration_round_trips_and_can_be_deleted(sites: Sites) -> N
     assert sites.get(name).status == 404
 
 
+@pytest.mark.ci
 def test_site_survives_a_kill(sites: Sites) -> None:
     name = sites.make()
     sites.server.restart()

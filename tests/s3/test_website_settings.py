@@ -80,6 +80,7 @@ def _ask(connection: http.client.HTTPConnection, host: str, path: str) -> tuple[
     return answer.status, answer.read()
 
 
+@pytest.mark.ci
 def test_redirects_keep_the_scheme_that_the_client_used(start_server: StartServer, tmp_path: Path) -> None:
     both, port = str(self_signed(tmp_path)), free_port()
     server = start_server(
@@ -101,6 +102,7 @@ def test_redirects_keep_the_scheme_that_the_client_used(start_server: StartServe
     connection.close()
 
 
+@pytest.mark.ci
 def test_website_port_keeps_150_connections_open(start_server: StartServer) -> None:
     port = free_port()
     start_server(*IN_MEMORY, "--server.website_bind", f"127.0.0.1:{port}")

@@ -176,6 +176,7 @@ def test_non_ascii_metadata_is_returned_in_rfc_2047_encoding(
         assert str(make_header(decode_header(found))) == text
 
 
+@pytest.mark.ci
 def test_empty_region_is_accepted_if_the_server_accepts_any_region(shared_server: StartServer) -> None:
     """Apache Libcloud's MinIO driver signs with an empty region."""
     server, target = shared_server("--server.region", ""), f"/{fresh_name()}"

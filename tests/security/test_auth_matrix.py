@@ -22,7 +22,7 @@ from tests.support.servers import RunningServer
     ("rules", "flaws"),
     [
         pytest.param(RULES, [flaw for flaw in FLAWS if flaw.name == "wrong secret"], id="one flaw"),
-        pytest.param(SOME_RULES, FLAWS, id="some routes"),
+        pytest.param(SOME_RULES, FLAWS, id="some routes", marks=pytest.mark.ci),
         pytest.param(RULES, FLAWS, id="each with each", marks=pytest.mark.full),
     ],
 )
@@ -37,6 +37,7 @@ def test_every_wrong_signature_is_denied_on_every_route_and_nothing_is_stored(
         assert inventory(client, scene.bucket) == before
 
 
+@pytest.mark.ci
 def test_correctly_signed_requests_are_authenticated(scene: Scene) -> None:
     """S-01: This control shows that the flawed requests are rejected because of their flaws."""
     check_right_is_let_in(scene)

@@ -17,9 +17,11 @@ import pytest
 from bleepstore.s3.routing.rule import Level
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES, OBJECT_SUBRESOURCES
 from tests.security.auth_matrix import RULES, Scene
+from tests.security.conftest import make_scene
 from tests.server.wire import Answer
 from tests.support.exchange import exchange
 from tests.support.inventory import inventory
+from tests.support.servers import RunningServer
 from tests.support.signing import Draft, anonymous, sign
 
 REQUEST_ID = re.compile("[0-9A-F]{16}")
@@ -27,7 +29,13 @@ OBJECT = b"0123456789"
 WRITES = ("PUT", "POST", "DELETE")
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
+def scene(guarded: RunningServer, client: Any) -> Scene:
+    """One bucket serves all these tests, because none of their requests may change it."""
+    return make_scene(guarded, client)
+
+
+@pytest.fixture(scope="module")
 def ten(scene: Scene, client: Any) -> str:
     """The path of an object of ten bytes."""
     client.put_object(Bucket=scene.bucket, Key="ten", Body=OBJECT)
@@ -114,18 +122,14 @@ def test_a_subresource_without_an_operation_never_runs_the_base_operation(scene:
     assert inventory(client, scene.bucket) == before
 
 
-@pytest.mark.parametrize(
-    "parameter", ["v=1", "12345", "Policy", "tomorrow", "acl2", "version-id=null", "%00", "=", "versionid=null"]
-)
-def test_unknown_parameter_is_ignored_by_reads_and_rejected_by_writes(
-    scene: Scene, client: Any, ten: str, parameter: str
-) -> None:
+def test_unknown_parameter_is_ignored_by_reads_and_rejected_by_writes(scene: Scene, client: Any, ten: str) -> None:
+    parameters = ["v=1", "12345", "Policy", "tomorrow", "acl2", "version-id=null", "%00", "=", "versionid=null"]
     before = inventory(client, scene.bucket)
-    (read,) = _ask(scene, [Draft("GET", f"{ten}?{parameter}")])
-    assert (read.status, read.body) == (200, OBJECT)
-    drafts = [
-        Draft(method, f"{path}?{parameter}") for method in ("PUT", "DELETE") for path in (ten, f"/{scene.bucket}")
-    ]
+    for parameter in parameters:
+        (read,) = _ask(scene, [Draft("GET", f"{ten}?{parameter}")])
+        assert (read.status, read.body) == (200, OBJECT), parameter
+    targets = [f"{path}?{parameter}" for path in (ten, f"/{scene.bucket}") for parameter in parameters]
+    drafts = [Draft(method, target) for method in ("PUT", "DELETE") for target in targets]
     for draft, answer in zip(drafts, _ask(scene, drafts), strict=True):
         assert (answer.status, answer.code) == (400, "InvalidArgument"), f"{draft.method} {draft.target}"
     assert inventory(client, scene.bucket) == before
@@ -213,28 +217,26 @@ def test_unusual_conditional_headers_get_the_expected_status(
 # -- Headers of writes -------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize(
-    ("header", "value", "status", "code"),
-    [
-        ("x-amz-acl", "everything", 400, "InvalidArgument"),
-        ("x-amz-grant-read", "nobody", 400, "InvalidArgument"), ("x-amz-grant-read", 'id="x"', 400, "InvalidArgument"),
-        ("x-amz-grant-read", 'uri="http://example.com"', 400, "InvalidArgument"), ("x-amz-grant-fly", 'id="x"', 400, "InvalidArgument"),
-        ("x-amz-grant-read", 'emailAddress="a@b"', 400, "UnresolvableGrantByEmailAddress"), ("x-amz-storage-class", "GOLD", 400, "InvalidStorageClass"),
-        ("x-amz-tagging", "a=b&a=c", 400, "InvalidTag"), ("x-amz-tagging", "=b", 400, "InvalidTag"), ("x-amz-tagging", "aws:a=b", 400, "InvalidTag"),
-        ("x-amz-website-redirect-location", "javascript:x", 400, "InvalidArgument"), ("x-amz-server-side-encryption", "rot13", 400, "InvalidArgument"),
-        ("x-amz-server-side-encryption", "aws:kms", 501, "NotImplemented"), ("x-amz-object-lock-mode", "GOVERNANCE", 400, "InvalidArgument"),
-        ("x-amz-server-side-encryption-customer-algorithm", "AES256", 400, "InvalidArgument"), ("If-None-Match", "", 400, "InvalidArgument"),
-        ("x-amz-copy-source", "", 400, "InvalidArgument"), ("x-amz-copy-source", "x", 400, "InvalidArgument"),
-        ("x-amz-copy-source", "/no-such-bucket/x", 404, "NoSuchBucket"), ("x-amz-expected-bucket-owner", "somebody", 403, "AccessDenied"),
-        ("x-amz-meta-", "nameless", 400, "InvalidArgument"), ("x-amz-write-offset-bytes", "1", 400, "InvalidWriteOffset"),
-    ],
-)  # fmt: skip
-def test_write_with_an_invalid_header_is_rejected_and_stores_nothing(
-    scene: Scene, client: Any, header: str, value: str, status: int, code: str
-) -> None:
+INVALID_HEADERS = [
+    ("x-amz-acl", "everything", 400, "InvalidArgument"),
+    ("x-amz-grant-read", "nobody", 400, "InvalidArgument"), ("x-amz-grant-read", 'id="x"', 400, "InvalidArgument"),
+    ("x-amz-grant-read", 'uri="http://example.com"', 400, "InvalidArgument"), ("x-amz-grant-fly", 'id="x"', 400, "InvalidArgument"),
+    ("x-amz-grant-read", 'emailAddress="a@b"', 400, "UnresolvableGrantByEmailAddress"), ("x-amz-storage-class", "GOLD", 400, "InvalidStorageClass"),
+    ("x-amz-tagging", "a=b&a=c", 400, "InvalidTag"), ("x-amz-tagging", "=b", 400, "InvalidTag"), ("x-amz-tagging", "aws:a=b", 400, "InvalidTag"),
+    ("x-amz-website-redirect-location", "javascript:x", 400, "InvalidArgument"), ("x-amz-server-side-encryption", "rot13", 400, "InvalidArgument"),
+    ("x-amz-server-side-encryption", "aws:kms", 501, "NotImplemented"), ("x-amz-object-lock-mode", "GOVERNANCE", 400, "InvalidArgument"),
+    ("x-amz-server-side-encryption-customer-algorithm", "AES256", 400, "InvalidArgument"), ("If-None-Match", "", 400, "InvalidArgument"),
+    ("x-amz-copy-source", "", 400, "InvalidArgument"), ("x-amz-copy-source", "x", 400, "InvalidArgument"),
+    ("x-amz-copy-source", "/no-such-bucket/x", 404, "NoSuchBucket"), ("x-amz-expected-bucket-owner", "somebody", 403, "AccessDenied"),
+    ("x-amz-meta-", "nameless", 400, "InvalidArgument"), ("x-amz-write-offset-bytes", "1", 400, "InvalidWriteOffset"),
+]  # fmt: skip
+
+
+def test_write_with_an_invalid_header_is_rejected_and_stores_nothing(scene: Scene, client: Any) -> None:
     before = inventory(client, scene.bucket)
-    for key in ("there", "new"):
-        (answer,) = _ask(scene, [Draft("PUT", f"/{scene.bucket}/{key}", [(header, value)], body=b"body")])
-        assert (answer.status, answer.code) == (status, code)
-        check_form(answer, "PUT")
+    for header, value, status, code in INVALID_HEADERS:
+        for key in ("there", "new"):
+            (answer,) = _ask(scene, [Draft("PUT", f"/{scene.bucket}/{key}", [(header, value)], body=b"body")])
+            assert (answer.status, answer.code) == (status, code), f"{header}: {value}"
+            check_form(answer, "PUT")
     assert inventory(client, scene.bucket) == before

@@ -63,6 +63,7 @@ def check_uploads(account, condition, good, bad):
     assert not [name for name in found["ResponseMetadata"]["HTTPHeaders"] if name.startswith("x-bleepstore")]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("name", DEMANDS)
 def test_parts_are_authorised_by_the_encryption_of_their_upload(shared_server, name):
     check_uploads(account_of(shared_server("--encryption.keys", KEYS)), *DEMANDS[name])

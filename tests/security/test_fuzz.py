@@ -11,6 +11,7 @@ from tests.conftest import StartServer
 from tests.security.fuzz import check_nothing_hurts
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "count",
     [

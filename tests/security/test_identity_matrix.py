@@ -18,6 +18,7 @@ from tests.support.servers import RunningServer
 TYPICAL = ["the account's, with a policy", "another account's, for some"]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "kinds", [pytest.param(TYPICAL, id="two buckets"), pytest.param(list(places()), id="all", marks=pytest.mark.full)]
 )

@@ -7,11 +7,14 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.security.auth_matrix import Scene
 from tests.security.internal_metadata import check_internal_metadata
 from tests.support.servers import RunningServer
 
 
+@pytest.mark.ci
 def test_clients_cannot_set_internal_metadata(guarded: RunningServer, scene: Scene) -> None:
     """S-08: The test tries headers, copies, forms and XML documents."""
     check_internal_metadata(guarded.data_dir, scene)

@@ -89,6 +89,7 @@ def test_invalid_credentials_get_the_same_403_for_known_and_unknown_operations(
             assert (status, error["Code"]) == (403, code)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("body", "said"),
     [

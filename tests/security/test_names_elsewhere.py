@@ -24,6 +24,8 @@ from tests.support.inventory import inventory
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, sign
 
+pytestmark = pytest.mark.ci
+
 # Characters that an XML 1.0 document cannot contain, even when they are escaped.
 NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 

@@ -40,6 +40,7 @@ def test_anonymous_callers_see_only_the_paths_configured_as_public(
     check_only_these_answer(sweep(server.port), expected, secrets_of(server))
 
 
+@pytest.mark.ci
 def test_metrics_are_public_by_default(start_server: StartServer) -> None:
     """S-19: Metrics include bucket names, which is why they can be protected by a token or moved to a separate port."""
     server = filled(start_server())

@@ -69,6 +69,7 @@ def check_spellings(scene: Scene, stored: str, by: Sign) -> None:
             assert (answer.status, answer.code) == (403, "SignatureDoesNotMatch"), f"{signed_for} sent as {sent_as}"
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("by", [sign, pytest.param(presign, marks=pytest.mark.full)])
 def test_signature_is_valid_for_every_encoding_of_its_key_and_for_no_other_key(
     scene: Scene, stored: str, by: Sign
@@ -77,6 +78,7 @@ def test_signature_is_valid_for_every_encoding_of_its_key_and_for_no_other_key(
     check_spellings(scene, stored, by)
 
 
+@pytest.mark.ci
 def test_subresource_is_recognised_in_every_encoding(scene: Scene, client: Any) -> None:
     """S-07: A request that is signed for a sub-resource never runs the operation on the object itself."""
     client.put_object(Bucket=scene.bucket, Key="kept", Body=b"kept", Tagging="a=b")
@@ -160,6 +162,7 @@ def test_authority_of_an_absolute_request_target_is_ignored(scene: Scene) -> Non
         assert answer.status in (400, 403), target
 
 
+@pytest.mark.ci
 def test_the_bucket_of_a_virtual_host_comes_from_the_signed_host_alone(start_server: StartServer) -> None:
     """S-07: Neither the path nor the authority of an absolute target can select a different bucket."""
     server = start_server("--server.domain", "s3.example", workers=1)

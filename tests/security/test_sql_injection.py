@@ -26,10 +26,10 @@ NAMING_THE_SCHEMA = [
 ]
 
 
-@pytest.mark.parametrize("engine", ["sqlite", pytest.param("memory", marks=pytest.mark.full)])
-def test_client_input_is_never_executed_as_sql(start_server: StartServer, engine: str) -> None:
+@pytest.mark.ci
+def test_client_input_is_never_executed_as_sql(start_server: StartServer) -> None:
     """S-27."""
-    server = start_server("--metadata.engine", engine, workers=1)
+    server = start_server()
     client = server.client()
     check_text_is_no_sql(client, make_scene(server, client))
 

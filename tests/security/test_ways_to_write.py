@@ -18,6 +18,7 @@ from tests.s3 import raw
 from tests.security import ways_to_write as ways
 from tests.security.auth_matrix import RULES
 from tests.security.ways_to_write import UNSET, WAYS, Headers, Place
+from tests.support.cases import ci_except
 from tests.support.servers import RunningServer
 
 SSE = "x-amz-server-side-encryption"
@@ -64,7 +65,7 @@ def account(shared_server):
     return Account(server, Account(server, None).client(server.access_key, server.secret_key))
 
 
-@pytest.fixture(params=["own policy", "bucket policy"])
+@pytest.fixture(params=["own policy", pytest.param("bucket policy", marks=pytest.mark.ci)])
 def scene(request, account):
     user = account.user("AmazonS3FullAccess")
     account.server.client().create_bucket(Bucket=user.name, ObjectLockEnabledForBucket=True)
@@ -108,7 +109,7 @@ def assert_all(outcomes, expected):
     assert outcomes == dict.fromkeys(outcomes, expected)
 
 
-@pytest.mark.parametrize("name", CONDITIONS)
+@pytest.mark.parametrize("name", ci_except(CONDITIONS, "encryption", "tag"))
 def test_policy_condition_applies_to_every_write_method(scene, name):
     condition, bad, good = CONDITIONS[name]
     refused, accepted = scene.prepare("bad", bad, claims=good), scene.prepare("good", good, claims=good)
@@ -117,6 +118,7 @@ def test_policy_condition_applies_to_every_write_method(scene, name):
     assert_all(scene.outcomes(accepted), WRITTEN)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("action", "bad"),
     [
@@ -272,6 +274,7 @@ BUCKET_TAGGERS = {
 }  # fmt: skip
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("denied", ["the action of S3 Control", "s3:PutBucketTagging"])
 @pytest.mark.parametrize("action", ["s3:TagResource", "s3:UntagResource"])
 def test_no_tagging_operation_can_change_a_protected_bucket_tag(scene, action, denied):

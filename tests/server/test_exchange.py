@@ -84,6 +84,7 @@ def exported(source: RunningServer) -> bytes:
     return file.read_bytes()
 
 
+@pytest.mark.ci
 def test_import_accepts_a_utf8_bom_and_crlf_line_endings(exported: bytes, tmp_path: Path) -> None:
     (tmp_path / "edited").write_bytes(b"\xef\xbb\xbf" + exported.replace(b"\n", b"\r\n") + b"\r\n")
     other = RunningServer(tmp_path / "other")
@@ -158,6 +159,7 @@ def test_starting_with_another_engine_logs_migration_advice(start_server: StartS
     assert new.log().count(advice) == 1
 
 
+@pytest.mark.ci
 def test_import_is_rejected_while_a_server_is_running(
     exported: bytes, start_server: StartServer, tmp_path: Path
 ) -> None:

@@ -73,6 +73,7 @@ def test_pipelining_clients_are_served_in_lockstep(app_server: AppServer, opened
     assert len({served[-1] for served in turns}) == 1
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("short_way", ["true", pytest.param("false", marks=pytest.mark.full)])
 def test_pipelining_clients_do_not_starve_a_single_request(
     start_server: StartServer, opened: ExitStack, short_way: str

@@ -19,6 +19,7 @@ from tests.server.test_framing import REFUSED, SMUGGLED
 from tests.server.ways import Case, Ways, both_ways, events
 from tests.server.ways_callers import GROUPS, cases_of, stalls
 from tests.server.ways_corpus import DOMAIN, ROOT, seed
+from tests.support.cases import ci_except
 from tests.support.servers import RunningServer
 from tests.support.waiting import NEVER_S
 
@@ -69,11 +70,12 @@ def check(found: list[str]) -> None:
     assert not found, f"{len(found)} differences:\n" + "\n".join(found[:20])
 
 
-@pytest.mark.parametrize("group", GROUPS)
+@pytest.mark.parametrize("group", ci_except(GROUPS, "reads", "writes"))
 def test_fast_and_wsgi_paths_return_the_same_responses(ways: Ways, group: str) -> None:
     check(ways.differences(cases_of(group)))
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("group", ["reads", "writes", "callers"])
 def test_fast_and_wsgi_paths_agree_on_pipelined_requests(ways: Ways, group: str) -> None:
     """Requests for both paths are pipelined, so the server has received more of them than it has served."""
@@ -111,6 +113,7 @@ def test_fast_and_wsgi_paths_agree_with_non_default_settings(tmp_path: Path, fla
         check(found + both.differences_in_log() + both.differences_in_metrics())
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "group", [each if each == "callers" else pytest.param(each, marks=pytest.mark.full) for each in GROUPS]
 )
@@ -140,6 +143,7 @@ def test_fast_and_wsgi_paths_reject_the_same_request_heads(ways: Ways) -> None:
     assert "smuggled" not in ways.short.log() + ways.long.log()
 
 
+@pytest.mark.ci
 def test_fast_and_wsgi_paths_agree_on_where_a_request_ends(ways: Ways) -> None:
     """S-21: neither path serves a request that is hidden inside a body or after a malformed one."""
     found = [f"{name}: {difference}" for name, sent in ambiguous() if (difference := ways.streams_differ(sent))]
@@ -147,6 +151,7 @@ def test_fast_and_wsgi_paths_agree_on_where_a_request_ends(ways: Ways) -> None:
     assert "smuggled" not in ways.short.log() + ways.long.log()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "count",
     [

@@ -87,6 +87,7 @@ def test_repeated_request_returns_the_current_tags(again: RunningServer) -> None
         assert [answer.status for answer in ask(again, strangers)] == [403] * TIMES
 
 
+@pytest.mark.ci
 def test_cached_presigned_url_still_expires(start_server: StartServer, tmp_path: Path) -> None:
     clock = Clock(tmp_path)
     server = start_server("--server.default_buckets", BUCKET, **clock.fields)
@@ -235,6 +236,7 @@ def test_unused_heads_are_evicted_for_new_ones() -> None:
         assert sum(found) > 0.95 * len(found), round_
 
 
+@pytest.mark.ci
 def test_working_set_larger_than_the_cache_causes_few_insertions() -> None:
     heads, dice = Heads(), random.Random(0)
     many = blocks(20 * GENERATION)

@@ -149,6 +149,7 @@ def ask(wire: Wire, request: Signed) -> Answer:
     return wire.answer(request.method)
 
 
+@pytest.mark.ci
 def test_each_of_many_reads_gets_its_own_object(alike: RunningServer) -> None:
     with Wire(alike.port) as wire:
         for turn in range(40):
@@ -165,6 +166,7 @@ def spoiled(request: Signed, name: str, old: str, new: str) -> Signed:
     return request
 
 
+@pytest.mark.ci
 def test_invalid_request_is_rejected_after_similar_valid_requests(alike: RunningServer) -> None:
     right, day_s = keys(alike), 86_400.0
     now = Draft("GET", "/")

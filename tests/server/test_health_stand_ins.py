@@ -60,6 +60,7 @@ def check(tmp_path: Path) -> Check:
     return run
 
 
+@pytest.mark.full
 @EACH
 def test_a_check_passes_with_a_server(check: Check, server: RunningServer, line: str) -> None:
     assert check(line, server.port) == 0

@@ -31,6 +31,7 @@ def begin_an_import(metadata: MetadataStore) -> None:
         Importer(CutOff(metadata, 1), file).run()  # type: ignore[arg-type]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("path", "data"),
     [

@@ -110,6 +110,7 @@ class Example(MemoryStorage):
 '''
 
 
+@pytest.mark.full
 def test_third_party_backend_can_import_the_former_package_name(site: Path, tmp_path: Path) -> None:
     packages = tmp_path / "packages"
     info = packages / "example_storage-1.0.dist-info"

@@ -187,6 +187,7 @@ def test_boto3_completes_throttled_requests_by_retrying(limited: RunningServer, 
     assert refusals
 
 
+@pytest.mark.ci
 def test_no_request_is_throttled_without_limits(server: RunningServer) -> None:
     request = read(Keys(server.access_key, server.secret_key), "203.0.113.4", "/?max-buckets=1")
     assert statuses(exchange(server.port, [("GET", request)] * 500)) == [200] * 500
@@ -198,6 +199,7 @@ def burst(server: RunningServer) -> set[int]:
     return set(statuses(exchange(server.port, [("GET", request)] * 50)))
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("limit", ["address", pytest.param("user", marks=pytest.mark.full)])
 def test_limit_refills_in_real_time_and_is_lifted_by_a_reload(
     start_server: StartServer, tmp_path: Path, limit: str

@@ -98,6 +98,7 @@ def test_the_metrics_port_has_metrics_and_health_and_nothing_else(shared_server:
     assert client.list_objects_v2(Bucket="photos")["KeyCount"] == 1
 
 
+@pytest.mark.ci
 def test_s3_port_serves_buckets_but_no_metrics_when_metrics_have_their_own_port(
     start_server: StartServer, port: int
 ) -> None:
@@ -194,6 +195,7 @@ def test_worker_at_its_connection_limit_still_serves_the_metrics_port(
     assert status(port, "/metrics") == 200
 
 
+@pytest.mark.ci
 def test_with_tls_both_ports_speak_tls(start_server: StartServer, port: int, tmp_path: Path) -> None:
     both = str(self_signed(tmp_path))
     files = ("--server.tls.cert_file", both, "--server.tls.key_file", both)
@@ -207,6 +209,7 @@ def test_with_tls_both_ports_speak_tls(start_server: StartServer, port: int, tmp
     connection.close()
 
 
+@pytest.mark.ci
 def test_startup_fails_if_the_metrics_port_equals_the_s3_port(start_server: StartServer, port: int) -> None:
     with pytest.raises(ServerDied, match="port .* is already used by S3"):
         start_server(*IN_MEMORY, "--observability.metrics_bind", f":{port}", port=port)
@@ -215,6 +218,7 @@ def test_startup_fails_if_the_metrics_port_equals_the_s3_port(start_server: Star
 # -- The token ---------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("apart", [False, True])
 def test_metrics_need_the_token_and_health_does_not(shared_server: StartServer, guarded_port: int, apart: bool) -> None:
     token = ("--observability.metrics_token", TOKEN)
@@ -243,6 +247,7 @@ def test_metrics_need_the_token_and_health_does_not(shared_server: StartServer, 
     assert TOKEN not in server.log()
 
 
+@pytest.mark.ci
 def test_rejected_scrape_is_not_counted_or_logged_as_an_s3_request(
     shared_server: StartServer, guarded_port: int
 ) -> None:
@@ -254,6 +259,7 @@ def test_rejected_scrape_is_not_counted_or_logged_as_an_s3_request(
     assert "request.finished" not in server.log()
 
 
+@pytest.mark.ci
 def test_the_token_may_be_in_a_file(start_server: StartServer, port: int, tmp_path: Path) -> None:
     (tmp_path / "token").write_text(f"{TOKEN}\n")
     start(start_server, port, "--observability.metrics_token_file", str(tmp_path / "token"))

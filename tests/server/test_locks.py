@@ -135,6 +135,7 @@ def lock_of(server: RunningServer) -> Path:
     return server.data_dir / ".lock"
 
 
+@pytest.mark.ci
 def test_second_server_on_the_same_data_fails_and_reports_the_lock_holder(start_server: StartServer) -> None:
     start_twice(start_server)
 
@@ -163,6 +164,7 @@ def start_twice(start_server: StartServer, timed: Timed = UNTIMED) -> None:
     assert lock_holders(os.stat(lock_of(first)).st_ino) == [worker]
 
 
+@pytest.mark.ci
 def test_a_restart_after_kill_9_gets_the_lock(start_server: StartServer) -> None:
     server = start_server(*LOCAL)
     kill_the_master_alone(server)

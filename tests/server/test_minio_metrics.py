@@ -14,6 +14,8 @@ from tests.server.test_scrape import START_EARLY_S, Sample, scraped
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.ci
+
 IMPORTED_S = time.time()  # before any server of this module starts
 
 

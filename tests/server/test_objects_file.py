@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+import pytest
+
 from bleepstore.storage.sqlite.backend import SqliteStorage
 from tests.contract.storage_contract import read_all
 from tests.support.servers import RunningServer
@@ -12,6 +14,7 @@ from tests.support.servers import RunningServer
 BODY = os.urandom(100_000)
 
 
+@pytest.mark.ci
 def test_database_file_alone_has_every_object_after_a_clean_shutdown(tmp_path: Path) -> None:
     server = RunningServer(tmp_path / "data", args=("--storage.backend", "sqlite"))
     try:

@@ -87,6 +87,7 @@ def stop_in_flight(server: AppServer, file: Path, until_closed: Timed = UNTIMED,
             assert server.wait() == 0, "the end comes with the last answer, not with the deadline"
 
 
+@pytest.mark.ci
 def test_connections_in_the_backlog_are_served_during_shutdown(start_app: StartApp, opened: ExitStack) -> None:
     """Closing a listener resets the connections in its backlog, even if their clients have already sent requests."""
     server = start_app()
@@ -131,6 +132,7 @@ def interrupt(server: AppServer, pid: int, *, signal_number: int, view: str = "/
             wire.answer()
 
 
+@pytest.mark.ci
 def test_first_request_of_a_new_connection_is_served_during_shutdown(start_app: StartApp) -> None:
     server = start_app()
     with server.wire() as late:
@@ -142,6 +144,7 @@ def test_first_request_of_a_new_connection_is_served_during_shutdown(start_app: 
     assert server.wait() == 0
 
 
+@pytest.mark.ci
 def test_silent_new_connection_does_not_block_shutdown(start_app: StartApp) -> None:
     server = start_app(limits={"fresh_grace_ms": SHORT_MS})
     with server.wire() as never:
@@ -149,6 +152,7 @@ def test_silent_new_connection_does_not_block_shutdown(start_app: StartApp) -> N
         assert never.is_closed()
 
 
+@pytest.mark.ci
 def test_sigint_stops_the_server_immediately(start_app: StartApp) -> None:
     server = start_app()
     interrupt(server, server.pid, signal_number=signal.SIGINT)
@@ -180,6 +184,7 @@ def kill_workers(server: AppServer, timed: Timed = UNTIMED) -> None:
         assert is_alive(survivor)
 
 
+@pytest.mark.ci
 def test_workers_exit_immediately_when_the_master_dies(start_app: StartApp) -> None:
     """No orphaned worker keeps the port from the next server.
 
@@ -212,6 +217,7 @@ def stand_still(server: AppServer) -> None:
     assert eventually(partial(_has_workers, server, 1, pid))
 
 
+@pytest.mark.ci
 def test_aborted_worker_logs_its_stack_trace(start_app: StartApp) -> None:
     """The master sends SIGABRT when a worker's heartbeat has stopped."""
     server = start_app()
@@ -232,6 +238,7 @@ def _has_workers(server: AppServer, count: int, gone: int) -> bool:
 # -- Signals ---------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.ci
 def test_sigusr2_is_logged_and_ignored(app_server: AppServer) -> None:
     pids = app_server.worker_pids()
     os.kill(app_server.pid, signal.SIGUSR2)
@@ -240,6 +247,7 @@ def test_sigusr2_is_logged_and_ignored(app_server: AppServer) -> None:
     assert app_server.get("/x").status == 200
 
 
+@pytest.mark.ci
 def test_sighup_replaces_the_workers_without_a_failed_request(start_app: StartApp) -> None:
     server = start_app(workers=2)
     before = set(server.worker_pids())
@@ -253,6 +261,7 @@ def test_sighup_replaces_the_workers_without_a_failed_request(start_app: StartAp
     assert server.get("/x").status == 200
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("signal_number", [signal.SIGHUP, signal.SIGTTIN])
 def test_signals_cannot_add_a_worker_with_a_single_process_engine(shared_app: StartApp, signal_number: int) -> None:
     server = shared_app(shared=False, workers=4)
@@ -263,6 +272,7 @@ def test_signals_cannot_add_a_worker_with_a_single_process_engine(shared_app: St
     assert server.worker_pids() == pids
 
 
+@pytest.mark.ci
 def test_max_requests_is_honoured_without_a_failed_request(start_app: StartApp) -> None:
     server = start_app(workers=2, settings={"max_requests": 20}, constants={"worker.HEARTBEAT_S": 0.05})
     served = set()
@@ -276,6 +286,7 @@ def test_max_requests_is_honoured_without_a_failed_request(start_app: StartApp) 
 # -- Descriptors -----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.ci
 def test_worker_survives_more_idle_connections_than_file_descriptors(start_app: StartApp) -> None:
     """R-17: with 256 file descriptors and 500 silent connections, a new client is still served."""
     flood(start_app(descriptors=256, limits={"evictable_after_ms": 0}))
@@ -293,6 +304,7 @@ def flood(server: AppServer, timed: Timed = UNTIMED) -> None:
     assert server.get("/x").json["pid"] == pid
 
 
+@pytest.mark.ci
 def test_busy_connections_are_never_evicted_for_new_ones(start_app: StartApp, opened: ExitStack) -> None:
     server = start_app(limits={"connections_max": 4, "evictable_after_ms": 0})
     with server.paused():  # so that no connection is idle before its request

@@ -54,6 +54,7 @@ def single(samples: dict[Sample, float], name: str) -> float:
     return samples[name, ()]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("engine", ["sqlite", pytest.param("memory", marks=pytest.mark.full)])
 def test_usage_is_exact_after_every_request(start_server: StartServer, engine: str) -> None:
     server = start_server(*(IN_MEMORY if engine == "memory" else ()), workers=1 if engine == "memory" else 2)

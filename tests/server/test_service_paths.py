@@ -101,6 +101,7 @@ def test_disabled_health_and_metrics_paths_return_404(start_server: StartServer)
         assert fetch(server, path)[0] == 404
 
 
+@pytest.mark.ci
 def test_log_contains_no_signature_and_no_secret(start_server: StartServer) -> None:
     """S-14, checked for presigned, signed and rejected requests."""
     server = start_server(*IN_MEMORY)

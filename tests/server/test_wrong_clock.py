@@ -44,6 +44,7 @@ def test_clock_jump_neither_expires_retention_nor_backdates_objects(start_server
     assert s3.head_object(Bucket="locked", Key="late")["LastModified"] > began - timedelta(seconds=TEN_MINUTES_S / 2)
 
 
+@pytest.mark.ci
 def test_forward_jump_of_a_trusted_clock_expires_retention(start_server: StartServer, tmp_path: Path) -> None:
     clock = Clock(tmp_path)
     s3 = start_server("--server.trust_clock", "true", **clock.fields).client()
@@ -57,6 +58,7 @@ def test_forward_jump_of_a_trusted_clock_expires_retention(start_server: StartSe
     assert "Versions" not in s3.list_object_versions(Bucket="locked")
 
 
+@pytest.mark.ci
 def test_clock_command_reports_a_lagging_store_clock_and_accept_corrects_the_lag(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -184,6 +184,7 @@ def test_a_short_form_removes_nothing(server, admin, short, pruned):
     assert [each for each in changes if "changed" in each] == pruned
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("entry", "reason"),
     [

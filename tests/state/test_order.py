@@ -26,6 +26,7 @@ from bleepstore.s3.routing.routed import Incoming
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.settings import Settings
 from bleepstore.s3.views import BLUEPRINTS
+from tests.support.cases import ci_except
 from tests.support.faulty import Countdown, Crash, faulty
 
 COMMITS = ("change_identities", "put_document", "set_versioning", "create_bucket", "delete_bucket")
@@ -92,7 +93,7 @@ def interrupted(monkeypatch):
     return interrupted
 
 
-@pytest.mark.parametrize("case", ACCESS)
+@pytest.mark.parametrize("case", ci_except(ACCESS, "inline", "bucket's deny"))
 def test_nobody_gains_access_halfway(interrupted, case):
     texts = (re.sub("|".join(WORDS), lambda word: WORDS[word[0]], each) for each in (BASE, *ACCESS[case]))
     base, one, other = map(yaml.safe_load, texts)
@@ -120,6 +121,7 @@ def archiving(prefix):
     return {"buckets": [{"name": "abc", **entry}, {"name": "copy", "object_lock": True}]}
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("old", "new"), [("", "a/"), ("a/", "b/"), ("a/", "")])
 def test_nothing_expires_without_its_protection_and_pruning_comes_last(interrupted, old, new):
     for space in interrupted(archiving(old), archiving(new)):

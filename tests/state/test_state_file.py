@@ -35,6 +35,7 @@ def logged(server, event, count=1):
     wait_until(lambda: server.log().count(event) >= count, event)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("engine", "workers"), [("sqlite", 2), pytest.param("memory", 1, marks=pytest.mark.full)])
 def test_the_example_is_applied_once(start_server, engine, workers):
     server = start_server(*flags_for(EXAMPLE, engine), workers=workers, environ={"APP_SECRET_KEY": "secret-of-the-app"})

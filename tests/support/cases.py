@@ -1,10 +1,11 @@
-"""Checks one rule on many generated cases in a single test, because pytest spends milliseconds on each test."""
+"""Two ways to make a test with many cases cheaper: merge the cases, or leave most of them to `.ci/run`."""
 
 from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
+from typing import Any
 
 import pytest
 
@@ -12,7 +13,10 @@ Test = Callable[..., None]
 
 
 def for_each(parameter: str, values: Iterable[object]) -> Callable[[Test], Test]:
-    """Like `pytest.mark.parametrize`, but make one test that lists all failing values. The cases share the fixtures."""
+    """Like `pytest.mark.parametrize`, but make one test that lists all failing values.
+
+    This saves the milliseconds that pytest spends on each test. The cases share the fixtures.
+    """
     cases = list(values)
     assert cases, f"there are no values for {parameter}"
 
@@ -34,3 +38,9 @@ def for_each(parameter: str, values: Iterable[object]) -> Callable[[Test], Test]
         return test
 
     return decorate
+
+
+def ci_except(cases: Collection[Any], *quick: Any) -> list[Any]:
+    """Return the values of one parameter, all marked `ci` except those in `quick`."""
+    assert all(each in cases for each in quick), f"{quick} are not all among the cases"
+    return [each if each in quick else pytest.param(each, marks=pytest.mark.ci) for each in cases]

@@ -16,6 +16,8 @@ from tests.support.nowhere import ADDRESS
 from tests.support.replication import OFF, ON, Site, put_rules, rule, versioned
 from tests.support.servers import boto_client
 
+pytestmark = pytest.mark.ci
+
 S3_ARN = "arn:aws:s3:::"
 TAG = {"Key": "k", "Value": "v"}
 
