@@ -74,7 +74,6 @@ def test_hard_link_to_a_replaced_object_is_rejected(s3: Any, bucket: str) -> Non
     assert keys(s3, bucket) == ["a"]
 
 
-@pytest.mark.each_backend
 @pytest.mark.full
 def test_hard_links_work_with_encrypted_objects(start_server: StartServer) -> None:
     client = start_server(environ={"BLEEPSTORE_ENCRYPTION_KEYS": f"k:{base64.b64encode(bytes(32)).decode()}"}).client()

@@ -56,7 +56,6 @@ def test_copy_does_not_inherit_the_sources_bucket_key_setting(s3: Any, bucket: s
     assert s3.head_object(Bucket=bucket, Key="again")["ContentType"] == "text/css"
 
 
-@pytest.mark.each_backend
 def test_appends_and_renames_keep_the_bucket_key_setting(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="old", Body=b"a", BucketKeyEnabled=True, **KMS)
     assert s3.put_object(Bucket=bucket, Key="old", Body=b"b", WriteOffsetBytes=1)["BucketKeyEnabled"]

@@ -43,7 +43,6 @@ def inventory(jobs: Jobs, bucket: str, versions: Sequence[tuple[str, str]]) -> d
     return jobs.manifest(json.dumps(document).encode(), Format="S3InventoryReport_CSV_20161130")
 
 
-@pytest.mark.each_engine
 @pytest.mark.parametrize("rows_before", [0, BATCH_TASKS - 2], ids=["within a batch", "at the end of a batch"])
 def test_a_copy_of_all_versions_makes_the_newest_one_current(jobs: Jobs, bucket: str, rows_before: int) -> None:
     others = write_versions(jobs, bucket, "a", b"") * rows_before

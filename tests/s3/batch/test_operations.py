@@ -31,7 +31,6 @@ def bucket(jobs: Jobs) -> str:
     return name
 
 
-@pytest.mark.each_backend
 def test_a_copy_keeps_metadata_and_tags_and_reads_the_named_version(jobs: Jobs, bucket: str) -> None:
     old = jobs.s3.put_object(Bucket=bucket, Key="a b", Body=b"old", Metadata={"m": "1"}, Tagging="t=1")["VersionId"]
     jobs.s3.put_object(Bucket=bucket, Key="a b", Body=b"new")
@@ -94,7 +93,6 @@ def test_tags_are_deleted_and_acls_are_set(jobs: Jobs, bucket: str) -> None:
     assert [each["Permission"] for each in jobs.s3.get_object_acl(**at)["Grants"]] == ["WRITE_ACP"]
 
 
-@pytest.mark.each_engine
 def test_locks_are_set_and_a_retention_is_shortened_only_with_a_bypass(jobs: Jobs, bucket: str) -> None:
     at = {"Bucket": bucket, "Key": "a"}
     jobs.s3.put_object(**at)

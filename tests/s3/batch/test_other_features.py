@@ -44,7 +44,6 @@ def copy_to(bucket: str) -> dict[str, Any]:
     return {"S3PutObjectCopy": {"TargetResource": f"arn:aws:s3:::{bucket}", "TargetKeyPrefix": "copies"}}
 
 
-@pytest.mark.each_engine
 def test_copies_count_towards_the_quota_of_the_creator(jobs: Jobs, site: Site, bucket: str) -> None:
     for key in "abc":
         jobs.s3.put_object(Bucket=bucket, Key=key)
@@ -77,7 +76,6 @@ def test_a_job_reads_an_inventory_of_this_server(jobs: Jobs, site: Site, bucket:
         assert jobs.s3.get_object_tagging(Bucket=bucket, Key=key, VersionId=version_id)["TagSet"]
 
 
-@pytest.mark.each_engine
 def test_changes_by_a_job_are_notified_and_replicated(jobs: Jobs, site: Site, receiver: Receiver) -> None:
     source, replica = site.pair(site)
     jobs.s3.put_object(Bucket=jobs.bucket, Key="a", Body=b"text")

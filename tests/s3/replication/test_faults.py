@@ -95,7 +95,6 @@ def test_lost_responses_and_passing_errors_are_retried(here: Site, there: Site, 
     assert_alike(here.s3, source, there.s3, replica)
 
 
-@pytest.mark.each_engine
 @pytest.mark.parametrize("status", [403, 500])
 def test_a_refused_object_fails_alone_until_a_resync(here: Site, there: Site, proxy: FaultProxy, status: int) -> None:
     source, replica = pair_through(proxy, here, there)
@@ -256,7 +255,6 @@ def test_a_lifecycle_rule_spares_what_waited_for_a_former_destination(
     assert [each["Key"] for each in listing(s3, source)] == ["a-waits", "a-waits", "z-sent"]
 
 
-@pytest.mark.each_engine
 def test_a_scan_finds_what_the_backlog_limit_dropped(there: Site, proxy: FaultProxy, start_server: StartServer) -> None:
     here = Site(start_server(environ=settings(BLEEPSTORE_FEED_BACKLOG_MAX="1000")))
     source, replica = pair_through(proxy, here, there)

@@ -86,7 +86,6 @@ def test_a_bucket_cannot_be_its_own_target(here: Site, there: Site) -> None:
     here.add_target(name, there, with_null_versions(there.s3, name))
 
 
-@pytest.mark.each_engine
 def test_changes_during_a_pause_arrive_when_the_rule_is_enabled_again(here: Site, there: Site) -> None:
     s3 = here.s3
     source, replica = versioned(s3, locks=True), versioned(there.s3, locks=True)

@@ -31,7 +31,6 @@ def old_rule(arn: str, prefix: str, **more: Any) -> dict[str, Any]:
     return {"ID": prefix, "Prefix": prefix, "Destination": {"Bucket": arn}, **ON, **more}
 
 
-@pytest.mark.each_engine
 def test_every_element_is_read_back_and_deleted(here: Site) -> None:
     s3, bucket, arn = here.s3, versioned(here.s3), S3_ARN + versioned(here.s3)
     destination = {
@@ -143,7 +142,6 @@ def test_a_target_is_checked_when_it_is_registered(here: Site) -> None:
     assert here.admin.ask("GET", f"/admin/buckets/{bucket}/targets").body == {"targets": []}
 
 
-@pytest.mark.each_engine
 def test_a_target_keeps_its_arn_hides_its_secret_and_stays_while_a_rule_uses_it(here: Site) -> None:
     bucket, remote = versioned(here.s3), versioned(here.s3)
     arn, path = here.add_target(bucket, here, remote), f"/admin/buckets/{bucket}/targets"

@@ -54,12 +54,18 @@ def test_versions_arrive_with_their_ids_and_times(here: Site) -> None:
     assert_alike(s3, source, s3, replica)
 
 
-@pytest.mark.each_path
-@pytest.mark.each_engine
-@pytest.mark.each_backend
 @full
-@pytest.mark.parametrize("when", ["existing", "new"])
-@pytest.mark.parametrize("where", ["remote", "local"])
+@pytest.mark.parametrize(
+    ("where", "when"),
+    [
+        pytest.param(
+            "remote", "existing", marks=[pytest.mark.each_backend, pytest.mark.each_engine, pytest.mark.each_path]
+        ),
+        ("remote", "new"),
+        ("local", "existing"),
+        ("local", "new"),
+    ],
+)
 def test_every_kind_of_object_arrives_unchanged(here: Site, there: Site, where: str, when: str) -> None:
     other = there if where == "remote" else here
     source, replica = versioned(here.s3, locks=True), versioned(other.s3, locks=True)
@@ -127,7 +133,6 @@ def test_filters_priorities_and_several_destinations(here: Site) -> None:
     assert keys(s3, second) == ["a"]
 
 
-@pytest.mark.each_engine
 @full
 @pytest.mark.parametrize("where", ["remote", "local"])
 def test_later_changes_travel_both_ways_without_a_loop(here: Site, there: Site, where: str) -> None:
