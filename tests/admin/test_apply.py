@@ -102,7 +102,7 @@ def test_apply_does_not_reassign_another_users_key(run: Run, name: str, tmp_path
     assert f"the access key {name}-key belongs to {name}, not to {name}-2" in done.err
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("text", "reason"),
     [

@@ -49,7 +49,7 @@ def test_secrets_and_policies_are_read_from_stdin_and_files(run: Run, name: str,
     assert (missing.status, missing.err) == (2, "bleepstore: cannot read no-such-file: No such file or directory\n")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_group_members_and_policies_are_added_and_removed(run: Run, name: str) -> None:
     users = [f"{name}-{number}" for number in range(2)]
     for each in users:
@@ -67,7 +67,7 @@ def test_group_members_and_policies_are_added_and_removed(run: Run, name: str) -
     assert run("policies", "attach", "readonly").status == 2
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_commands_report_status_quotas_storage_config_and_metrics(
     run: Run, administered: RunningServer, name: str
 ) -> None:

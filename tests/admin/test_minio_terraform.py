@@ -12,7 +12,7 @@ from tests.admin.callers import Caller, allow, deny, done, element, text
 from tests.server.wire import Answer
 from tests.support.signing import Keys
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 
 NO_POLICY = {"Version": "", "Statement": None}
 
@@ -43,7 +43,6 @@ def test_a_service_account_without_a_policy_has_its_users_permissions(root: Call
     assert not key.is_valid
 
 
-@pytest.mark.full
 def test_removing_a_keys_policy_needs_permission_to_create_keys(root: Caller, user: Caller) -> None:
     """S-26."""
     key, limited = (
@@ -57,7 +56,6 @@ def test_removing_a_keys_policy_needs_permission_to_create_keys(root: Caller, us
     assert rights(key) == ["ListGroups", "ListRoles"]
 
 
-@pytest.mark.full
 def test_a_key_without_a_policy_keeps_the_limits_that_it_inherited(root: Caller, user: Caller, name: str) -> None:
     """S-26."""
     made = root.iam("CreatePolicy", PolicyName=name, PolicyDocument=text(allow(["admin:*", "iam:ListGroups"])))
@@ -81,7 +79,6 @@ def test_not_found_errors_use_the_wording_that_the_provider_expects(root: Caller
     assert f"{name}-gone" in refused["Message"]
 
 
-@pytest.mark.full
 def test_a_user_in_the_maximum_number_of_groups_can_be_removed(root: Caller, name: str) -> None:
     user, groups = root.user(), [f"{name}-{number}" for number in range(GROUPS_MAX)]
     for group in groups:

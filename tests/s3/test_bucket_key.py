@@ -10,6 +10,8 @@ from tests.conftest import StartServer
 from tests.s3.conftest import ring
 from tests.s3.naming import fresh_name
 
+pytestmark = pytest.mark.ci
+
 KMS = {"ServerSideEncryption": "aws:kms"}
 
 

@@ -206,6 +206,7 @@ def test_an_accepted_extension_has_its_result(server: Any, bucket: str, steps: l
     run(server, bucket, steps)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("name", "steps"), list(refused()))
 def test_a_refusal_names_the_extension_and_changes_nothing(
     server: Any, bucket: str, name: str, steps: list[Step]

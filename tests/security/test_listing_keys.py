@@ -10,6 +10,7 @@ from tests.iam.conftest import Account
 from tests.s3 import raw
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("by", ["own policy", "bucket policy"])
 def test_a_condition_on_the_prefix_allows_a_listing_but_no_archive_of_its_objects(server, s3, bucket, by):
     account = Account(server, Account(server, None).client(server.access_key, server.secret_key))

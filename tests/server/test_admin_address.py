@@ -31,7 +31,7 @@ def test_auto_admin_address_is_derived_from_the_s3_port(settings: dict[str, str]
     assert load_config({"auth.secret_key": "a-secret-of-ours", **settings}, AUTO).admin_address == address
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_auto_admin_port_serves_the_admin_api_but_not_s3(start_server: StartServer) -> None:
     server = start_server(*IN_MEMORY, environ=AUTO)
     assert status(server.port + 2, "/admin/status") == 401

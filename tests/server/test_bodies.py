@@ -244,7 +244,7 @@ def test_200_unfinished_bodies_do_not_block_other_clients(app_server: AppServer,
     assert app_server.get("/healthy").status == 200
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_200_bodies_below_the_minimum_rate_time_out_while_others_are_served(shared_app: StartApp) -> None:
     """R-19, with a short window instead of 30 seconds. No client stalls, but all are below the minimum rate."""
     server = shared_app(limits={"body_window_ms": SHORT_MS})
@@ -270,7 +270,7 @@ def drip_bodies(server: AppServer, path: str, count: int, timed: Timed = UNTIMED
         assert not left
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_head_that_is_never_finished_times_out(shared_app: StartApp) -> None:
     """Slowloris: sending an occasional byte does not extend the deadline."""
     server = shared_app(limits={"head_timeout_ms": SHORT_MS})
@@ -289,7 +289,7 @@ def drip_head(server: AppServer) -> None:
         assert (answer.status, answer.code) == (400, "RequestTimeout")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_silent_new_connection_is_closed_without_a_response(shared_app: StartApp) -> None:
     """The timeout for a connection's first request does not apply to later ones."""
     server = shared_app(limits={"head_timeout_ms": SHORT_MS})
@@ -301,7 +301,7 @@ def test_silent_new_connection_is_closed_without_a_response(shared_app: StartApp
         assert kept.answer().status == 200
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_idle_connection_is_closed_without_a_response(start_app: StartApp) -> None:
     server = start_app(limits={"idle_timeout_ms": SHORT_MS})
     with server.wire() as kept, takes_at_least(SHORT_S):

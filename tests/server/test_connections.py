@@ -79,7 +79,7 @@ def test_balancer_raises_when_all_slots_are_taken() -> None:
         ConnectionBalancer().take(range(SLOTS_MAX))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_connections_are_spread_evenly_and_a_new_worker_catches_up(start_app: StartApp, opened: ExitStack) -> None:
     """A shared listener wakes every worker. Without balancing, the first worker would accept every connection.
 
@@ -114,7 +114,7 @@ def replace_the_fullest(server: AppServer, held: Counter[int]) -> Counter[int]:
     return Counter({pid: count for pid, count in held.items() if pid != dead})
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_paused_worker_does_not_block_new_connections(shared_app: StartApp) -> None:
     """The paused worker has fewer connections than the other, but accepts none."""
     connect_beside_a_paused_worker(shared_app(workers=2))
@@ -129,7 +129,7 @@ def connect_beside_a_paused_worker(server: AppServer) -> None:
 # -- Eviction ----------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_full_worker_evicts_the_longest_idle_connections(start_app: StartApp, opened: ExitStack) -> None:
     server = start_app(limits={"connections_max": 40, "evictable_after_ms": SHORT_MS})
     wires = wires_to(server, 39, opened)  # with the fortieth, the worker may start evicting
@@ -143,7 +143,7 @@ def test_full_worker_evicts_the_longest_idle_connections(start_app: StartApp, op
         pid_of(wire)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_full_worker_keeps_recently_active_connections(start_app: StartApp, opened: ExitStack) -> None:
     *wires, late = wires_to(start_app(limits={"connections_max": 4}), 5, opened)
     late.send(get("/x"))

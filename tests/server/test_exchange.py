@@ -91,6 +91,7 @@ def test_import_accepts_a_utf8_bom_and_crlf_line_endings(exported: bytes, tmp_pa
     assert "1 buckets, 1 versions" in run(other, "import", str(tmp_path / "edited"))
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("change", "why"),
     [

@@ -27,8 +27,8 @@ def get(server: RunningServer, target: str, headers: dict[str, str]) -> tuple[in
         connection.close()
 
 
-@pytest.mark.ci
-@pytest.mark.parametrize("option", ["--port", pytest.param("--observability.metrics_bind", marks=pytest.mark.full)])
+@pytest.mark.full
+@pytest.mark.parametrize("option", ["--port", "--observability.metrics_bind"])
 def test_port_in_use_is_reported_with_the_setting_to_change(start_server: StartServer, option: str) -> None:
     port, said = start_on_a_port_in_use(start_server, option)
     assert f"cannot start: port {port} is already in use by another program" in said

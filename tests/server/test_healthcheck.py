@@ -29,6 +29,7 @@ def at(server: RunningServer) -> dict[str, str]:
     return {"BLEEPSTORE_SERVER_PORT": str(server.port)}
 
 
+@pytest.mark.full
 def test_running_server_is_healthy(server: RunningServer) -> None:
     assert healthcheck(**at(server)) == (0, "")
     assert healthcheck("--live", **at(server)) == (0, "")

@@ -130,6 +130,7 @@ def test_third_party_backend_can_import_the_former_package_name(site: Path, tmp_
         server.kill9()
 
 
+@pytest.mark.full
 def test_former_package_name_is_not_importable_without_a_plugin(site: Path, tmp_path: Path) -> None:
     code = "import importlib.util, bleepstore.cli; print(importlib.util.find_spec('app'))"
     # -S skips .pth files. After `make run`, the test environment has the one that provides `app`.

@@ -107,7 +107,7 @@ def test_a_body_that_stops_early_is_incomplete(app_server: AppServer, sent: int)
         assert (answer.status, answer.code) == (400, "IncompleteBody")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("sent", SENT_BEFORE_SILENCE)
 def test_stalled_body_times_out(shared_app: StartApp, sent: int) -> None:
     server = shared_app(limits=SHORT_STALL)
@@ -115,7 +115,7 @@ def test_stalled_body_times_out(shared_app: StartApp, sent: int) -> None:
         fall_silent(server, get("/take", f"Content-Length: {len(BODY)}", method="PUT") + BODY[:sent])
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_body_below_the_minimum_rate_times_out(shared_app: StartApp) -> None:
     """The client never stalls for long, but stays far below the minimum rate."""
     drip_bodies(shared_app(limits={"body_window_ms": SHORT_MS}), "/take", 1)
@@ -149,7 +149,7 @@ def test_body_times_out_only_when_its_rate_falls_below_the_minimum(
             pass_on(25, 2_000)  # below the minimum rate
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_clients_that_pause_hold_no_thread(app_server: AppServer) -> None:
     """There are three times as many clients as threads. Each starts its body quickly and then pauses."""
     upload_beside_paused_clients(app_server)
@@ -184,7 +184,7 @@ def ask_during_a_fast_body(server: AppServer, timed: Timed = UNTIMED) -> None:
         assert sum(wire.answer().json["pieces"]) == 64 * MIB
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_data_from_a_slow_client_is_drained_from_the_socket_buffer(app_server: AppServer) -> None:
     assert_left_in_the_kernel(app_server, sent=100_000, left=0)
 

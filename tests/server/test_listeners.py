@@ -69,6 +69,7 @@ def start(start_server: StartServer, port: int, *args: str, workers: int = 1) ->
     return start_server(*engines, *bind, *args, workers=workers)
 
 
+@pytest.mark.ci
 def test_the_metrics_port_has_metrics_and_health_and_nothing_else(shared_server: StartServer, shared_port: int) -> None:
     server, port = start(shared_server, shared_port), shared_port
     client = server.client()
@@ -117,6 +118,7 @@ def test_s3_port_serves_buckets_but_no_metrics_when_metrics_have_their_own_port(
     assert status(server.port, "/metrics", "PUT") == 403
 
 
+@pytest.mark.ci
 def test_request_cached_on_the_s3_port_is_not_served_on_the_metrics_port(
     shared_server: StartServer, shared_port: int
 ) -> None:

@@ -60,7 +60,7 @@ def zeros(mib: int) -> bytes:
     return bz2.compress(entry(tarfile.REGTYPE)) + bz2.compress(bytes(8 << 20)) * (mib // 8)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_client_disconnect_aborts_unpacking_a_large_archive_but_not_a_small_one(
     own: RunningServer, s3: Any, bucket: str
 ) -> None:
@@ -70,7 +70,7 @@ def test_client_disconnect_aborts_unpacking_a_large_archive_but_not_a_small_one(
     assert b" 200 " in answer_after_leaving(own, Draft("PUT", f"/{bucket}/t", UNPACK, tar([("1", b"")])))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_archive_downloads_stop_when_the_client_disconnects(own: RunningServer, s3: Any, bucket: str) -> None:
     """The test fails without `_while_connected`.
 

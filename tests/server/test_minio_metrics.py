@@ -14,7 +14,7 @@ from tests.server.test_scrape import START_EARLY_S, Sample, scraped
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 
 IMPORTED_S = time.time()  # before any server of this module starts
 
@@ -108,7 +108,6 @@ def test_every_family_has_one_type_line_and_a_server_label(used: RunningServer) 
         assert all(line.startswith("minio_") for line in given)
 
 
-@pytest.mark.full
 def test_bearer_token_is_checked_only_if_a_metrics_token_is_configured(start_server: StartServer) -> None:
     path = "/minio/v2/metrics/cluster"
     free = start_server(*IN_MEMORY)
@@ -119,7 +118,6 @@ def test_bearer_token_is_checked_only_if_a_metrics_token_is_configured(start_ser
     assert status(guarded.port, path, headers=bearer("ours")) == 200
 
 
-@pytest.mark.full
 def test_minio_metrics_return_404_when_metrics_are_disabled(start_server: StartServer) -> None:
     server = start_server(*IN_MEMORY, "--observability.metrics", "false")
     assert status(server.port, "/minio/v2/metrics/node") == 404

@@ -193,7 +193,7 @@ def test_stalled_reader_does_not_block_other_clients(app_server: AppServer, tmp_
             assert app_server.get("/x").status == 200
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("target", LARGE_ANSWERS)
 def test_stalled_reader_is_disconnected(shared_app: StartApp, tmp_path: Path, target: str) -> None:
     """R-19: the server aborts a response that makes no progress for the stall timeout."""
@@ -216,7 +216,7 @@ def stop_reading(server: AppServer, request: bytes) -> None:
         assert received < 50_000_000
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("size", [0, 1, 8_192, 8_193, 65_536, 300_001])
 def test_buffered_responses_arrive_intact_when_the_socket_fills_up(app_server: AppServer, size: int) -> None:
     """This includes a socket that fills up mid-response: the client requests more than fits before reading anything."""

@@ -84,7 +84,7 @@ def test_100_continue_and_early_responses_work_over_tls(secure_wire: Wire) -> No
     assert secure_wire.answer().header("connection") == "close"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_stalled_body_times_out(start_app: StartApp, certificate: str) -> None:
     server = start_app(certificate=certificate, limits={"body_stall_ms": SHORT_MS})
     with connect(server) as wire, takes_at_least(SHORT_S):
@@ -98,7 +98,7 @@ def test_plain_http_on_the_tls_port_gets_an_error_that_mentions_https(secure_ser
     assert b"HTTPS" in answer.body
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_handshake_in_single_bytes_times_out(impatient_server: AppServer) -> None:
     """Each byte arrives promptly, but the handshake as a whole takes too long."""
     with impatient_server.wire() as wire, pytest.raises(ConnectionError):
@@ -114,7 +114,7 @@ def test_a_broken_handshake_ends_the_connection(secure_server: AppServer) -> Non
     _wait_for_the_end(secure_server, b"\x16\x03\x01\x00\x05hello")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("opening", [b"\x16", b""])
 def test_a_missing_handshake_ends_the_connection(impatient_server: AppServer, opening: bytes) -> None:
     _wait_for_the_end(impatient_server, opening)

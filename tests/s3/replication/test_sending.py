@@ -176,7 +176,6 @@ def test_an_acl_and_its_changes_arrive(here: Site, there: Site) -> None:
         here.s3.put_object_acl(Bucket=source, Key="k", ACL="private")
 
 
-@pytest.mark.each_engine
 @full
 @pytest.mark.parametrize("where", ["remote", "local"])
 def test_only_delete_replication_deletes_a_version_and_a_lifecycle_rule_never(here: Site, where: str) -> None:
@@ -221,7 +220,6 @@ def test_a_local_replica_gets_the_default_encryption_of_its_bucket(here: Site) -
     assert s3.head_object(Bucket=replica, Key="k")["ServerSideEncryption"] == "AES256"
 
 
-@pytest.mark.each_engine
 @full
 @pytest.mark.timeout(900)
 def test_a_resync_repairs_the_replica_and_refills_the_source(here: Site, there: Site) -> None:
