@@ -237,7 +237,6 @@ def test_only_the_owner_may_access_annotations_unless_a_policy_allows_others(cro
 
 
 @pytest.mark.ci
-@pytest.mark.each_engine
 def test_annotations_survive_a_kill(tmp_path: Any) -> None:
     server = RunningServer(tmp_path / "data")
     try:

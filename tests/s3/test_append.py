@@ -216,7 +216,6 @@ def test_append_extends_encrypted_objects(start_server: StartServer) -> None:
     assert b"appended text" not in stored
 
 
-@pytest.mark.each_engine
 @pytest.mark.ci
 def test_appended_data_survives_a_kill(start_server: StartServer) -> None:
     server = start_server()

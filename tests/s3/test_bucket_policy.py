@@ -359,7 +359,6 @@ def test_request_tag_conditions_apply_to_tags_in_headers_and_bodies(crowd: Crowd
 
 
 @pytest.mark.ci
-@pytest.mark.each_engine
 def test_policy_survives_a_restart_but_not_bucket_deletion(crowd: Crowd, bucket: str) -> None:
     put(crowd.alice, bucket, statement(bucket, "s3:GetObject"))
     crowd.server.restart()

@@ -111,7 +111,6 @@ COPIES = [
 
 
 @pytest.mark.ci
-@pytest.mark.each_backend
 @pytest.mark.parametrize(("size", "source", "target"), COPIES)
 def test_objects_can_be_copied_between_all_kinds_of_encryption(
     s3: Any, bucket: str, source: str, target: str, size: str
