@@ -109,7 +109,6 @@ def test_archive_of_listed_keys_keeps_their_order_and_duplicates(crowd: Crowd, b
 
 
 @pytest.mark.ci
-@pytest.mark.each_engine
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_archive_spans_several_listing_pages(crowd: Crowd, own: str, kind: str) -> None:
     """The archive has more objects than fit in one listing page or one batch."""

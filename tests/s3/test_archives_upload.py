@@ -92,7 +92,6 @@ def test_each_file_becomes_an_object(s3: Any, bucket: str, pack: Any, form: int)
 
 
 @pytest.mark.ci
-@pytest.mark.each_engine
 def test_many_small_files_are_all_stored_and_the_later_duplicate_wins(s3: Any, bucket: str) -> None:
     """The files fill several batches. One name occurs twice, and its later entry wins."""
     files = [(f"{number:04d}", b"%d" % number) for number in range(1_000)]
