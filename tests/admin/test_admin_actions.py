@@ -18,6 +18,8 @@ from tests.server import wire
 from tests.support.ports import free_port
 from tests.support.signing import Keys
 
+pytestmark = pytest.mark.ci
+
 ALL_OF_S3 = "arn:aws:s3:::*"
 PAST = {"DateGreaterThan": {"aws:CurrentTime": "2020-01-01T00:00:00Z"}}
 HERE = {"IpAddress": {"aws:SourceIp": "127.0.0.0/8"}}

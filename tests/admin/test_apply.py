@@ -17,6 +17,8 @@ from tests.admin.test_identities import client_of
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 
+pytestmark = pytest.mark.full
+
 SECRET = "secret-of-the-file"
 POLICY = """
   - name: {name}
@@ -102,7 +104,6 @@ def test_apply_does_not_reassign_another_users_key(run: Run, name: str, tmp_path
     assert f"the access key {name}-key belongs to {name}, not to {name}-2" in done.err
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
@@ -135,7 +136,6 @@ def test_an_invalid_file_is_rejected_with_the_reason_and_changes_nothing(
     assert [admin.ask("GET", f"/admin/{kind}/{name}").status for kind in ("policies", "users")] == [404, 404]
 
 
-@pytest.mark.full
 def test_apply_waits_for_a_server_that_is_still_starting(
     run: Run, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -18,6 +18,8 @@ from tests.support.servers import RunningServer
 from tests.support.signing import Keys
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.ci
+
 NO_PUT = (allow("*"), deny("s3:PutObject"))
 NO_GET = (allow("*"), deny("s3:GetObject"))
 END = "2099-01-01T00:00:00.000Z"
@@ -105,7 +107,6 @@ def test_a_limited_key_cannot_lift_its_limits_or_take_over_a_less_limited_key(
     assert key.iam("UpdateAccessKey", AccessKeyId=wide.keys.access_key, Status="Active").status == 403
 
 
-@pytest.mark.ci
 @pytest.mark.parametrize("limit", [{"policy": document(*NO_PUT)}, {"expires": END}])
 def test_a_limited_key_cannot_enable_a_user_who_has_a_less_limited_key(root: Caller, limit: dict[str, Any]) -> None:
     """Fails if `inheritance.switched` does not check the user's keys."""

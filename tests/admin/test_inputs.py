@@ -13,13 +13,14 @@ from tests.admin.test_identities import client_of
 from tests.support.saved_as import ENCODED, WAYS, saved_as
 from tests.support.servers import RunningServer
 
+pytestmark = pytest.mark.full
+
 QUICK = ("notepad", "powershell", "pipe")
 SECRET = "a secret of a test "
 STATEMENT = {"Effect": "Allow", "Action": "s3:*", "Resource": ["*", "arn:aws:s3:::${aws:username}"], "Sid": "${HOME}"}
 POLICY = {"Version": "2012-10-17", "Statement": [STATEMENT]}
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("way", [way if way in QUICK else pytest.param(way, marks=pytest.mark.full) for way in WAYS])
 def test_policies_and_secrets_are_read_correctly_however_they_are_saved(
     run: Run, admin: Admin, administered: RunningServer, name: str, tmp_path: Path, way: str

@@ -17,6 +17,8 @@ from tests.reliability.aftermath import run as run_command
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer
 from tests.support.signing import Keys
 
+pytestmark = pytest.mark.ci
+
 LISTING = allow("iam:ListGroups")
 
 

@@ -16,6 +16,8 @@ from tests.conftest import StartServer
 from tests.iam.conftest import Account, code_of, policy
 from tests.support.servers import RunningServer
 
+pytestmark = pytest.mark.ci
+
 USERS = 10_000
 ARN = "arn:aws:iam::000000000000"
 

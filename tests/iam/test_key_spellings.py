@@ -13,6 +13,8 @@ from tests.s3.conftest import ring
 from tests.s3.naming import fresh_name
 from tests.support.servers import ACCESS_KEY, SECRET_KEY
 
+pytestmark = pytest.mark.ci
+
 SPELLINGS = ("second", "arn:aws:kms:second")
 DEFAULT = {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "arn:aws:kms:second"}
 KEY_ID = "s3:x-amz-server-side-encryption-aws-kms-key-id"

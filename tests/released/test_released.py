@@ -40,6 +40,7 @@ def _is_sampled(key: str) -> bool:
     return not key.startswith("public/") or key.endswith("00")
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("name", "is_read"),
     [
@@ -66,7 +67,6 @@ def test_data_stored_by_a_released_version_is_served_unchanged(
         _command(server, "scrub")
 
 
-@pytest.mark.ci
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=_marks(name)) for name in NAMES if name not in WITHOUT_IDENTITIES]
 )
@@ -109,6 +109,7 @@ def test_the_pending_blob_of_a_released_pool_is_encoded(tmp_path: Path) -> None:
         assert body == b"a degraded blob\n" * 10_000
 
 
+@pytest.mark.ci
 def test_migration_computes_user_quota_usage_of_a_released_store(tmp_path: Path) -> None:
     """The expected usage comes from the dump: ann has two versions in her own bucket and one object in another."""
     unpack("schema7-local", tmp_path)

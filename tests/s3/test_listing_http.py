@@ -58,6 +58,7 @@ def test_keys_are_listed_in_byte_order(s3: Any, bucket: str) -> None:
     assert keys_of(s3.list_objects(Bucket=bucket)) == sorted(AWKWARD, key=str.encode)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("size", [1, 3, 1000])
 def test_pages_are_disjoint_and_complete(s3: Any, bucket: str, size: int) -> None:
     choose = random.Random(size)

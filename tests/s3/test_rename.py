@@ -166,6 +166,7 @@ def test_rename_needs_get_delete_and_put_permissions(crowd: Crowd, bucket: str) 
     assert keys(s3, bucket) == ["to/k"]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("rounds", [8, pytest.param(30, marks=pytest.mark.full)])
 def test_listing_during_a_rename_shows_exactly_one_of_the_two_keys(crowd: Crowd, bucket: str, rounds: int) -> None:
     s3 = crowd.root.s3

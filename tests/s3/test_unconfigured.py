@@ -138,6 +138,7 @@ EMPTY = {
 }
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("subresource", "code"), NOT_FOUND.items())
 def test_unset_bucket_configuration_is_not_found(
     server: RunningServer, bucket: str, subresource: str, code: str
@@ -209,6 +210,7 @@ def test_deleting_an_unsupported_configuration_succeeds(
     assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"kept"
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("rule", operations("GET", "PUT", "POST", "DELETE"))
 def test_unsupported_operations_are_denied_to_non_owners(crowd: Crowd, rule: Rule) -> None:
     name = fresh_name()
@@ -255,6 +257,7 @@ NOWHERE = [
 ]
 
 
+@pytest.mark.ci
 def test_a_known_subresource_never_runs_the_base_operation(server: RunningServer, s3: Any, bucket: str) -> None:
     """Each method and sub-resource for which AWS has no operation gets 405, and changes neither bucket nor object."""
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept", Tagging="a=b")

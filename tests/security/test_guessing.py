@@ -24,6 +24,8 @@ from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, presign, sign
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.ci
+
 PER_MIN = 30
 WRONG = "no secret of anybody"
 

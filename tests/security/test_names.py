@@ -22,6 +22,7 @@ from tests.support.signing import Draft, sign
 BUCKET_NAME = re.compile(r"[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
 
 
+@pytest.mark.ci
 def test_distinct_keys_never_collide(guarded: RunningServer, client: Any) -> None:
     """S-05."""
     check_keys_are_opaque(guarded, client)

@@ -256,6 +256,7 @@ def test_pool_limits_the_number_of_idle_greenlets(runners: GreenletPool) -> None
     assert len(runners._idle) == IDLE_GREENLETS_MAX
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seconds", [0, 0.001])
 @pytest.mark.parametrize("fails", ["", "&fails"])
 def test_context_does_not_leak_between_requests(app_server: AppServer, seconds: float, fails: str) -> None:

@@ -125,6 +125,7 @@ def test_response_cached_for_the_owner_is_not_served_to_anonymous_callers(again:
         assert [answer.status for answer in ask(again, strangers)] == [403] * TIMES
 
 
+@pytest.mark.ci
 def test_cached_and_uncached_requests_are_logged_and_counted_identically(again: RunningServer) -> None:
     again.client().put_object(Bucket=BUCKET, Key="logged", Body=b"body")
     before = _counted(again)

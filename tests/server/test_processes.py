@@ -167,6 +167,7 @@ def _refuses(port: int) -> bool:
 # -- Dying -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.full
 def test_a_killed_worker_is_replaced_while_others_serve(start_app: StartApp) -> None:
     """R-03 at process level: the worker is replaced, and other clients are unaffected."""
     kill_workers(start_app(workers=2))

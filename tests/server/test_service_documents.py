@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import urllib.request
 
+import pytest
+
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, eventually
 
@@ -20,6 +22,7 @@ def test_health_lists_its_components_under_both_checks_and_components(server: Ru
     assert document["checks"] == document["components"]
 
 
+@pytest.mark.full
 def test_scrapes_are_not_counted(server: RunningServer) -> None:
     read(server, "/docs")
     assert eventually(lambda: 'path="/docs"' in read(server, "/metrics"))  # it may be counted after its response

@@ -42,6 +42,7 @@ def operations(server: RunningServer, operation: str) -> float:
     return sum(map(float, counts))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "path", ["/health", "/healthz", "/readyz", "/metrics", "/_health", "/_ready", "/_metrics", "/openapi.json", "/docs"]
 )
@@ -54,6 +55,7 @@ def test_service_paths_need_no_signature(server: RunningServer, path: str) -> No
     assert int(headers["Content-Length"]) > 0
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("method", ["GET", "HEAD", "PUT", "POST", "DELETE"])
 def test_unknown_paths_under_the_service_prefix_return_404(server: RunningServer, method: str) -> None:
     for path in ("/.bleepstore/", "/.bleepstore/x", "/.bleepstore/x/y?acl"):
@@ -61,6 +63,7 @@ def test_unknown_paths_under_the_service_prefix_return_404(server: RunningServer
     assert "Traceback" not in server.log()
 
 
+@pytest.mark.full
 def test_buckets_may_be_named_like_service_paths(server: RunningServer) -> None:
     """Signed requests go to S3 whatever their path. So do all other methods and all longer paths."""
     client = server.client()

@@ -93,6 +93,7 @@ print(json.dumps({name: repr(value) for name, value in given.items() if name in 
 """
 
 
+@pytest.mark.full
 def test_the_configuration_file_and_serve_have_the_same_settings() -> None:
     environ = IN_MEMORY | {"BLEEPSTORE_SERVER_PORT": "9123", "BLEEPSTORE_SERVER_WORKERS": "3"}
     shown = run(SHOW, environ)

@@ -106,6 +106,7 @@ def test_the_table_has_every_field():
     assert {each for each in fields if each[1] not in ELSEWHERE} == {tuple(row[0].split(".")[::2]) for row in CHANGES}
 
 
+@pytest.mark.ci
 def test_every_changed_field_is_applied_or_refused(server, admin):
     s3, keys = server.client(), {"aws_access_key_id": server.access_key, "aws_secret_access_key": server.secret_key}
     iam = boto3.client("iam", "us-east-1", endpoint_url=server.endpoint, **keys)
