@@ -42,7 +42,7 @@ class _Source(NamedTuple):
 @bp.get("/users/<name>/access")
 @allowed("admin:GetUser")
 def check_user_access(name: str) -> dict[str, Any]:
-    """The decision comes from the code that authorises S3 requests. The statements only explain it."""
+    """Decide with the code that authorises S3 requests. The listed statements only explain that decision."""
     call().permissions.as_iam("SimulatePrincipalPolicy", User, name)
     query, identities = call().query("bucket", "key", "action"), call().identities
     action = query.text("action") or ACTIONS[0]

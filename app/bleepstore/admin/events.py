@@ -131,7 +131,7 @@ def discard_dead_letter(position: str) -> tuple[str, int]:
 
 
 def _letter(text: str) -> tuple[str, dead_letters.DeadLetter]:
-    """Return a dead letter with its consumer. A request that names none means the queue, or else the only one."""
+    """Return the consumer and dead letter at a position. If several consumers match, the queue is preferred."""
     metadata, named, position = call().store.metadata, call().query("consumer").text("consumer"), _position(text)
     consumers = [each for each in dead_letters.counts(metadata) if not named or each == named]
     found = {each: letter for each in consumers if (letter := dead_letters.find(metadata, position, each))}

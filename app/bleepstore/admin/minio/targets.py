@@ -56,7 +56,7 @@ def put(call: Call) -> S3Response:
 
 
 def reset(call: Call) -> S3Response:
-    """Clear the keys that the request names, or else remove the target. Its events then wait until it is set again."""
+    """Clear the named keys, or else remove the target. A removed target's events wait until it is set again."""
     subject, rest = _read_change(call)
     store = call.request.store
     if rest:

@@ -22,7 +22,7 @@ def require_root(permissions: Permissions, what: str) -> None:
 
 
 def authorise_sections(permissions: Permissions, document: Mapping[str, object]) -> None:
-    """Check the rights that do not depend on the entries, before any work is spent on those. Raises: AccessDenied."""
+    """Check the permissions for whole sections, before any work is spent on their entries. Raises: AccessDenied."""
     for section in filter(document.get, SECTIONS):
         if section in _DELEGATED:
             permissions.require(_DELEGATED[section][0])
@@ -63,7 +63,7 @@ def _user(permissions: Permissions, space: Workspace, entry: Entry) -> None:
 
 
 def _key(permissions: Permissions, space: Workspace, entry: Entry) -> None:
-    """Check an unchanged key too, because the result would reveal whether the caller has guessed its secret."""
+    """Authorise an access key's entry even if it is unchanged, because "no change" confirms a guessed secret."""
     key = space.identities.find(AccessKey, entry["access_key"])
     permissions.protect_root(entry["user"] if key is None else key.user)
     if key is None:

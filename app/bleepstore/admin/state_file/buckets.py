@@ -136,7 +136,7 @@ def _write_versioning(space: Workspace, name: str, value: bool | str) -> None:
 
 
 def _write_object_lock(space: Workspace, name: str, value: bool | Entry | None) -> None:
-    """None removes only the default retention, because a bucket keeps Object Lock for ever. True leaves it alone."""
+    """Set Object Lock, which can never be disabled. None removes the default retention, and True keeps it."""
     is_enabled = _read("object_lock", space, name) is not None
     if value is False and is_enabled:
         raise InvalidBucketState("Object Lock cannot be switched off.")
@@ -147,7 +147,10 @@ def _write_object_lock(space: Workspace, name: str, value: bool | Entry | None) 
 
 
 def _prepare_block(space: Workspace, name: str, value: Entry | None) -> None:
-    """While the policy and the ACL change, override public access if either block does. Refuse it only if both do."""
+    """Set the public access block that applies while the policy and the ACL change.
+
+    IgnorePublicAcls and RestrictPublicBuckets are on if the old or the new block has them. Other flags need both.
+    """
     old, new = (
         {flag for flag, is_set in (each or {}).items() if is_set} for each in (_read(_BLOCK, space, name), value)
     )

@@ -48,7 +48,7 @@ def _reader(
 
 
 def _enabled_field(of: type[IdentityRecord], switch: Callable[..., None]) -> Field:
-    """Pruning keeps this field, so that it never lets in someone who was locked out."""
+    """Return the field `enabled`. Pruning keeps its value, so that a disabled identity stays disabled."""
     return Field(
         _reader(of, "is_enabled", bool, default=True),
         lambda space, name, value: switch(space.identities, space.by, name, is_enabled=value),

@@ -17,7 +17,7 @@ from bleepstore.domain.identity_errors import EntityAlreadyExists
 
 
 def remarks(space: Workspace, name: str, entry: Entry) -> str:
-    """Return what the caller may not expect of a key: that it has inherited a policy, and when it expires."""
+    """Return remarks for the report: whether an access key has inherited a policy, and when it expires."""
     key = space.identities.need(AccessKey, name)
     inherits = (key.inherited and not entry.get("inherited_policies")) or (key.policy and not entry.get("policy"))
     policy = "; inherits the policy of the key that applies the file" if inherits else ""

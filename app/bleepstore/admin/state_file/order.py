@@ -70,7 +70,7 @@ def terms_of(policies: Iterable[Entry | None]) -> set[Term]:
 
 
 class Order:
-    """Compares steps with a store on which none of them has run."""
+    """Assigns each step to a phase, by comparing the step with the store before any step has run."""
 
     def __init__(self, space: Workspace, state: State) -> None:
         self._space, self._yielder = space, Yielder()

@@ -93,9 +93,9 @@ def apply(space: Workspace, state: State, *, prunes: bool = False, is_dry: bool 
 
 
 def _paused_expiry(effects: list[_Effect]) -> Iterator[_Effect]:
-    """Yield steps that leave only the lifecycle rules that stay as they are, to run before all others.
+    """Yield steps that remove the lifecycle rules that will change or be deleted. They run before all others.
 
-    New rules come last. Until then, an outgoing rule could delete what an outgoing replication rule has held back.
+    New rules are set last. Until then, an old rule could delete versions that a removed replication rule protected.
     """
     for step, before, after in paced(effects if len(effects) > 1 else ()):
         if step.action == "lifecycle" and before and after:
@@ -197,6 +197,6 @@ def _changes(copy: Workspace, effect: _Effect) -> Iterator[Change]:
 
 
 def _lost(before: Entry | None, after: Entry) -> str:
-    """Name the parts of a value that have gone. An entry without `enabled` is enabled."""
+    """Name the keys of `before` that `after` lacks, except `enabled`, whose absence means true."""
     gone = (key for key in before or () if key not in after and key != "enabled")
     return ", ".join("a default retention" if key == "Rule" else key for key in gone)

@@ -44,7 +44,7 @@ class Field(NamedTuple):
 
 
 class Section(NamedTuple):
-    """A kind of entry. `names` omits what is built in or configured, but `find` returns something for those too."""
+    """A kind of entry. `names` omits built-in and configured entries, but `find` finds them too."""
 
     noun: str
     names: Callable[[Workspace], Iterable[str]]

@@ -79,7 +79,7 @@ def _read_remote(space: Workspace, bucket: str) -> list[Entry] | None:
 
 
 def _register_remote(space: Workspace, bucket: str, wanted: list[Entry] | None) -> None:
-    """Add and update targets. One that moves keeps its id, and with it its rules and its backlog."""
+    """Add and update remote targets. A target whose address changes keeps its id, its rules and its backlog."""
     existing, addresses = _read_remote(space, bucket) or [], [_address(each) for each in wanted or ()]
     ids = [each.get("id") for each in wanted or ()]
     unlisted = [each for each in existing if _address(each) not in addresses and each["id"] not in ids]
@@ -103,7 +103,7 @@ def _register_remote(space: Workspace, bucket: str, wanted: list[Entry] | None) 
 
 
 def _write_remote(space: Workspace, bucket: str, wanted: list[Entry] | None) -> None:
-    """Remove the targets that are not listed, once the listed ones exist. A rule that names one prevents that."""
+    """Register the wanted remote targets, and then remove the others. Removal fails if a rule uses the target."""
     _register_remote(space, bucket, wanted)
     for each in _read_remote(space, bucket) or ():
         if _address(each) not in map(_address, wanted or ()):

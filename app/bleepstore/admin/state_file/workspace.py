@@ -66,7 +66,7 @@ class Workspace:
 
     @contextmanager
     def rehearsal(self, users: Iterable[str]) -> Iterator[Workspace]:
-        """Yield a copy of everything but the objects. Of the users' quotas, it has those of `users`."""
+        """Yield a workspace on an in-memory copy of the settings. User quotas are copied only for `users`."""
         store = self.store
         with closing(MemoryStore()) as copy:
             copy.open()
