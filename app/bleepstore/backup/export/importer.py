@@ -155,7 +155,7 @@ class Importer:
         return self.report
 
     def _resume_replication(self) -> None:
-        """Register the consumers that send the waiting versions. Any earlier, the import itself would fill the feed."""
+        """Register the replication consumers. Call this last, or the import itself would fill the change feed."""
         if self._file.buckets.keys() - self._state.kept:
             properties.RESTORED_MS.offer(self._metadata, str(runtime.now_ms()))
         for name in self._file.buckets if self._metadata.replicates else ():
