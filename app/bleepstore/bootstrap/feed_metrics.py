@@ -27,7 +27,7 @@ def observe(store: Store, metrics: Metrics | None) -> FeedObserver:
 
 
 class _Observer(FeedMetrics, FeedObserver):
-    """Joins the two classes, because `observe` may not import `core`."""
+    """Makes `FeedMetrics` a `FeedObserver`. It is defined here because `observe` may not import `core`."""
 
 
 class FeedCollector:

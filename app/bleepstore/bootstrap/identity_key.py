@@ -55,7 +55,7 @@ def read_spare(path: str) -> bytes:
 
 
 def _first_lost_key(store: Store) -> str:
-    """Return the name of an access key that a reset gave up and that is still unusable, or ""."""
+    """Return the name of an access key whose secret is unreadable since the identity key was reset, or ""."""
     from bleepstore.domain.identities import AccessKey
 
     identities = store.identities()

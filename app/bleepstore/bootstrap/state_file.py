@@ -90,7 +90,7 @@ def stages(file: StateFile, store: Store, record: Recorder = unrecorded) -> list
 
 
 def _keys_that_wait(bucket: Entry) -> set[str]:
-    """Return the keys that need a remote target, and those that may destroy what it has not received (I17)."""
+    """Return the settings that wait for a remote target: they need it, or could destroy unsent versions (I17)."""
     if not bucket.get("remote_targets"):
         return set()
     later = bucket.keys() & {"remote_targets", "replication", "lifecycle"}
@@ -114,12 +114,12 @@ def _seed(space: Workspace, bucket: str, paths: dict[str, Path]) -> None:
 
 
 def _was_accepted(file: StateFile, store: Store) -> bool:
-    """Such a file was right, so it is not refused for what clients have changed since."""
+    """Return whether this file was the last one applied. Clients' later changes must not make it fail the check."""
     return properties.STATE_FILE.text(store.metadata) == _digest(file)
 
 
 def _digest(file: StateFile) -> str:
-    """It is too short to confirm a guess at the secrets."""
+    """Return a digest of the file's state that is too short to confirm a guessed secret."""
     return sha256(json.dumps(file.state).encode()).hexdigest()[:6]
 
 
