@@ -53,7 +53,7 @@ class BlobFinder:
 
 
 def report_missing(finder: BlobFinder, blobs: Iterable[tuple[BlobRef, str]]) -> int:
-    """Name the objects whose blobs are gone, and return the exit code. Storage that is absent may be attached later."""
+    """Print the objects whose blobs are missing, and return the exit code. Absent storage only causes a warning."""
     missing: dict[str, None] = {}
     seen: set[str] = set()
 

@@ -35,7 +35,7 @@ def reason_of(error: Exception) -> str:
 
 
 def reason_in(config: Config, error: Exception) -> str:
-    """Like `reason_of`, but also say if the command needs the server that runs its metadata."""
+    """Like `reason_of`, but add that the server must be running if the metadata is in that server's rqlite."""
     if config.manages_rqlite and not config.is_cluster and isinstance(error, MetadataUnavailable):
         return f"{reason_of(error)}; the metadata is on the disks, so the server must be running and ready"
     return reason_of(error)

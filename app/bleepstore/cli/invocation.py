@@ -31,7 +31,7 @@ Command = Callable[[Invocation], int]
 def with_command(arguments: list[str]) -> list[str]:
     """Return the arguments with their command first. Options alone mean `serve`.
 
-    In `--config F fsck`, the word is left over and `serve` refuses it, so a misplaced command never starts a server.
+    In `--config F fsck`, `serve` rejects the extra word `fsck`, so a misplaced command never starts a server.
     """
     if arguments[:1] == ["minio"]:
         return arguments[1:]  # a container may be given `minio server /data`, whatever its entrypoint is

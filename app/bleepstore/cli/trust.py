@@ -30,7 +30,7 @@ def trusting(cert_file: str) -> ssl.SSLContext:
 
 
 class _PinningContext(ssl.SSLContext):
-    """Accepts a certificate from the file under any host name, and one that they have signed only under its own names.
+    """Accepts the file's certificates for any host name. A certificate that they have signed must match the host.
 
     A server's certificate often lacks the address at which a command reaches it. The file alone does not tell the two
     cases apart, because `openssl req -x509` marks a server's self-signed certificate as an authority.

@@ -101,7 +101,7 @@ def _list_letters(client: AdminClient, options: Options) -> None:
 
 
 def _on_letters(verb: str, client: AdminClient, options: Options) -> None:
-    """Resend or discard the letters in order. A failure stops those of its consumer, so that none overtakes another."""
+    """Resend or discard dead letters in order. After a failure, skip that consumer's others to keep their order."""
     if bool(options.positions) == options.takes_all:
         raise AdminError("give either positions or --all")
     given = [{"position": each, "consumer": options.consumer} for each in options.positions]

@@ -36,7 +36,7 @@ class Task(NamedTuple):
 
 @dataclass(slots=True)
 class Losses:
-    """Counts the keys here by what has become of them at the source."""
+    """Counts the destination's keys by whether the source still has them, hides them or has deleted them."""
 
     kept: int = 0
     hidden: int = 0  # by a delete marker
@@ -107,7 +107,7 @@ def tasks_for(
 
 
 def own_write(source: Sequence[Listed], here: Sequence[Listed], copies: Mapping[str, Copied]) -> Listed | None:
-    """Return the key's latest version here, unless it has come from the source."""
+    """Return the key's latest version at the destination, or None if that version came from the source."""
     if not here or is_copy(latest := here[-1], copies.get(latest.id)):
         return None
     twins = (each for each in source if each.id == latest.id)
@@ -139,7 +139,7 @@ def _compared(version: Listed, twin: Listed, copied: Copied | None, rechecks: bo
 
 
 def _placed(task: Task, earliest_ms: int, here: Sequence[Listed], own: Listed | None) -> Task:
-    """Put a version above its predecessor's copy, which an earlier run may have dated later, and find its effects."""
+    """Date a task's version no earlier than `earliest_ms`, and record whether it hides or removes an object."""
     version = task.version
     if version.id != NULL_VERSION:
         version = version._replace(modified_ms=max(version.modified_ms, earliest_ms))
@@ -152,7 +152,7 @@ def _placed(task: Task, earliest_ms: int, here: Sequence[Listed], own: Listed | 
 
 
 def _goes_above(version: Listed, own: Listed) -> bool:
-    """The listing here has whole seconds, but the id of a client's write tells its millisecond."""
+    """Return whether a copy would hide `own`. Listings have whole seconds, so its id supplies the exact time."""
     exact_ms = time_in(own.id) if time_in(own.id) // 1_000 == own.second else own.modified_ms
     return version.modified_ms >= exact_ms and not (version.is_marker and own.is_marker)
 

@@ -28,7 +28,7 @@ class Identity(NamedTuple):
 
 
 def identify(service: Service, *, needs_buckets: bool = True) -> Identity:
-    """A wrong address fails at once. Raises: Unavailable."""
+    """Return a service's identity. A wrong address fails at once. Raises: Unavailable."""
     try:
         identity = _from_bucket_listing(service)
     except (Rejected, Unavailable) as error:

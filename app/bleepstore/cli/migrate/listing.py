@@ -60,7 +60,7 @@ def listed(bucket: Service, *query: tuple[str, str]) -> Iterator[Listed]:
 
 
 def pages(bucket: Service, *query: tuple[str, str]) -> Iterator[Page]:
-    """Yield a listing to its last page, or nothing if it is of versions and the service has no such feature.
+    """Yield all pages of a listing. A listing of versions yields nothing if the service has no versioning.
 
     Raises: Rejected, Unavailable.
     """
@@ -104,7 +104,10 @@ def _markers(page: Element, decode: Callable[[str], str]) -> Pairs:
 
 
 def _after(older: Listed, newer: Listed) -> Listed:
-    """Replicas are ordered by time. Many services list whole seconds, and date a multipart upload by its start."""
+    """Return `newer` with a time after that of `older`, because replicas are ordered by time.
+
+    Listed times may be equal or reversed: many services list whole seconds, and date a multipart upload by its start.
+    """
     return newer._replace(modified_ms=max(newer.modified_ms, older.modified_ms + 1))
 
 

@@ -113,7 +113,7 @@ def _service_account(name: str, account: Entry, user: str) -> Entry:
 
 
 def _policy_name(name: str, document: Entry) -> str:
-    """MinIO lets its operator replace a built-in policy, and BleepStore does not."""
+    """Add "minio-" to the name of a built-in policy that was edited in MinIO. BleepStore's cannot be replaced."""
     if name not in BUILT_IN:
         return name
     original = _DIAGNOSTICS if name == "diagnostics" else json.loads(BUILT_IN[name].document)

@@ -120,14 +120,14 @@ class Mirror:
             self._journal.forget(SOURCE, "emptied", self.name)
 
     def _note_returning(self, tasks: list[Task]) -> None:
-        """A run after the switch brings back what clients have deleted here, so the report names it."""
+        """Report the versions that are copied again, because clients may have deleted them here on purpose."""
         copies = {} if self._journal.is_new else self._journal.copies(self.name, tasks[0].version.key)
         for task in tasks:
             if task.action is Action.COPY and task.here is None and task.version.id in copies:
                 self._note("Copied again, because it was deleted here or its first copy was cut off", task.version)
 
     def _judge_losses(self) -> None:
-        """The verdict is journalled, because the keys that this run copies would make the loss look smaller."""
+        """Decide whether the source was emptied, and journal it: after this run, the loss would look smaller."""
         losses, was_emptied = self._losses, self.name in self._journal.parts(SOURCE, "emptied")
         self.is_emptied = losses.is_emptied or (was_emptied and losses.gone + losses.hidden > 0)
         if self.is_emptied:
@@ -150,7 +150,7 @@ class Mirror:
         return None
 
     def _require_both_sides(self) -> None:
-        """Tell an outage from one unreadable object. Raises: Unavailable."""
+        """Raise Unavailable unless both services respond. This distinguishes an outage from one bad object."""
         for each in (self._source, self._here):
             try:
                 each.client.request("HEAD")
@@ -198,7 +198,7 @@ class Mirror:
         return False
 
     def _keep(self, task: Task) -> None:
-        """Report a version that is newer here. A seed is so only because the server has started later."""
+        """Report that the destination's newer version stays. If it is only a seed object, report a failure."""
         version, here = task.version, task.here
         assert here is not None
         seed = self._options.seeds.get(self._here.name, {}).get(version.key)
@@ -289,7 +289,7 @@ class Mirror:
             self._record(version, copied)
 
     def _require_replaced(self, version: Listed, sent: Mapping[str, str]) -> None:
-        """A node of an earlier release confirms a replica with the same bytes, and changes nothing (I14)."""
+        """Check that the copy was replaced. Older releases confirm identical bytes but change nothing (I14)."""
         found = read_stored(self._here, version._replace(source_id=version.id)).headers
         if _is_replica(found) and (
             parse_date(found["last-modified"]) != version.second or differing_metadata(sent, found)

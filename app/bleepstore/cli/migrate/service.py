@@ -105,7 +105,7 @@ class Service:
 
     @cached_property
     def is_minio(self) -> bool:
-        """A proxy may replace the header Server, or hide the health check."""
+        """Whether the Server header or the health check is MinIO's. A proxy may hide either of them."""
         if self._parent is not None:
             return self._parent.is_minio
         with suppress(Rejected):

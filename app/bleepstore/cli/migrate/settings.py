@@ -100,7 +100,7 @@ class SettingsMerge:
         return not self._post(trial, is_dry=True)["problems"]
 
     def create_buckets(self, buckets: list[Entry]) -> list[Entry]:
-        """Give the buckets what their versions need, and return those that exist."""
+        """Create the buckets with only their versioning and Object Lock, and return those that were accepted."""
         here, wanted = self._here(), {}
         for entry in buckets:
             key = "buckets", entry["name"]
@@ -173,7 +173,7 @@ class SettingsMerge:
                 self._report.note("Deleted at the source, but still here; --delete removes it", _subject(key))
 
     def _update_limits(self, buckets: list[Entry], here: Entries) -> None:
-        """Keep outdated settings from acting on new copies: merge quotas and default retentions, and lift lifecycles."""
+        """Merge quotas and default retentions, and remove outdated lifecycle rules, before they affect copies."""
         early = []
         for entry in buckets:
             found = here.get(("buckets", entry["name"]), {})
@@ -238,7 +238,7 @@ class SettingsMerge:
         return changed
 
     def _is_no_change(self, key: tuple[str, str], entry: Entry) -> bool:
-        """Two services may spell the same setting differently."""
+        """Use a dry run to check that an entry changes nothing, because services spell settings differently."""
         return not any(self._post({key[0]: [entry]}, is_dry=True).values())
 
     def _drop_refused(self, wanted: Entries) -> None:
@@ -300,5 +300,5 @@ def _subject(key: tuple[str, str]) -> str:
 
 
 def _hash(value: object) -> str:
-    """Return "" for the values that a dump omits."""
+    """Hash a setting's value. Return "" for the defaults, which `admin dump` omits."""
     return "" if value in (None, True, []) else sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()

@@ -63,14 +63,14 @@ class Listed(NamedTuple):
 
     @property
     def id(self) -> str:
-        """The id in BleepStore. One that it would not accept becomes a UUID, the same in every run."""
+        """The version's id in BleepStore. An id that BleepStore would reject maps to a deterministic UUID."""
         given = self.source_id or NULL_VERSION
         is_accepted = is_version_id(given) and time_in(given) < _YEAR_2100_MS  # hexadecimal ids can look like times
         return given if is_accepted else str(uuid.uuid5(uuid.NAMESPACE_URL, given))
 
     @property
     def second(self) -> int:
-        """BleepStore lists whole seconds."""
+        """The modification time in whole seconds, which is the precision of BleepStore's listings."""
         return self.modified_ms // 1_000
 
     @property
@@ -84,11 +84,11 @@ class Listed(NamedTuple):
 
     @property
     def content(self) -> str:
-        """Tells apart the versions that have had the id "null"."""
+        """A fingerprint that distinguishes successive versions with the id "null"."""
         return f"{self.etag} {self.size_bytes} {self.modified_ms}"
 
     def has_etag_of(self, found: Mapping[str, str]) -> bool:
-        """Replaces If-Match, which SeaweedFS tests against the current version, whichever one is requested."""
+        """Compare the ETag with a response's. If-Match will not do: SeaweedFS applies it to the current version."""
         return not self.etag or found.get("etag", self.etag).strip('"').lower() == self.etag.lower()
 
 
@@ -113,7 +113,7 @@ def read_stored(bucket: Service, version: Listed, *, with_body: bool = False) ->
 
 
 def read_properties(bucket: Service, version: Listed, found: Mapping[str, str]) -> Properties:
-    """Complete the headers `found` with the tags. Not every service counts those in a header."""
+    """Return the properties in the headers `found`, plus the tags. Not every service sends a tag count header."""
     if version.properties is not None:
         return Properties.of(found, version.properties.tags)
     tags = bucket.get_if_any([("tagging", ""), *version.query], version.key)
@@ -137,7 +137,7 @@ def encoded_tags(tags: list[tuple[str, str]]) -> str:
 
 
 def differing_metadata(source: Mapping[str, str], here: Mapping[str, str]) -> list[str]:
-    """Return the names of the headers that a copy has not kept. One without a content type gets a default."""
+    """Return the names of the headers that differ in a copy. Content-Type is ignored if the source has none."""
     names = {name for name in (*source, *here) if name.startswith(METADATA)}
     names -= set() if source.get("content-type") else {"content-type"}
     return sorted(name for name in names if _meaning(name, source) != _meaning(name, here))
