@@ -74,7 +74,7 @@ class Machine:
         self.server = PeerServer(config, lambda: Identity(config.cluster.node_id))
 
     def step(self) -> None:
-        """Look at the disks, and run or replace the voters. Return if the S3 server may start. Raises: Waiting."""
+        """Check the disks, and run or replace the voters. Raises: Waiting unless the S3 server may start."""
         if not self._has_counted_start:
             own_pool.find_or_create(self._config, self._pool)
         self._check_port(roster := self._look())
@@ -189,7 +189,7 @@ class Machine:
         return seat
 
     def _count_start(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> Roster:
-        """Advance the stamps and then the roster, so that a disk restored to an earlier run is recognised."""
+        """Increment each voter's stamp file and then the roster, so that a rolled-back disk can be recognised."""
         for number, disk in homes.items():
             disk.wanted_stamp = (roster.seats[number].id, roster.seats[number].counter + 1)
         self._look()
@@ -266,7 +266,7 @@ class Machine:
         process.start(seat.id, rqlited.join_flags([guide], is_voter=not roster.is_formed))
 
     def _promote(self, seats: list[Seat], members: list[RaftMember], guide: str) -> None:
-        """Advance those of the seats that have no vote. The S3 server does not wait for them."""
+        """Take the next step in promoting each seat that has no vote. The S3 server does not wait for this."""
         voters = {each.id for each in members if each.is_voter}
         for seat in seats:
             try:

@@ -36,7 +36,7 @@ ANSWER_MAX_S: Final = 2 * hello.HELLO_MAX_S
 
 
 def record_address(config: Config, metadata: MetadataStore) -> None:
-    """Make the layout list `cluster.advertise_addr` for this node. The supervisor has checked that it is no copy."""
+    """Record this node's `cluster.advertise_addr` in the layout. The supervisor has ruled out a cloned node."""
     own, known = state.load(config.cluster.data_dir), managed_rqlite.load_layout(config.cluster.data_dir)
     if own is None or known is None:
         return
@@ -51,7 +51,7 @@ def record_address(config: Config, metadata: MetadataStore) -> None:
 
 
 def readdressed(layout: Layout, addresses: Mapping[str, str]) -> Layout:
-    """Give some nodes new addresses, by id. A node that loses its address gets the vacated one, until it reports."""
+    """Give nodes new addresses, by id. If another node has such an address, the two swap until that one reports."""
     known = {each.id: each.address for each in layout.nodes}
     for name, new in addresses.items():
         known = {other: known[name] if old == new else old for other, old in known.items()} | {name: new}

@@ -80,9 +80,9 @@ class ClusterNode:
         routes.add_routes(self.server, self._pool)
 
     def step(self) -> None:
-        """Greet the other nodes and act on their answers. Return if the S3 server may start.
+        """Greet the other nodes and act on their answers. A normal return means that the S3 server may start.
 
-        Raises: Waiting if it may not start, but may continue; Refusal if it must stop; OSError.
+        Raises: Waiting if that server must not start but may keep running; Refusal if it must stop; OSError.
         """
         addresses, failures = self._addresses()
         answers = {**self._neighbours.greet(addresses), **{each: each for each in failures}}

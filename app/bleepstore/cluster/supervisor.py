@@ -45,9 +45,9 @@ class Services(Protocol):
     reason: str
 
     def step(self) -> None:
-        """Do the periodic work. Return if the S3 server may start.
+        """Do the periodic work. A normal return means that the S3 server may start.
 
-        Raises: Waiting or OSError if it may not start, but may continue; Refusal or PoolRefused if it must stop.
+        Raises: Waiting or OSError if that server may only keep running; Refusal or PoolRefused if it must stop.
         """
 
     def stop(self) -> None: ...
@@ -258,5 +258,5 @@ class Supervisor:
 
 
 def _is_progress(before: str, after: str) -> bool:
-    """Return whether two reasons differ at most in numbers that stand alone, unlike those in names and addresses."""
+    """Return whether two messages differ at most in counts. Digits in names and addresses are not counts."""
     return re.split(r" \d+ ", before) == re.split(r" \d+ ", after)

@@ -27,7 +27,7 @@ _log = getLogger("bleepstore.cluster")
 
 
 class DamageCheck:
-    """The checks of one voter. `live` and `snapshot` are the latest findings. For the supervisor's thread of steps."""
+    """Checks one voter, in the supervisor's `step` thread. `live` and `snapshot` hold the latest findings."""
 
     def __init__(self, directory: str, data_dir: str) -> None:
         self.round = self.checked = 0  # nothing is checked in round 0, except periodically

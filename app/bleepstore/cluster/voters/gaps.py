@@ -36,11 +36,11 @@ class GapCheck:
 
     @property
     def has_just_stalled(self) -> bool:
-        """Whether the voter has stood still behind the others. A corrupt page can make it skip every commit."""
+        """Whether the voter has just been found stuck behind the others, as when a corrupt page fails each commit."""
         return self._stalled_runs == STALLED_RUNS
 
     def run(self, others: Sequence[Operation]) -> Literal["none", "new", "lasting"]:
-        """Return whether the voter has a gap. It is lasting if another operation shows it again after a restart."""
+        """Check for a gap. A gap is "lasting" if, after a restart, a different operation reveals it again."""
         others = [each for each in others if each.id and each.id != self._evidence]
         try:
             latest, *found = self._api.query([[_LATEST], *([_NUMBER, each.id] for each in others)])

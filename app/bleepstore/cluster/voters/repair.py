@@ -169,10 +169,10 @@ class CheckedProcess(Process):
         return True
 
     def _end_snapshot_loop(self) -> None:
-        """Have the leader take a new snapshot if it keeps sending the same one. It cannot while it is sending.
+        """Make the leader take a new snapshot if it keeps sending the same one. This voter stops so that it can.
 
-        If a member returns just after its removal, entries for its former self may still reach it. Once its log is
-        ahead of a snapshot that it receives, it rejects the entry after that snapshot, and Raft starts over for ever.
+        A member that rejoins just after its removal may still receive entries that were sent before. If they put its
+        log ahead of the snapshot that it receives, it rejects the next entry, and Raft resends the snapshot for ever.
         """
         for path in rqlite_files.paths(self.directory, rqlite_files.SNAPSHOT):
             position = path.rpartition("-")[0]  # the name is TERM-INDEX-TIME.db

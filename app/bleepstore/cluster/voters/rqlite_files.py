@@ -51,7 +51,7 @@ def is_incomplete(directory: str) -> bool:
 
 
 def delete_derived(directory: str) -> None:
-    """Delete a stopped voter's live database and ballast, which hold nothing of their own. Raises: OSError."""
+    """Delete a stopped voter's live database and ballast. Both can be recreated. Raises: OSError."""
     for path in paths(directory, f"{DATABASE}*"):
         files.unlink(path)
 

@@ -72,7 +72,7 @@ class Voter:
         return self._process.report
 
     def step(self, layout: Layout, peers: Sequence[Hello]) -> None:
-        """Start rqlited if necessary. Return if it has its role and knows a leader. Raises: Waiting, Refusal, OSError.
+        """Start rqlited if necessary. Raises: Waiting until it has its role and knows a leader; Refusal, OSError.
 
         `peers` are the other nodes of the layout that respond.
         """

@@ -152,7 +152,10 @@ class VoterSpace:
             api.snapshot(self._entries_to_keep())
 
     def _entries_to_keep(self) -> int:
-        """While there is room, keep the usual number for an absent voter, which may have no room for a whole copy."""
+        """Return how many log entries a snapshot should keep, or 0 for the usual number.
+
+        While there is room, an absent voter gets the usual number, because it may have no room for a whole copy.
+        """
         reports = self.reports
         is_complete = reports and reports[0].leader and {*reports[0].voters} <= {r.id for r in reports if r.leader}
         return self.free_bytes // BYTES_PER_ENTRY if is_complete or self.free_bytes < WORK_MIN_BYTES else 0
