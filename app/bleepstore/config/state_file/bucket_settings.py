@@ -106,7 +106,7 @@ def document(name: str, value: Any, owner_id: str) -> bytes:
 
 
 def likely_mistake(name: str, value: Any, at: Location) -> Invalid:
-    """Explain why S3 finds the `document` of this value malformed, which S3 does not. `at` is the value's location."""
+    """Guess why S3 rejected this value as malformed, since S3's error does not say. `at` is the value's location."""
     found = _unusual(value, _schema_of(name), at) if isinstance(value, dict) and name != "tags" else iter(())
     return next(found, Invalid(at, "a required key is missing, or S3 does not allow one of the values"))
 
