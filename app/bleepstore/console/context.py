@@ -43,7 +43,7 @@ class Visitor:
 
     @property
     def name(self) -> str:
-        """An identity provider's subject is often a random id, so its more readable claims come first."""
+        """The name to display. An OpenID user's name or email is preferred to the subject, often a random id."""
         claims = {} if self.principal.member is None else self.principal.member.values
         return (claims.get("jwt:preferred_username") or claims.get("jwt:email") or (self.principal.name,))[0]
 

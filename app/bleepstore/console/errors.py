@@ -10,7 +10,7 @@ T = TypeVar("T")
 
 
 class Failure(Exception):
-    """An API has rejected a call, or a form is invalid. It is false, so that templates can test `attempt`'s result."""
+    """A rejected API call or an invalid form. Instances are falsy, so templates can test the result of `attempt`."""
 
     def __init__(self, message: str, status: int = 400, code: str = "", key: str = "") -> None:
         super().__init__(message)

@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 
 def give_way(own: int = 0) -> None:
-    """Wait briefly while the worker serves S3 requests besides the caller's `own`. Only the metrics count them."""
+    """Wait briefly while more than `own` S3 requests are in flight. Without metrics to count them, only yield."""
     metrics = services().server.metrics
     runtime.yield_now()
     for _ in range(PAUSES_MAX):

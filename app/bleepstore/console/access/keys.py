@@ -28,7 +28,7 @@ def form() -> str:
 
 @bp.post("/keys")
 def create() -> str:
-    """Show the new secret key. No later page can."""
+    """Create an access key and show its secret, which no later page can show."""
     expires_ms = forms.day_ms("expires")
     fields = {
         "user": forms.required("user"),
@@ -53,7 +53,7 @@ def delete() -> flask.Response:
 
 @bp.get("/connect")
 def connect() -> str:
-    """A user who is no administrator may still manage their own keys through IAM."""
+    """Show how to connect a client. Non-administrators also see their own access keys, if IAM allows that."""
     has_own = visitor().token is None and might("iam:ListAccessKeys") and not may("admin:ListServiceAccounts")
     found = attempt(iam, "ListAccessKeys") if has_own else None
     return render("access/connect", keys=found.findall(".//member") if isinstance(found, xml.Element) else [])

@@ -77,7 +77,7 @@ def cookie_name(purpose: str) -> str:
 
 
 def set_cookie(response: Response, purpose: str, value: str, age_s: int | None) -> None:
-    """With SameSite=Strict, neither a shared URL nor the return from an identity provider would have the cookie."""
+    """Set a cookie with SameSite=Lax. Strict would withhold it after a shared link or an OpenID redirect."""
     path, is_secure = flask.request.script_root or "/", console_origin().startswith("https:")
     response.set_cookie(cookie_name(purpose), value, age_s, path=path, secure=is_secure, httponly=True, samesite="Lax")
 

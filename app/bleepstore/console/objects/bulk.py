@@ -152,7 +152,7 @@ def _delete(bucket: str, batch: list[Selected]) -> Iterator[tuple[str, str]]:
 
 
 def _destinations(bucket: str, action: str, items: list[str]) -> Callable[[Selected], Address]:
-    """Return a function that gives an object's new address. Raises: Failure if the work would feed on its own results."""
+    """Return a function that gives an object's new address. Raises: Failure if that is inside the selection."""
     to_bucket = forms.required("to_bucket") if action == "copy" else bucket
     name = forms.exact("new_name").strip("/") if len(items) == 1 else ""
     moved = {}
@@ -206,6 +206,6 @@ def _transfer_some(
 
 
 def _has_default_kms_key(bucket: str) -> bool:
-    """Such a default wins over the source's encryption, or the copy would escape the permissions for that key."""
+    """Return whether a bucket defaults to SSE-KMS. A copy must then use that key, so that its permissions apply."""
     found = attempt(Setting(bucket, "encryption").read)
     return isinstance(found, xml.Element) and found.findtext(".//SSEAlgorithm") == SSE_KMS

@@ -55,7 +55,7 @@ def set_tags(bucket: str) -> flask.Response:
 
 @bp.post("/object/metadata")
 def set_metadata(bucket: str) -> flask.Response:
-    """S3 changes metadata by copying the object onto itself. The ETag keeps that from undoing another client's write."""
+    """Replace an object's metadata by copying it onto itself. If-Match protects another client's newer write."""
     address = Address(bucket, forms.exact("key"))
     head = address.head()
     forms.require_unchanged([head["etag"], head.get("content-type"), properties.user_metadata(head)])

@@ -17,6 +17,6 @@ def basename(key: str) -> str:
 
 
 def ancestors(key: str) -> list[str]:
-    """Return the nearest folders above a key, outermost first. All of them would take the square of its length."""
+    """Return the nearest ANCESTORS_MAX folders above a key, outermost first. The limit avoids quadratic output."""
     ends = [at + 1 for at, character in enumerate(key[:-1]) if character == "/"]
     return [key[:end] for end in ends[-ANCESTORS_MAX:]]

@@ -130,7 +130,7 @@ def everywhere() -> list[tuple[str, str]]:
 
 
 def _is_open(bucket: Bucket) -> bool:
-    """With a public policy, RestrictPublicBuckets shuts out all strangers, even those that the ACL admits."""
+    """Return whether a bucket is public. With a public policy, RestrictPublicBuckets overrides the ACL too."""
     policy = access.bucket_policy(bucket)
     if policy is not None and policy.is_public:
         return not block_of(bucket.documents).restricts_public_buckets

@@ -75,7 +75,7 @@ class Criteria:
         return found
 
     def _describes(self, request: S3Request, version: Version) -> bool:
-        """A hit reveals the tag or the metadata, so the visitor must be allowed to read it."""
+        """Return whether a version has the wanted tag and metadata. Only values that the visitor may read match."""
         if self.tag and not (
             _has(version.tags, self.tag) and may(request, "s3:GetObjectTagging", version.key, version)
         ):

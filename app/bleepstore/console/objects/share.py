@@ -30,7 +30,7 @@ QR_MAX_CHARS: Final = 1_500  # a camera cannot read a denser code from a screen
 
 @bp.post("/share/link")
 def link(bucket: str) -> str:
-    """A link has a token, because a URL that the key itself signed would survive the revocation of its sessions."""
+    """Create a presigned link. It uses a session token, so that revoking the user's sessions revokes the link."""
     address, who, now_s = Address.requested(bucket), visitor(), int(time.time())
     address.head()  # otherwise the link would not work
     expires_ms = who.until_s * 1000 if who.token else who.principal.origin.expires_ms

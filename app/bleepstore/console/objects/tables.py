@@ -34,7 +34,7 @@ class Table(NamedTuple):
 
 
 def from_csv(text: str, is_cut: bool) -> Table:
-    """This needs no S3 Select, which is an optional package."""
+    """Parse the first rows of a CSV text without S3 Select, which is an optional package."""
     reader = csv.reader(io.StringIO(text, newline=""), delimiter=csv_options(text)["FieldDelimiter"])
     try:
         columns, *rows = list(islice(filter(None, reader), ROWS_MAX + 2)) or [[]]
