@@ -110,7 +110,7 @@ def restored_ms(metadata: MetadataStore, bucket: Bucket) -> int:
 
 
 def start_scan(store: Store, bucket: Bucket, destination_id: str, depth: Depth, rules: str | None = None) -> Scan:
-    """Have the destination's consumer scan the bucket from its beginning. An unfinished scan passes on its depth."""
+    """Have the destination's consumer scan the bucket from the start, at least as deeply as any unfinished scan."""
 
     def restarted(old: Progress) -> Progress:
         deepest = max(depth, old.unfinished_scan.depth) if old.unfinished_scan else depth

@@ -89,7 +89,7 @@ class TieredBackend(Protocol):
         """Wait until the commits so far may be acknowledged. Raises: ServiceUnavailable."""
 
     def begin_write(self, bucket: str | None, key: str | None) -> Callable[[], None]:
-        """Return the `acknowledge` for a write that starts now. It also fails if the write's data is lost."""
+        """Return a function like `acknowledge` for a write that starts now. It also fails if the data is lost."""
 
     def is_hot(self, ref: BlobRef) -> bool:
         """Return whether the hot tier has a copy of a blob. This blocks."""

@@ -39,7 +39,7 @@ class Consumer(ABC):
 
     @abstractmethod
     def deliver(self, events: Sequence[Event]) -> int:
-        """Act on the events, and return how many of the first ones are done. The rest are offered again.
+        """Act on the events, and return how many leading events are done. The rest are offered again.
 
         Raises: DeliveryFailed. After any exception, all the events are offered again.
         """

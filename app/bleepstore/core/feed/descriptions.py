@@ -75,7 +75,7 @@ def described_op_id(
 
 
 def _needs_minio_fields(store: Store, rules: Sequence[EventRule]) -> bool:
-    """A user agent can double the size of a change, so it is stored only if somebody will read it."""
+    """Return whether a rule or listener needs MinIO's extra fields. The user agent can double a change's size."""
     until_ms = store.feed.listened_until_ms
     return bool((rules and any(rule.is_minio for rule in rules)) or (until_ms and runtime.now_ms() < until_ms))
 

@@ -1,4 +1,4 @@
-"""What the operator sees of the feed's consumers. Any worker can tell, whichever worker runs the consumer."""
+"""The status of the feed's consumers. Any worker can report it, whichever worker runs the consumer."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ _POSITION: Final = attrgetter("position")
 
 
 class Tail:
-    """Holds every event after the position `_after`, up to the last one read. A slower consumer reads for itself."""
+    """Caches the events from the position `_after` to the last one read. A slower consumer bypasses the cache."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -29,8 +29,8 @@ class Tail:
     def read(self, after: int, limit: int, max_age_s: float) -> Sequence[Event]:
         """Return up to `limit` events after a position.
 
-        Those of the last `max_age_s` may be missing at the end, and so may those that another consumer is reading now.
-        A slow database would otherwise get the same read from every consumer.
+        The result may lack the events of the last `max_age_s`, and those that another consumer is still reading.
+        Otherwise every consumer would send the same read to a slow database.
         """
         if after > self._last:
             self._after, self._events, self._fresh_s = after, [], None

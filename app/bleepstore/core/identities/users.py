@@ -272,7 +272,7 @@ def replace_key(txn: IdentityTransaction, before: AccessKey, after: AccessKey, b
 
 
 def _have_same_secret(identities: Identities, before: AccessKey, after: AccessKey) -> bool:
-    """State files and provisioning scripts set the same secret again and again, which must end nothing."""
+    """Compare the decrypted secrets. Scripts often set the same secret again, which must not end any login."""
     return before.sealed == after.sealed or identities.secret_of(before) == identities.secret_of(after)
 
 

@@ -14,7 +14,7 @@ BLOBS_MAX: Final = 16_384  # about 3 MB
 
 
 class VerifiedBlobs:
-    """Threads may share this without a lock, because each step is one operation on a dictionary."""
+    """The recently verified blobs. Threads need no lock, because each step is one operation on a dictionary."""
 
     def __init__(self, mode: str = "first", monotonic: Callable[[], float] = time.monotonic) -> None:
         self.is_enabled = mode != "never"

@@ -20,7 +20,7 @@ class Schedule(NamedTuple):
     bytes_per_s: int
 
     def is_due(self, store: Store, record: damage.Record) -> bool:
-        """Before the first scrub, the interval counts from the creation of the oldest version's bucket."""
+        """Return whether a scrub is due. The first interval starts when the oldest version's bucket was created."""
         if not self.every_days:
             return False
         if record.cursor is not None:

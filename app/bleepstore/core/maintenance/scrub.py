@@ -166,7 +166,7 @@ class Scrub:
         return ""
 
     def _open(self, ref: BlobRef) -> Body | None:
-        """Return None for a blob that the scrub does not cover. It does cover any blob that a read has reported."""
+        """Open a blob, or return None if the scrub skips it. A blob that was reported as damaged is never skipped."""
         storage, tiered = self._store.storage.holder(ref), self._store.tiered
         if ref in self._listed:
             return storage.read(ref)
