@@ -118,8 +118,6 @@ class Failure(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Job:
-    """The stored record of a job."""
-
     id: str
     fingerprint: str  # of the CreateJob request, to tell a retry from another request with the same token
     document: str  # the request's Operation, Manifest or ManifestGenerator, and Report, as XML

@@ -114,6 +114,6 @@ def is_too_complex(prefix: str, suffix: str) -> bool:
 
 @lru_cache(FILTERS_CACHED_MAX)
 def _pattern(prefix: str, suffix: str) -> Glob | None:
-    """Return None for a literal filter. One of an earlier release also stays literal if it is too complex."""
+    """Return a filter's glob, or None to match it literally. Overly complex filters of old releases are literal."""
     is_literal = {"*", "?"}.isdisjoint(prefix + suffix) or is_too_complex(prefix, suffix)
     return None if is_literal else Glob([(f"{prefix}*{suffix}", True)])

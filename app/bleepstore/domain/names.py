@@ -136,7 +136,7 @@ def new_version_id() -> str:
 
 
 def new_seed_id() -> str:
-    """Return the version id for a seed object of a state file. As part of the id, the mark reaches every copy."""
+    """Return a version id whose prefix marks a state file's seed object. Replicas keep the id, and so the mark."""
     return SEED_ID_PREFIX + new_version_id()[len(SEED_ID_PREFIX) :]
 
 

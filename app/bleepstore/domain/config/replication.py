@@ -113,7 +113,7 @@ class Configuration:
         return {name: copy for name, copy in state.copies.items() if not self.rule_of(name, version, state)}
 
     def copy_at(self, destination_id: str, version: Version, state: State) -> Copy | None:
-        """Return a version's state at a destination. If a former destination never got it, it waits for this one."""
+        """Return a version's state at a destination. It defaults to PENDING if a former destination never got it."""
         copy = state.copies.get(destination_id)
         if copy is None and any(each.status != COMPLETED for each in self.former_copies(version, state).values()):
             return Copy(PENDING)

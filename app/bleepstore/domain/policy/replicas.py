@@ -1,4 +1,4 @@
-"""What it means if a policy allows a Replicate action by name, and not just by a wildcard. Source: specs/replicas.md."""
+"""The extra rights of a policy that names a Replicate action without a wildcard. Source: specs/replicas.md."""
 
 from __future__ import annotations
 
