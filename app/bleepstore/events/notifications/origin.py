@@ -27,7 +27,7 @@ def endpoint(server: Server) -> str:
 
 @lru_cache(maxsize=1)
 def _own_address() -> str:
-    """Prefer the address to the name, because other pods cannot resolve the name of a pod."""
+    """Return this host's IP address, or else its name. In Kubernetes, pods cannot resolve each other's names."""
     name = socket.gethostname()
     with suppress(OSError, UnicodeError):
         if not (address := runtime.offload(socket.gethostbyname, name)).startswith("127."):

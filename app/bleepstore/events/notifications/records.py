@@ -87,7 +87,7 @@ def encoded(body: Record) -> bytes:
 def minio_record(
     store: Store, event: Event, name: str, key: str, rule_id: str, permits: Permits = lambda *_: True
 ) -> Record:
-    """The receiver gets as much of the object's metadata as `permits` lets it read."""
+    """Return an event's record in MinIO's format, with as much of the object's metadata as `permits` allows."""
     record = _record(store, event, f"s3:{name}", key, rule_id)
     record["eventVersion"], record["eventSource"] = "2.0", "minio:s3"
     record["requestParameters"] |= {"principalId": record["userIdentity"]["principalId"], "region": store.region}

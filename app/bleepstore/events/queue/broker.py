@@ -21,7 +21,7 @@ class Broker:
         self._target: Target = _THREADS.offload(build_target, settings)
 
     def send(self, events: Sequence[Mapping[str, Any]]) -> int:
-        """Publish envelopes, and return how many of the first ones are confirmed. Raises: TargetError."""
+        """Publish envelopes, and return how many leading ones the broker has confirmed. Raises: TargetError."""
         messages = [
             Message(each["id"], encode(each), each["data"]["bucket"], each["type"]) for each in runtime.paced(events)
         ]

@@ -54,7 +54,7 @@ class Envelope:
 
     @property
     def id(self) -> str:
-        """The same in every delivery of these changes.
+        """The event's id, which is the same in every delivery of these changes.
 
         After a crash, the changes of a DeleteObjects request may be grouped differently. Another group must then get
         another id, or a reader that skips known ids would miss keys.

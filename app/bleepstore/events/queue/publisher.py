@@ -104,7 +104,7 @@ class Publisher(Consumer):
         return list(takewhile(is_complete, waiting))
 
     def _publish(self, ready: Sequence[Envelope]) -> int:
-        """Return how many of the first events are confirmed or have become dead letters. Raises: DeliveryFailed."""
+        """Publish events, and return how many leading ones are confirmed or dead letters. Raises: DeliveryFailed."""
         for each in ready:
             each.changes[0] = with_content(self._store, each.first)
         began_s = self._store.monotonic()

@@ -122,7 +122,7 @@ class KafkaTarget(Driver[Producer]):
     def _probe(self, connection: Producer) -> None:
         """Ask for the topic's partitions. The waits are short at first, so that a definite failure is seen early.
 
-        The question makes a broker create a missing topic, if it may. Until then it calls the topic unknown.
+        The request makes the broker create a missing topic, if allowed. Until then, it reports the topic as unknown.
         """
         self._errors.clear()
         until_s, wait_s, error = time.monotonic() + self._timeout_s, _FIRST_WAIT_S, None

@@ -113,7 +113,7 @@ class WebhookTarget(Driver[Connection]):
         return status
 
     def _context(self) -> ssl.SSLContext:
-        """Loading certificates takes milliseconds, and some receivers close the connection after every request."""
+        """Return a cached TLS context. Loading one takes milliseconds, and some receivers close every connection."""
         if self._tls is None or time.monotonic() > self._tls[1]:
             self._tls = tls_context(*self._tls_files), time.monotonic() + CERTIFICATES_KEEP_S
         return self._tls[0]
