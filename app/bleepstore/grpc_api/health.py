@@ -32,7 +32,7 @@ class Health(health_pb2_grpc.HealthServicer):  # type: ignore[misc]  # grpcio ha
         return HealthCheckResponse(status=status)
 
     async def Watch(self, request: Any, context: Any) -> AsyncIterator[Any]:  # noqa: N802 - the protocol's name
-        """Report each change. The stream ends when the server stops, which would otherwise wait for it."""
+        """Stream each change of status. End when the server stops, so that the stream does not delay the shutdown."""
         reported = None
         while not self._stopping.is_set():
             if (status := await self._status(request.service)) != reported:
