@@ -110,7 +110,7 @@ class _Healing:
         return Outcome.HEALTHY if self._delete_surplus() else Outcome.FAILED
 
     def _at(self, members: Collection[Member]) -> dict[Member, int]:
-        """Return the positions of those of the disks that belong to the set."""
+        """Return each of these disks' positions in the blob's set. Disks outside the set are left out."""
         return {each: position for each, position in self._positions.items() if each in members}
 
     def _is_in_place(self, source: Located) -> bool:

@@ -26,7 +26,7 @@ Progress = Callable[[str, float, HealReport], object]  # gets the phase, the fra
 
 
 class FullScrub:
-    """Needs no lease, and can run while the server does. `report` counts the work, even if `run` raises."""
+    """A scrub that needs no lease and can run beside the server. `report` counts the work, even if `run` raises."""
 
     def __init__(self, store: Store, pool: Pool, progress: Progress = lambda *_: None) -> None:
         self._repairs = Repairs(store, pool, DiskCalls(pool))

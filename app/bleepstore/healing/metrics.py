@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def pool_metrics(status: PoolStatus) -> list[Metric]:
-    """Describe the whole pool, so every node of a cluster reports the same values."""
+    """Return the metrics of the whole pool. Every node of a cluster reports the same values."""
     return [*_of_pool(status), *_of_disks(status)]
 
 

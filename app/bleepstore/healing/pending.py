@@ -92,7 +92,7 @@ class PendingBlobs:
             after = max(end, f"{following[0]:02x}")
 
     def _doubt_gaps(self, disks: FencedDisks, now: Moment) -> None:
-        """Survey the disks that lacked a fragment although the last survey left them complete. They may lack more."""
+        """Survey a disk again if it has lost a fragment since the last survey, because it may have lost more."""
         recent = {
             disk for disk, at_ms in self._doubted_ms.items() if 0 <= now.steady_ms - at_ms < SURVEY_AGAIN_AFTER_MS
         }

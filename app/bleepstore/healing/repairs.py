@@ -24,8 +24,6 @@ BATCH_BLOBS_MAX: Final = 128
 
 @dataclass(slots=True)
 class HealReport:
-    """Counters for the work done so far."""
-
     blobs_healed: int = 0
     bytes_written: int = 0
     fragments_damaged: int = 0  # those that were replaced; a blob that cannot be repaired is reported as lost instead

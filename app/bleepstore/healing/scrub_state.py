@@ -14,7 +14,7 @@ DOCUMENT: Final = "scrub"
 
 
 class ScrubState(NamedTuple):
-    """Fields are stored by name."""
+    """The progress of one disk's scrub. The fields are stored by name, so they must not be renamed."""
 
     since_ms: int  # the steady time (core/clock) from which the interval until the next scrub is counted
     finished_ms: int | None = None  # the store's date when the last scrub finished

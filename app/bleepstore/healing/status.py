@@ -77,7 +77,7 @@ class PoolStatus:
 
     @property
     def awaited(self) -> list[Member]:
-        """The missing, draining disks, if they may hold every copy of a blob and stay until the operator decides.
+        """The missing, draining disks that may hold all copies of a blob. They stay until the operator decides.
 
         A write needs only two failure domains, and only their disks record that the blob needs healing.
         """

@@ -146,7 +146,7 @@ def _differences(disks: FencedDisks, set_number: int, blobs: Mapping[BlobRef, En
 
 
 def _misplaced(disks: FencedDisks, set_number: int, refs: Sequence[BlobRef], checked: Collection[str]) -> set[BlobRef]:
-    """Return the blobs of which a disk has another position than the layout says.
+    """Return the blobs that have a fragment whose position differs from its disk's position in the layout.
 
     A listing does not show positions. Reading them costs a seek for each fragment, so `checked` disks are skipped.
     """

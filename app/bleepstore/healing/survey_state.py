@@ -89,7 +89,7 @@ class SurveyState:
         return state._unchecking({disk for _, _, disk in _placement(layout) - _placement(last)}).restarted()
 
     def including(self, rivals: Collection[Layout]) -> SurveyState:
-        """Record that blobs may be stored by any of several layouts that have the version of the last one."""
+        """Record that blobs may also be stored by `rivals`: other layouts with the newest layout's version number."""
         state = self._unchecking(self.checked or ()).restarted()
         if any(each.version != self.layouts[-1].version for each in rivals):
             return replace(state, is_known=False)
@@ -152,7 +152,7 @@ def _dumped(state: SurveyState) -> records.Record:
 
 
 def _placement(layout: Layout) -> set[tuple[int, int, str]]:
-    """Return the set, the position and the disk's id of every place."""
+    """Return (set number, position, disk id) for every position of every set."""
     return {(number, at, disk.id) for number in range(SETS) for at, disk in enumerate(layout.disks_of(number))}
 
 
