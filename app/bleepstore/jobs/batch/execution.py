@@ -92,7 +92,7 @@ class Execution:
         return progress.counts._replace(failed=progress.counts.failed - left_out)
 
     def _require_target(self) -> None:
-        """A new bucket with the target's name lacks the earlier copies, and may be somebody else's (I12)."""
+        """Fail the job if its target bucket was deleted. A new bucket with that name may be somebody else's (I12)."""
         if (target := self._session.target) is not None:
             with suppress(NoSuchBucket):
                 if self._store.metadata.bucket(target.bucket).created_ms <= self.job.created_ms:

@@ -75,7 +75,6 @@ def save(metadata: MetadataStore, job_id: str, old: Progress, new: Progress) -> 
 
 
 def forget(metadata: MetadataStore, job_ids: Collection[str]) -> None:
-    """Remove the checkpoints of ended jobs."""
     _STORED.update(metadata, lambda known: {job_id: each for job_id, each in known.items() if job_id not in job_ids})
 
 

@@ -87,14 +87,14 @@ def update(metadata: MetadataStore, job_id: str, edit: Callable[[Job], Job]) -> 
 
 
 def confirmed(metadata: MetadataStore, job: Job, reason: str) -> Job:
-    """Return a suspended job as ready to run. Raises: WrongJobStatus."""
+    """Return a suspended job with its status changed to Ready. Raises: WrongJobStatus."""
     if job.status is not JobStatus.SUSPENDED:
         raise WrongJobStatus(f"Only a job that is Suspended can be confirmed. This job is {job.status}.")
     return replace(job, status=JobStatus.READY, status_reason=reason, epoch=epoch(metadata))
 
 
 def cancelled(job: Job, reason: str) -> Job:
-    """Return the job as being cancelled. A repeated request changes nothing. Raises: WrongJobStatus."""
+    """Return the job with the status Cancelling. A repeated request changes nothing. Raises: WrongJobStatus."""
     if job.status in (JobStatus.CANCELLING, JobStatus.CANCELLED):
         return job
     if job.status in ENDING or job.ended_ms is not None:

@@ -176,7 +176,7 @@ class JobRunner(Background):
                 self._log.info("batch.job_ended", extra=fields)
 
     def _move(self, job: Job, expected: Collection[JobStatus], **changes: Any) -> bool:
-        """Apply the changes if the job has an expected status. It may not, because a client may have cancelled it."""
+        """Apply the changes only if the job still has an expected status, because a client may have cancelled it."""
         new = records.update(
             self._store.metadata, job.id, lambda old: replace(old, **changes) if old.status in expected else old
         )

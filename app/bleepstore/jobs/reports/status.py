@@ -33,7 +33,7 @@ _DAY_MS: Final = 86_400_000
 class Status:
     """The state of one configuration's reports. All times are the store's date.
 
-    `created_ms` is that of the configuration, so that one which reuses an id or a bucket's name starts afresh.
+    `created_ms` identifies the configuration, so a new one with the same id and bucket name gets a fresh state.
     """
 
     created_ms: int
