@@ -87,7 +87,7 @@ _declare("rename *", _DATABASE, "the client token of a rename")
 
 
 def of_bucket(metadata: MetadataStore, bucket: str) -> list[tuple[str, str]]:
-    """Return (name, text) for the properties that end with a bucket. Raises: NoSuchBucket."""
+    """Return (name, text) for the properties that are deleted with a bucket. Raises: NoSuchBucket."""
     found = list(metadata.list_notes(REPLICATION.of(f"{metadata.bucket(bucket).id}:").name, PER_BUCKET_MAX))
     if text := REPORTS.of(bucket).read(metadata):
         found.append((REPORTS.of(bucket).name, text))

@@ -105,7 +105,6 @@ class RqliteAdmin:
             raise MetadataUnavailable(f"rqlite at {self._url} has not opened its database yet.") from None
 
     def remove(self, raft_id: str) -> None:
-        """Remove a member from the Raft cluster."""
         self._json("DELETE", "/remove", json.dumps({"id": raft_id}).encode(), CHANGE_MAX_S)
 
     def snapshot(self) -> None:

@@ -99,7 +99,7 @@ class KeyValueBase:
         raise SlowDown
 
     def _back_off(self, count: int, began_s: float) -> None:
-        """Pause after a conflict in the attempt that began at `began_s`, and that followed `count` earlier ones."""
+        """Pause after a conflict. The pause grows with the attempt's duration and the `count` of earlier attempts."""
         # For n competing writers to take turns, each must back off for about n times the length of an attempt.
         took_s = time.monotonic() - began_s
         self._sleep(min(PAUSE_MAX_S, max(PAUSE_MIN_S, took_s) * count) * random())

@@ -226,7 +226,7 @@ class GroupingStore(KeyValueStore):
 
 
 def _further_rows(tx: Transaction, row: BucketRow, write: _Write) -> Iterator[bytes]:
-    """Yield the keys of the rows that a write reads because of the bucket's state, or of the version it replaces."""
+    """Yield the keys of the other rows that a write reads: its version id's, or the old content's reference count."""
     if row.bucket.versioning is Versioning.ENABLED:
         yield layout.BY_ID + layout.ended(write.key) + write.version_id.encode()
     elif (value := tx.get(heads(write.key)[0])) and (content := content_of(_decoded(value, "").content)):

@@ -218,7 +218,7 @@ class Transaction:
         return self._beside[scope]
 
     def require_own_commit(self) -> None:
-        """Declare that the change cannot share a commit with others. Only the members of a group (overlay.py) react."""
+        """Declare that the change cannot share a commit. An `Overlay` raises Ungrouped; this class does nothing."""
 
     def discard_writes(self) -> None:
         """Discard the pending writes, but remember the reads.
