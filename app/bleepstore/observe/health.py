@@ -77,7 +77,7 @@ class HealthChecks:
         return 200, ALIVE
 
     def maintenance(self) -> tuple[int, bytes]:
-        """Return the status and the JSON for the question whether this node can be stopped."""
+        """Return the HTTP status and JSON body that say whether this node can be stopped safely."""
         status, body = self.readiness()
         if status == 200 and self._obstacles():  # the reasons name addresses and paths, and anybody may ask
             return 412, _json({"status": "error", "detail": "see `bleepstore cluster status`"})

@@ -1,6 +1,6 @@
 """Metrics that are read at scrape time: bucket usage, the sizes of the database files, and free disk space.
 
-This module accesses the store only through functions that bootstrap/factory.py passes in. If one of these functions
+This module accesses the store only through functions that bootstrap/app_factory.py passes in. If one of these functions
 fails, the failure is logged, and the scrape omits only the metrics that depend on that function.
 """
 
