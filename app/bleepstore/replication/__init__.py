@@ -6,5 +6,5 @@
 * `sender` decides what to send, with the help of `comparison`, and records the outcome with the version.
 * `destination` is what a sender writes to: a bucket of this store (`local`), of another BleepStore (`remote`), or of any
   other service (`ordinary`). The package `s3_client` sends the requests.
-* `progress` stores a destination's counters, and `status` reports them with the lag.
+* `status` reports a destination's lag, and its counters from core/replication_progress.py.
 """

@@ -113,7 +113,7 @@ class ReplicationConsumer(Consumer):
             self._caught_up.add((running.id, key))
 
     def _is_gone(self, sender: Sender, event: Event) -> bool:
-        """The event may be older than this bucket, or a resync from the other site may have restored the version."""
+        """Return whether a deletion still applies. It may predate the bucket, or a resync may have undone it."""
         return event.committed_ms >= sender.bucket.created_ms and sender.find(event.key, event.version_id) is None
 
     def _current_sender(self) -> Sender | None:
@@ -138,11 +138,10 @@ class ReplicationConsumer(Consumer):
         return self._sender
 
     def _new_sender(self, bucket: Bucket) -> Sender:
-        """New rules may select more versions, and versions may have been left waiting, so they start a scan.
+        """Return a sender for the bucket's rules, and start a scan if they have changed.
 
-        That includes the rules of other destinations, whose backlog this one may inherit.
-
-        While no rule was enabled, changes of tags, ACLs and locks were passed over. Only a comparison finds them.
+        New rules may select more versions. Other destinations' rules count too, as this one may inherit their backlog.
+        If no rule was enabled before, changes of tags, ACLs and locks were skipped, so the scan compares the replicas.
         """
         sender, stored = Sender(self._store, bucket, self._id), progress.read(self._store.metadata, bucket, self._id)
         digest = _digest(list(sender.rules.rules) if self._id in sender.rules.enabled else None)

@@ -92,7 +92,7 @@ class Destination(ABC):
         return False
 
     def passes_on_deletions(self, rule: Rule) -> bool:
-        """Return whether the bucket replicates permanent deletions. If it may not tell, assume that it mirrors `rule`."""
+        """Return whether the destination replicates permanent deletions. If access is denied, go by `rule`."""
         return False
 
     def close(self) -> None:  # noqa: B027 - optional

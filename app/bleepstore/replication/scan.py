@@ -100,5 +100,5 @@ def _is_due(sender: Sender, version: Version, depth: Depth) -> bool:
 
 
 def _is_inherited(sender: Sender, version: Version, depth: Depth) -> bool:
-    """A resync also sends what a former destination had, such as a bucket that has been deleted and created again."""
+    """Return whether a resync must send a version that was meant for a former destination, such as a deleted one."""
     return depth is Depth.RESYNC and bool(sender.rules.former_copies(version, State.of(version)))

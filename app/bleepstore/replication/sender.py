@@ -158,7 +158,7 @@ class Sender:
                 return  # it may have come from the destination
 
     def look_for_received(self, version: Version) -> None:
-        """Report the first replica of this bucket that the destination lacks. A refill is incomplete without it."""
+        """Report, once, that the destination lacks a version that is itself a replica here. A resync sends those."""
         rule = self.rule_of(version) if State.of(version).is_replica and not self.copy_of(version) else None
         if rule and rule.existing_objects and self.destination.keeps_ids and not self.lacks_received:
             with suppress(Rejected):
@@ -183,7 +183,6 @@ class Sender:
             self.send(version, rule)
 
     def delete(self, key: str, version_id: str) -> None:
-        """Delete a version at the destination."""
         gone = Version(self.bucket.name, key, version_id, 0, False, False, "", 0)
         self._attempt(gone, partial(self.destination.delete, key, version_id))
 
@@ -240,7 +239,7 @@ class Sender:
         return found if found and comparison.is_replica_of(version, found, keeps_etag=keeps_etag) else None
 
     def _may_change(self, version: Version, rule: Rule, found: Found) -> bool:
-        """A replica, such as a migrated object, changes its own copies. Its original needs ReplicaModifications."""
+        """Return whether `found` may be updated. If it is the version's original, that needs ReplicaModifications."""
         is_original = State.of(version).is_replica and self.destination.keeps_ids and found.status != REPLICA
         return not is_original or bool(rule.replica_modifications)
 
@@ -265,7 +264,7 @@ class Sender:
         return subjects
 
     def _update_from_replica(self, replica: Version, rule: Rule, subject: str) -> None:
-        """The destination may have the replica's original, a copy of it, or neither."""
+        """Send a change that was made to a replica. The destination may have its original, a copy, or neither."""
         found = self._replica(replica, "")
         if found is None and self.copy_of(replica):
             raise Rejected("the replica no longer exists")
@@ -294,7 +293,7 @@ class Sender:
             self._report(version, f"a later {'object' if found else 'delete marker'} hides it at the destination")
 
     def _current(self, key: str) -> Found | None:
-        """Return a key's current object at the destination. It is opaque if the target's key may not read it."""
+        """Return a key's current object at the destination. If access is denied, the result has `is_opaque` set."""
         try:
             found = self.destination.current(key)
         except Rejected as error:
@@ -395,7 +394,7 @@ def replicate_version(store: Store, bucket: Bucket, version: Version) -> None:
 
 
 def _repair_now(sender: Sender, version: Version) -> None:
-    """Repeat the repair if the version changed meanwhile. The consumer ignores a change until a replica is recorded."""
+    """Repair a version, and repeat if it changed meanwhile: the consumer ignores changes until a copy is recorded."""
     sent = None
     for _ in attempts_at("the version"):
         now = sender.find(version.key, version.version_id)

@@ -115,7 +115,7 @@ def _metrics(store: Store) -> list[Metric]:
 
 
 def _lag(store: Store, bucket: str, rules: Configuration, destination_id: str, after: int, head: int) -> Lag:
-    """Count the backlog. If it is too long, each page that is read also stands for a stretch that is skipped."""
+    """Count the backlog. A long one is estimated from LAG_PAGES_MAX evenly spaced pages."""
     objects = size_bytes = 0.0
     oldest_ms, is_estimate = None, False
     for pages_left in range(LAG_PAGES_MAX, 0, -1):

@@ -31,7 +31,7 @@ _log = logging.getLogger("bleepstore.replication")
 
 
 class Watcher:
-    """Starts each comparison before it records the cause as handled, so a kill can only repeat one."""
+    """Watches one destination. It starts a comparison before marking its cause as handled, so a crash loses none."""
 
     def __init__(self, store: Store, sender: Sender) -> None:
         self._store, self._sender = store, sender
@@ -83,7 +83,7 @@ class Watcher:
         return running
 
     def _check_witnesses(self) -> Scan | None:
-        """Look for the replica of the previous check, and for the latest one, which then takes its place."""
+        """Check that two replicas still exist: the witness of the last check, and the newest, which replaces it."""
         sender, now_ms, kept = self._sender, self._store.now_ms(), None
         witnesses = [each for each in (self._watch.witness, sender.last_sent) if each] or self._some_witness()
         sender.last_sent = None
