@@ -42,7 +42,7 @@ class Job:
             return self._requested
 
     def wait(self, request: int, since_s: float, wait_max_s: float) -> bool:
-        """Return whether a request was served within `wait_max_s` of `since_s`, or of the start of an older run."""
+        """Wait for a request to be served. The time limit counts from `since_s`, or from an earlier run's start."""
         with self._changed:
             until_s = min(since_s, self._began_s or since_s) + wait_max_s
             return self._changed.wait_for(lambda: self._served >= request, until_s - time.monotonic())
