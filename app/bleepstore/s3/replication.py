@@ -1,4 +1,4 @@
-"""The bodies of the views in `views/replication.py`. They are imported when a client first uses replication."""
+"""The bodies of the views in `views/buckets/replication.py`, imported when a client first uses replication."""
 
 from __future__ import annotations
 

@@ -147,7 +147,7 @@ class ResponseCache:
         return _describe(found, form, response, self._metric_offset(labels, len(body)))
 
     def _open_blob(self, version: Version, described: Described, outcome: HandledOutcome) -> BlobResponse | None:
-        """Sending a blob may wait for the disk, so the request is tracked like one that has run its view."""
+        """Return a response with the open blob, or None. Sending may wait for the disk, so the request is tracked."""
         body = open_at_once(self._store, version)
         if body is None:
             return None

@@ -26,7 +26,7 @@ log = logging.getLogger("bleepstore.select")
 
 
 def stream(results: Generator[bytes | Progress], request_id: str, *, wants_progress: bool) -> Iterator[OpenBody]:
-    """Yield the messages of a response. An error before the first one is raised, and a later error is the last one."""
+    """Yield a response's messages. An error before the first is raised; a later error becomes the final message."""
     with closing(results):
         first = next(results)
         try:

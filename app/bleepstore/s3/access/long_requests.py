@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class Caller:
-    """The sender of a long request. All methods raise AccessDenied or a token's error once it has been revoked."""
+    """The sender of a long request. Once its credentials are revoked, methods raise AccessDenied or a token error."""
 
     def __init__(self, request: S3Request) -> None:
         self._request = request

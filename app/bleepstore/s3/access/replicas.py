@@ -63,7 +63,7 @@ def require_marker(request: S3Request) -> None:
 
 
 def require_change(request: S3Request, version: Version, tags: Tags | None, acl: Acl | None, lock: Lock) -> None:
-    """Authorise each property that a request sets, even to the value that it has, so that no value can be guessed."""
+    """Authorise each property that a request sets, even if unchanged, so that success confirms no guessed value."""
     if tags is not None and (tags or version.tags):
         tagging = twin(replace(request, late_tags=tags), "s3:PutObjectVersionTagging", "PutObjectTagging")
         require(tagging, REPLICATE_TAGS)

@@ -19,7 +19,7 @@ EVERYTHING: Final = "*"
 
 
 def require(request: S3Request, action: str, arn: str, keys: Keys) -> None:
-    """Raises: AccessDenied. As in IAM, users of the server's configuration other than root have no permissions."""
+    """Authorise an action, or raise AccessDenied. As in IAM, configured users other than root have no permissions."""
     caller = request.principal
 
     def values(name: str) -> tuple[str, ...] | None:

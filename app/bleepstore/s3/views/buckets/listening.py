@@ -94,7 +94,7 @@ def _wanted(events: Sequence[Event], rule: EventRule, bucket: str | None) -> tup
 
 
 def _line(request: S3Request, event: Event, name: str, rule: EventRule, rights: _Rights) -> bytes:
-    """Unlike targets, MinIO's listeners get the key without URL encoding."""
+    """Return an event as a line of JSON. As in MinIO, the key is URL-encoded for targets but not for listeners."""
     record = records.minio_record(request.store, event, name, event.key, rule.id, rights.may_read)
     return records.encoded({"Records": [record]}) + b"\n"
 
@@ -137,7 +137,7 @@ class _Rights:
         return self._decided[key]
 
     def may_read(self, action: str, version: Version) -> bool:
-        """Return whether HeadObject would show what `action` protects to the listener, who has no customer key."""
+        """Return whether the listener may perform `action` on a version. It has no key to read SSE-C objects."""
         if version.encryption is not None and version.encryption.kind == SSE_C:
             return False
         request, bucket = self._request, self._look_up(version.bucket)
@@ -154,7 +154,7 @@ class _Rights:
         return self._found[name]
 
     def _permits(self, action: str, bucket: Bucket | None) -> bool:
-        """A denial of listing counts too, because "s3:*" and "s3:List*" grant listening without naming it."""
+        """Authorise listening. A Deny of s3:ListBucket also applies, because "s3:List*" grants listening too."""
         if not self._request.enforces_access:
             return True
         principal, context = self._request.principal, PolicyContext(self._request)

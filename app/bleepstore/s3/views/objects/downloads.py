@@ -68,7 +68,7 @@ def download_listed_objects(request: S3Request) -> S3Response:
 
 
 class _Finder:
-    """Looks up the objects of one archive, and authorises each of them. `is_list`: the client has listed the keys."""
+    """Looks up and authorises the objects of one archive. `is_list` is true if the client has named the keys."""
 
     def __init__(self, request: S3Request, *, is_list: bool) -> None:
         from bleepstore.s3.access.long_requests import Caller  # imported here, because most servers never need it
