@@ -45,7 +45,7 @@ def compare(operator: str, left: Value, right: Value) -> str:
 
 
 def equatable(values: Sequence[Value]) -> list[str]:
-    """Return timestamps in one type, in which the first can be looked up among the others."""
+    """Convert timestamps to one SQL type, so that the first can be tested for equality with the others."""
     if _in_microseconds(values[0]) or all(map(_in_microseconds, values[1:])):
         return [_rounded(each, "=") for each in values]
     return [call("instant", convert(each, Type.TIMESTAMP)) for each in values]

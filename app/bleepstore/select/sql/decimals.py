@@ -19,7 +19,7 @@ def digits_of(*values: Value) -> Digits:
 
 
 def fitted(whole: int, scale: int) -> Digits:
-    """Give up places, so that a DECIMAL(38, 38) can be used together with a number such as 100."""
+    """Reduce the scale to make room for `whole` digits, as when a DECIMAL(38, 38) is added to 100."""
     return Digits(whole, min(scale, max(DIGITS_MAX - whole, KEPT_SCALE)))
 
 
@@ -47,7 +47,7 @@ def cast(value: Value, scale: int | None) -> Value:
 
 
 def exact(value: Value) -> Value:
-    """Return a long literal, which is a FLOAT elsewhere, as a decimal. Any other value stays as it is."""
+    """Convert a long number literal, which is normally a FLOAT, to a decimal. Return other values unchanged."""
     if value.type is not Type.FLOAT or value.digits is None:
         return value
     return value._replace(sql=value.sql.replace(Type.FLOAT.value, _type(value.digits.scale)), type=Type.DECIMAL)

@@ -79,7 +79,7 @@ def compare(operator: str, left: Value, right: Value) -> str:
 
 
 def is_in(value: Value, candidates: Sequence[Value]) -> str:
-    """A list of similar constants becomes one lookup, so that it may be long."""
+    """Return the SQL for IN. Constants of one type become a single lookup, so their list may be long."""
     value, *candidates = _exactly([value, *candidates])
     types = {_comparison_type(value, each) for each in candidates}
     type_ = types.pop()
@@ -98,7 +98,7 @@ def is_in(value: Value, candidates: Sequence[Value]) -> str:
 
 
 def _beside_decimals(values: Sequence[Value]) -> Sequence[Value]:
-    """Where a decimal from the record takes part, long literals keep all their digits."""
+    """If any value is a decimal field, convert long literals to decimals, so that they keep all their digits."""
     return [decimals.exact(each) for each in values] if _has_decimal_field(values) else values
 
 

@@ -97,7 +97,7 @@ def _json_member(name: str, value: Value) -> str:
 
 
 def _whole_csv_record(columns: Columns, output: CsvOutput | JsonOutput) -> str:
-    """One lambda serves all columns, because DuckDB needs memory for every expression."""
+    """Return the SQL that serialises a whole CSV record. It uses one list, because each expression costs memory."""
     fields = f"[{', '.join(value.sql for _, value in columns)}]"
     if isinstance(output, CsvOutput):
         return _csv_record(fields, output, keeps_positions=False)

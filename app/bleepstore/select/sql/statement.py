@@ -45,7 +45,7 @@ class Name:
 
     @property
     def is_quoted(self) -> bool:
-        """Whether this may be meant as a string."""
+        """Whether the name is in straight or curly quotes, so that the user may have meant a string."""
         return self.is_exact or self.text.startswith(_CURLY_QUOTES)
 
 
@@ -99,7 +99,7 @@ class Statement:
 
     @cached_property
     def lone_references(self) -> set[Path]:
-        """The paths that are the only one in some comparison or result column, where a string would be pointless."""
+        """The paths that are alone in a comparison or result column. They are unlikely to be misquoted strings."""
         groups: dict[int, set[Path]] = {}
         for root in filter(None, (*self.projections, self.where)):
             for node in self._reference_nodes(root):
