@@ -31,7 +31,7 @@ class ChildProcess(ABC):
         """Stop the workers, and ask the child to end, in the order that the child needs."""
 
     def attach(self, arbiter: Any) -> None:
-        """Have Gunicorn's arbiter look after the child whenever it looks after its workers. It has no hooks for that."""
+        """Make Gunicorn's arbiter manage the child with its workers. It has no hooks, so its methods are wrapped."""
         reap_workers, manage_workers, stop_workers = arbiter.reap_workers, arbiter.manage_workers, arbiter.stop
 
         def reap() -> None:

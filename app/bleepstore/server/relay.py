@@ -18,7 +18,7 @@ ADDRESS_MAX_BYTES: Final = 64
 
 
 class RelayAcceptor(Acceptor):
-    """The connections never use TLS themselves. If the `Service` has a TLS context, their requests count as secure."""
+    """Accepts relayed connections. They never use TLS, but count as secure if the `Service` has a TLS context."""
 
     def _accept_one(self) -> bool:
         try:
