@@ -47,7 +47,7 @@ class Assembly:
 def assemble(findings: Sequence[Finding], node: str, previous: Assembly, offered: Sequence[Layout | None]) -> Assembly:
     """Combine the findings and the layouts from other sources.
 
-    The pool and the paths of `previous` win against disks that have appeared since.
+    In a conflict, the pool and the paths in `previous` take precedence over disks that have appeared since.
     """
     listed = [found for found in findings if found.is_listed]
     result = Assembly(mistakes=overlaps(listed))

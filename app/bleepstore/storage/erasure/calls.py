@@ -154,7 +154,7 @@ class Batch(Generic[R]):
         return results
 
     def results_within(self, silence_max_s: float) -> dict[Member, R | Exception]:
-        """Return the results of the disks that are not silent for `silence_max_s`. The others are not reported."""
+        """Collect results until the remaining disks are silent for `silence_max_s`. Those are not marked as down."""
         results: dict[Member, R | Exception] = {}
         while self._running and (found := self.next(silence_max_s)):
             results[found[0]] = found[1]

@@ -74,7 +74,7 @@ class Layout:
 
     @property
     def target(self) -> Code:
-        """The code in which blobs belong: `code`, or copies while the pool has too few disks or nodes for `code`."""
+        """The code in which to store blobs: `code`, or copies while the pool has too few disks or nodes for it."""
         width = len(self.sets[0])
         return self.code if width == self.code.width else Code(1, width - 1)
 

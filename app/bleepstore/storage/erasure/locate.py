@@ -14,8 +14,6 @@ from bleepstore.storage.erasure.layout import Member
 
 
 class Located(NamedTuple):
-    """A fragment, and the disk that has it."""
-
     member: Member
     fragment: Fragment
 

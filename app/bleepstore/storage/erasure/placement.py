@@ -112,7 +112,7 @@ def _arranged(draft: Layout, active: Collection[int], before: Sequence[Sequence[
 
 
 def _node_share(disks: Sequence[Member], width: int) -> int:
-    """Return the lowest limit on the disks of one node in a set that still allows sets of `width` disks."""
+    """Return the smallest limit on disks per node with which a set of `width` disks can still be filled."""
     counts = Counter(disk.node for disk in disks).values()
     return next(share for share in range(1, width + 1) if sum(min(share, count) for count in counts) >= width)
 

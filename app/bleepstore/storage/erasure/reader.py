@@ -205,7 +205,7 @@ class BlobReader(Iterator[bytes]):
         return len(positions) >= window.code.data or all(each in positions for each in self._wanted(window))
 
     def _choose(self, window: _Window, untried: Sequence[Located], coming: Collection[int]) -> Located | None:
-        """Return the next source to ask, or None if the positions that have been asked for (`coming`) should do."""
+        """Return the next fragment to read, or None if the positions already requested (`coming`) are enough."""
         if self._is_enough(window, coming):
             return None
         useful, wanted = [each for each in untried if each.fragment.position not in coming], self._wanted(window)

@@ -175,7 +175,6 @@ class ErasureWriter(RoomWriter):
         raise too_few_disks(self._failures.values())
 
     def _choose(self) -> tuple[BlobRef, Plan | None]:
-        """Return the blob's reference and plan."""
         layout = self._layout = self._calls.pool.layout
         if self._stripe_bytes % (layout.target.data * BLOCK_BYTES):
             raise ServiceUnavailable("The code of the storage pool changed during the upload.")

@@ -215,13 +215,13 @@ class _Connection(Wire):
         self._poll.register(connected, select.POLLIN)
 
     def close(self) -> None:
-        """End the connection even if a child has inherited it. A child closes only its own descriptor."""
+        """Close the connection, even if a forked child has a copy. In the child, close only the descriptor."""
         if self._pid == os.getpid():
             wire.shut_down(self.socket)
         super().close()
 
     def is_usable(self, own: Identity) -> bool:
-        """Return whether an idle connection may be used. It is readable only if the server has closed it."""
+        """Return whether an idle connection can be reused. A readable socket means that the server has closed it."""
         is_recent = time.monotonic() - self.idle_since_s <= IDLE_MAX_S
         return is_recent and self._pid == os.getpid() and self.own == own and not self._poll.poll(0)
 

@@ -194,7 +194,6 @@ class PeerServer:
         return messages, caller
 
     def _serve(self, connection: _Connection, messages: Wire, caller: Identity, session: Session) -> None:
-        """Answer one request."""
         head = messages.read_head()
         name = wire.route_of(head)
         connection.allow(TRANSFER_MAX_S)
@@ -229,7 +228,7 @@ class PeerServer:
             return wire.ERROR, describe(error), ()
 
     def _warn(self, event: str, reason: str, host: str, detail: str, error: Exception | None = None) -> None:
-        """Log a warning, at most once every LOG_EVERY_S for each event and reason. Callers cannot invent reasons."""
+        """Log a warning, at most once every LOG_EVERY_S for each event and reason. Peers cannot choose the reason."""
         now_s = time.monotonic()
         with self._changed:
             logged_s, count = self._logged.get((event, reason), (-math.inf, 0))
