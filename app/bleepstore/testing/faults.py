@@ -56,7 +56,7 @@ class Injection:
 
 
 class FaultyPipeline(Pipeline):
-    """`written` has the buckets that requests may have changed."""
+    """A pipeline that injects faults. `written` names the buckets that requests may have changed."""
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
