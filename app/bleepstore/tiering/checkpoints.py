@@ -40,5 +40,5 @@ def upload_checkpoint(tier: Tier, timeline: str, scratch_name: str, ship_blobs: 
 
 
 def record_checkpoint(tier: Tier, file: LogFile) -> None:
-    """Let a checkpoint replace the history before it, in time. The high-water mark must have reached it."""
+    """Record a checkpoint, so that the history before it can expire. The high-water mark must have reached it."""
     tier.log.add_checkpoint(Checkpoint(file.last, file.name, StoreClock(tier.store).peek().steady_ms))

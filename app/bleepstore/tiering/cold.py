@@ -36,7 +36,7 @@ class ColdTier:
 
     @property
     def storage(self) -> RemoteStorage:
-        """The service's client, which is created on first use. A worker that reads only hot blobs saves its memory."""
+        """The service's client. It is created on first use, to save memory in workers that read only hot blobs."""
         with self._connecting:
             self._storage.open()
         return self._storage

@@ -34,7 +34,7 @@ class Overtaken(ServiceUnavailable):
 
 
 class Ownership:
-    """`seen_as` describes this database to the operator of any other."""
+    """A database's claim to a cold tier. `seen_as` names this database in the errors that other servers show."""
 
     def __init__(self, log: CommitLog, cold: ColdTier, seen_as: str, now_ms: Callable[[], int]) -> None:
         self._log = log
@@ -86,7 +86,7 @@ class Ownership:
             raise Overtaken
 
     def _give_way_if_late(self, state: State, ours: OwnershipMarker) -> None:
-        """Return the marker to a server that shipped just before it was replaced, and may have confirmed writes."""
+        """Give the marker back if the previous owner shipped during the takeover: it may have confirmed writes."""
         history, seen = followed(ours, self._cold.files()), parse_name(ours.newest_file)
         if not history or (seen is not None and history[-1][:2] == seen[:2]):
             return

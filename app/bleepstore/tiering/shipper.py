@@ -60,7 +60,7 @@ class Shipper:
         record_checkpoint(self._tier, file)
 
     def _ship_through(self, state: State, last: int) -> None:
-        """Ship any number of blobs, of which the cold tier may have many already, and save the progress."""
+        """Ship the blobs published up to position `last` that the cold tier lacks. Save progress after each page."""
         tier = self._tier
 
         def ship(blob: Blob) -> None:

@@ -67,7 +67,7 @@ def read_status(tier: Tier) -> Status:
 
 
 def health(store: Store) -> Health:
-    """Name only the kinds of problems, because anyone may read the result."""
+    """Return the tier's health. It names only the kinds of problems, because anyone may read the result."""
     problems = read_status(Tier.of(store)).problems
     return Health(not problems, f"{', '.join(problems)}: see `bleepstore tier status`" if problems else "")
 
