@@ -43,7 +43,7 @@ def _remedy(extra: str) -> str:
 
 
 def _requirements(extra: str) -> list[str]:
-    """Prefer a checkout's own list, because the installed metadata may be absent, or older than the checkout."""
+    """Return an extra's packages. A checkout's pyproject.toml wins, as installed metadata may be absent or stale."""
     try:
         project = tomllib.loads((Path(__file__).parent / "../../../pyproject.toml").read_text("utf-8"))["project"]
         if project["name"] == _PROJECT:

@@ -40,7 +40,7 @@ def has_log(database: str) -> bool:
 
 
 def has_bytes(path: str) -> bool:
-    """Return whether a file exists and is not empty. Look only once: another process may remove a log at any time."""
+    """Return whether a file exists and is not empty. It uses one stat, because another process may remove a WAL."""
     try:
         return os.stat(path).st_size > 0
     except OSError:
