@@ -16,8 +16,9 @@ PROPERTIES = (
     "test_any_text_survives",
 )
 MANY_ORDERS = "test_no_order_of_changes_loses_bytes_or_keeps_them_for_ever"
+MANY_PARTS = "test_many_parts_go_in_slices_and_all_of_them"
 MANY_ROWS = (
-    "test_many_parts_go_in_slices_and_all_of_them",
+    MANY_PARTS,
     "test_sizes_of_50_tb_are_kept_and_added_up",
     "test_a_version_has_a_limit",
     "test_many_annotations_go_in_slices",
@@ -37,8 +38,13 @@ def is_in(case: pytest.Function, *parts: type) -> bool:
 
 
 def full_or_nightly(case: pytest.Function) -> str:
-    """Further random orders test code that the engine shares with `memory` or `sqlite`, which run all of them."""
-    return "nightly" if case.originalname == MANY_ORDERS and not is_first_order(case) else "full"
+    """Leave the further variants of long tests to the nightly run.
+
+    They differ only in code that the engine shares with `memory` or `sqlite`, which run all of them.
+    """
+    is_further_order = case.originalname == MANY_ORDERS and not is_first_order(case)
+    is_further_way = case.originalname == MANY_PARTS and case.callspec.params["how"] not in ("delete", "unlisted")
+    return "nightly" if is_further_order or is_further_way else "full"
 
 
 class CheapCasesInCi:

@@ -9,7 +9,7 @@ import pytest
 from tests.contract.keyed import KeyedContract, Make, copies
 from tests.contract.metadata.durable import DurableContract
 from tests.contract.patience import lift
-from tests.contract.suites import CheapCasesInCi, full_or_nightly, is_in
+from tests.contract.suites import full_or_nightly, is_in
 from tests.support.components import require_python
 
 
@@ -30,7 +30,7 @@ class TestLocal(KeyedContract):
     @staticmethod
     def suite_of(case: pytest.Function) -> str | None:
         """Select for `make test` what the memory engine, which shares the key-value store, cannot show."""
-        return None if is_in(case, DurableContract) else CheapCasesInCi.suite_of(case)
+        return None if is_in(case, DurableContract) else full_or_nightly(case)
 
     @pytest.fixture
     def make(self, tmp_path: Path) -> Make:

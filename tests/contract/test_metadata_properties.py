@@ -18,7 +18,7 @@ pytestmark = pytest.mark.hypothesis
 
 
 @pytest.mark.parametrize("test", PROPERTIES)
-@pytest.mark.parametrize("name", ["memory", "sqlite"])
+@pytest.mark.parametrize("name", ["memory", pytest.param("sqlite", marks=pytest.mark.ci)])
 def test_a_property_holds(name: str, test: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The contract fixes its examples. Here they follow the Hypothesis profile, so the group `random` varies them."""
     profile = settings()

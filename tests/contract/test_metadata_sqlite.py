@@ -10,7 +10,9 @@ import pytest
 from bleepstore.metadata.base import MetadataStore
 from tests.contract.conftest import Engine
 from tests.contract.metadata.buckets import BucketContract
-from tests.contract.metadata.durable import Reopen
+from tests.contract.metadata.conditions import ConditionContract
+from tests.contract.metadata.durable import DurableContract, Reopen
+from tests.contract.metadata.listing import ListingContract
 from tests.contract.metadata.publishing import PublishContract
 from tests.contract.metadata.removing import RemoveContract
 from tests.contract.metadata.scene import Scene
@@ -24,8 +26,9 @@ pytest.importorskip("bleepstore.metadata.sqlite.store")
 class TestSqlite(DurableMetadataContract):
     @staticmethod
     def suite_of(case: pytest.Function) -> str | None:
+        """Select the basic operations for `make test`, whose S3 tests cover the other features on this engine."""
         if is_cheap(case):
-            return None
+            return None if is_in(case, PublishContract, ConditionContract, ListingContract, DurableContract) else "ci"
         return "ci" if is_first_order(case) or case.originalname in MANY_ROWS else "full"
 
     @pytest.fixture

@@ -276,6 +276,7 @@ def test_a_backup_fails_if_its_files_vanish_while_it_runs(site: Site, pattern: s
     assert not list(site.place.glob("snapshots/*/manifest.json"))
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("fault", ["reversed", "objects/", "manifest.json", "snapshots/"])
 def test_a_faulty_listing_makes_pruning_remove_nothing_that_is_needed(site: Site, fault: str) -> None:
     class Faulty(DirectoryRepository):

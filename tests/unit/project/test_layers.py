@@ -41,7 +41,7 @@ EXCEPTIONS = {
     ("cli", "bootstrap"): "commands build a store from the configuration",
 }
 
-CLI_USERS = ("cli/", "__main__.py", "console/app.py")
+CLI_USERS = ("cli/", "__main__.py")
 FLASK_USERS = {"s3/flask_adapter.py", "observe/endpoints.py"}
 FORM_READERS = {"s3/parsing/form.py"}  # uses Werkzeug's form parser, which is independent of requests
 FLASK_USERS_IN = ("admin/", "console/")

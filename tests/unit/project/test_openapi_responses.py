@@ -38,6 +38,8 @@ from bleepstore.s3.views import BLUEPRINTS
 from tests.support.cases import for_each
 from tests.unit.project.openapi import document, elements_documented, elements_sent, local, operations, resolved
 
+pytestmark = pytest.mark.ci
+
 OPERATIONS = operations()
 UNCONFIGURED = next(blueprint for blueprint in BLUEPRINTS if blueprint.name == "unconfigured")
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"

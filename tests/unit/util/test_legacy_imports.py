@@ -46,6 +46,7 @@ def test_every_old_path_can_be_imported() -> None:
     )
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("package", ["bleepstore", "app"])
 def test_each_form_of_import_gives_the_current_module(package: str) -> None:
     run(

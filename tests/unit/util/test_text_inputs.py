@@ -9,6 +9,7 @@ import base64
 import gzip
 import json
 import os
+import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
@@ -22,6 +23,7 @@ from bleepstore.server.certificate import Certificate, check_certificate
 from bleepstore.util.text_files import SECRET_MAX_BYTES, TEXT_MAX_BYTES, read_secret
 from tests.contract.metadata.importing import BRANCHED, appended
 from tests.server.certificates import self_signed
+from tests.support.cases import for_each
 from tests.support.components import require_python
 from tests.support.saved_as import ENCODED, WAYS, saved_as
 
@@ -77,11 +79,11 @@ INPUTS: dict[str, tuple[str, Callable[[str], object], object]] = {
 } | {name: (f"{SECRET} \n", setting_in(name), SECRET) for name in sorted(SECRET_FILES - {"encryption.keys_file"})}
 
 
-@pytest.mark.parametrize("way", WAYS)
 @pytest.mark.parametrize("name", INPUTS)
+@for_each("way", WAYS)
 def test_an_input_parses_identically_in_every_saved_form_and_on_every_read(tmp_path: Path, name: str, way: str) -> None:
     text, read, expected = INPUTS[name]
-    with saved_as(way, text, tmp_path / "input") as path:
+    with saved_as(way, text, Path(tempfile.mkdtemp(dir=tmp_path)) / "input") as path:
         assert [read(path), read(path)] == [expected, expected]
 
 

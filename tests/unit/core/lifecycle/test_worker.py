@@ -26,7 +26,7 @@ DAY_S = 86_400.0
 NOON_S = (DAY_MS - START_MS % DAY_MS) / 1_000 + DAY_S / 2  # seconds from the start time to a noon
 
 
-@pytest.fixture(params=["memory", "sqlite"])
+@pytest.fixture(params=["memory", pytest.param("sqlite", marks=pytest.mark.ci)])
 def world(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[World]:
     engine: MetadataStore = MemoryStore()
     if request.param == "sqlite":

@@ -71,6 +71,7 @@ def test_a_listing_reads_few_database_pages_when_root_owns_most_objects(store: S
     assert 0 < pages_read <= PAGES_READ_MAX
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("delimiter", ["", "/"])
 def test_a_listing_from_the_index_matches_a_listing_from_the_rows(store: SqliteStore, delimiter: str) -> None:
     query = ListQuery(BUCKET, delimiter=delimiter, limit=KEYS + 1)

@@ -55,6 +55,7 @@ def move_a_copy_over(path: str) -> None:
     os.replace(f"{path}.copy", path)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("end", FILES)
 @pytest.mark.parametrize("change", [delete, move_a_copy_over])
 def test_a_deleted_or_replaced_file_blocks_writes_and_is_named_by_the_health_check(
