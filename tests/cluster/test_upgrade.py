@@ -42,7 +42,9 @@ def records_arrivals(node: RunningNode) -> bool:
     return build_store(node.config()).are_nodes_upgraded()
 
 
-@pytest.mark.parametrize("commit", [PREVIOUS_RELEASE, BEFORE_ARRIVALS], ids=["previous", "0.11.2"])
+@pytest.mark.parametrize(
+    "commit", [PREVIOUS_RELEASE, pytest.param(BEFORE_ARRIVALS, marks=pytest.mark.nightly)], ids=["previous", "0.11.2"]
+)
 def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, commit: str) -> None:
     """tests/mutants/test_cluster_mutants.py shows that the ledger's checks can fail."""
     cluster, previous = Cluster(tmp_path, environ=REAL_TIMEOUTS), unpack_release(commit, tmp_path / "previous")
