@@ -60,18 +60,16 @@ def network(text: str) -> str | None:
     return None
 
 
-def printable(text: str) -> str | None:
+def printable(text: str, chars_max: int = CREDENTIAL_CHARS_MAX) -> str | None:
     """Return an error message unless `text` is safe to use in a SigV4 credential scope or an HTTP header."""
-    if text.isascii() and " " not in text and len(text) <= CREDENTIAL_CHARS_MAX:
+    if text.isascii() and " " not in text and len(text) <= chars_max:
         return None
-    return f"expected at most {CREDENTIAL_CHARS_MAX} ASCII characters without spaces"
+    return f"expected at most {chars_max} ASCII characters without spaces"
 
 
 def token(text: str) -> str | None:
     """Return an error message unless `text` is a valid bearer token: ASCII, without spaces, and not too long."""
-    if text.isascii() and " " not in text and len(text) <= TOKEN_CHARS_MAX:
-        return None
-    return f"expected at most {TOKEN_CHARS_MAX} ASCII characters without spaces"
+    return printable(text, TOKEN_CHARS_MAX)
 
 
 def is_loopback(host: str) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from bleepstore.config.addresses import printable, token
-from bleepstore.config.kinds import Flag, FlagOr, Text, setting
+from bleepstore.config.kinds import Flag, FlagOr, Text, secret_setting, setting
 from bleepstore.config.paths import FilePath
 from bleepstore.config.storage import endpoint
 from bleepstore.config.users import User, Users
@@ -31,9 +31,7 @@ class Auth:
     )
     access_key: str = setting("bleepstore", Text(printable), "the root user's access key")
     access_key_file: str = setting("", FilePath(), "file to read access_key from")
-    secret_key: str = setting(
-        DEFAULT_SECRET_KEY, Text(printable, is_secret=True), "the root user's secret key", is_secret=True
-    )
+    secret_key: str = secret_setting("the root user's secret key", printable, DEFAULT_SECRET_KEY)
     secret_key_file: str = setting("", FilePath(), "file to read secret_key from")
     users: tuple[User, ...] = setting(
         (),
@@ -42,11 +40,8 @@ class Auth:
         is_secret=True,
     )
     users_file: str = setting("", FilePath(), "file of additional users, one ACCESS_KEY:SECRET_KEY per line")
-    admin_token: str = setting(
-        "",
-        Text(token, is_secret=True),
-        "bearer token for the administration API; empty: only signed requests are accepted",
-        is_secret=True,
+    admin_token: str = secret_setting(
+        "bearer token for the administration API; empty: only signed requests are accepted", token
     )
     admin_token_file: str = setting("", FilePath(), "file to read admin_token from")
     openid_config_url: str = setting(
@@ -55,9 +50,7 @@ class Auth:
         "OpenID configuration URL of an identity provider, whose tokens can be exchanged for temporary credentials",
     )
     openid_client_id: str = setting("", Text(), "audience that OpenID tokens must have")
-    openid_client_secret: str = setting(
-        "", Text(is_secret=True), "the console's secret at the OpenID provider; empty: a public client", is_secret=True
-    )
+    openid_client_secret: str = secret_setting("the console's secret at the OpenID provider; empty: a public client")
     openid_client_secret_file: str = setting("", FilePath(), "file to read openid_client_secret from")
     openid_scopes: str = setting("openid,profile,email", Text(), "scopes that the console asks for, comma-separated")
     openid_claim_name: str = setting("policy", Text(), "OpenID token claim that lists the user's policies")
@@ -74,18 +67,12 @@ class Auth:
         FilePath(),
         "file with a bearer token to send to the OpenID provider, as Kubernetes requires; the token may be rotated",
     )
-    identity_key: str = setting(
-        "",
-        Text(printable, is_secret=True),
-        "passphrase that encrypts the secret keys of users kept in the metadata; empty: use secret_key",
-        is_secret=True,
+    identity_key: str = secret_setting(
+        "passphrase that encrypts the secret keys of users kept in the metadata; empty: use secret_key", printable
     )
     identity_key_file: str = setting("", FilePath(), "file to read identity_key from")
-    former_identity_key: str = setting(
-        "",
-        Text(printable, is_secret=True),
-        "previous identity_key or secret_key; set it for the first start after changing that key",
-        is_secret=True,
+    former_identity_key: str = secret_setting(
+        "previous identity_key or secret_key; set it for the first start after changing that key", printable
     )
     former_identity_key_file: str = setting("", FilePath(), "file to read former_identity_key from")
     # Not a setting. The identity and secret keys as written in the configuration file, before ${NAME} was expanded.

@@ -12,9 +12,11 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypeVar
 
-from bleepstore.config.kinds import Flag, Setting, Text, TextList, from_json, shown, unknown
+from bleepstore.config.kinds import Flag, Kind, Setting, Text, TextList, errors_in, from_json, shown, unknown
+
+T = TypeVar("T")
 
 BACKENDS_MAX: Final = 100
 PATTERNS_MAX: Final = 100  # per backend
@@ -97,20 +99,19 @@ def _backend(name: str, entry: object, settings: Mapping[str, Setting]) -> Backe
     values: dict[str, object] = {}
     for path, value in _leaves(name, entry, "", settings):
         if path not in _OWN_KEYS:
-            values[f"storage.{path}"] = _parsed(name, settings[path], value)
-    kind = _text(name, "backend", entry["backend"])
+            values[f"storage.{path}"] = _parsed(name, path, settings[path].kind, value)
+    kind = _parsed(name, "backend", Text(), entry["backend"])
     _check_sections(name, kind, values, settings)
-    buckets = _list(name, entry.get("buckets", ()))
-    location = _text(name, "location", entry.get("location", name))
+    buckets = _parsed(name, "buckets", TextList(), entry.get("buckets", ()))
+    if len(buckets) > PATTERNS_MAX:
+        raise ValueError(f"{name}.buckets: expected at most {PATTERNS_MAX} patterns{shown(len(buckets))}")
+    location = _parsed(name, "location", Text(), entry.get("location", name))
     if not _LOCATION.fullmatch(location):
         raise ValueError(f"{name}.location: expected up to {LOCATION_CHARS_MAX} letters, digits, _ and -")
-    storage_class = _text(name, "storage_class", entry.get("storage_class", ""))
+    storage_class = _parsed(name, "storage_class", Text(), entry.get("storage_class", ""))
     if storage_class == "STANDARD" or (storage_class and not _LOCATION.fullmatch(storage_class)):
         raise ValueError(f"{name}.storage_class: expected letters, digits, _ and -, such as GLACIER, but not STANDARD")
-    try:
-        is_default = Flag().parse(entry.get("default", False))
-    except ValueError as error:
-        raise ValueError(f"{name}.default: {error}") from None
+    is_default = _parsed(name, "default", Flag(), entry.get("default", False))
     return Backend(name, kind, buckets, location, is_default, storage_class, tuple(values.items()))
 
 
@@ -131,28 +132,9 @@ def _leaves(
             raise ValueError(f"{name}.{path} is a section; its settings go below it, indented")
 
 
-def _parsed(name: str, setting: Setting, value: object) -> object:
-    try:
-        return setting.kind.parse(value)
-    except ValueError as error:
-        raise ValueError(f"{name}.{setting.path}: {error}") from None
-
-
-def _text(name: str, key: str, value: object) -> str:
-    try:
-        return Text().parse(value)
-    except ValueError as error:
-        raise ValueError(f"{name}.{key}: {error}") from None
-
-
-def _list(name: str, value: object) -> tuple[str, ...]:
-    try:
-        patterns = TextList().parse(value)
-    except ValueError as error:
-        raise ValueError(f"{name}.buckets: {error}") from None
-    if len(patterns) > PATTERNS_MAX:
-        raise ValueError(f"{name}.buckets: expected at most {PATTERNS_MAX} patterns{shown(len(patterns))}")
-    return patterns
+def _parsed(name: str, key: str, kind: Kind[T], value: object) -> T:
+    with errors_in(f"{name}.{key}"):
+        return kind.parse(value)
 
 
 def _check_sections(name: str, kind: str, values: Mapping[str, object], settings: Mapping[str, Setting]) -> None:

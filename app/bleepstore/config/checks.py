@@ -7,7 +7,7 @@ from dataclasses import fields
 
 from bleepstore.config import backend_checks
 from bleepstore.config.addresses import domains_in, is_loopback
-from bleepstore.config.kinds import ConfigError, Given, host_and_port, walk
+from bleepstore.config.kinds import ConfigError, Given, host_and_port, source_of, walk
 from bleepstore.config.model import Config
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.config.users import User
@@ -22,17 +22,16 @@ _MASKED_LOGIN = f"://{MASK}@"
 def check(config: Config, given: Mapping[str, Given]) -> None:
     """Reject a configuration that cannot work or is unsafe. Raises: ConfigError."""
     data = {each.path: each.default for each in walk(config) if each.path in METADATA_PATHS.values()}
+    data["storage.local.root_dir"] = config.storage.local.root_dir
     for path, value in (("server.host", config.server.host), *data.items()):
         if not value:
-            raise ConfigError(f"{_location(given, path)}: must not be empty")
-    if not config.storage.local.root_dir:
-        raise ConfigError(f"{_location(given, 'storage.local.root_dir')}: must not be empty")
+            raise ConfigError(f"{source_of(given, path)}: must not be empty")
     if config.cluster.read_consistency != "linearizable" and config.metadata.engine != "raft":
         raise ConfigError(
-            f"{_location(given, 'cluster.read_consistency')}: applies only to metadata.engine: raft; "
+            f"{source_of(given, 'cluster.read_consistency')}: applies only to metadata.engine: raft; "
             f"{config.metadata.engine} always shows every acknowledged write"
         )
-    backend_checks.check(config, _location(given, "storage.backends"))
+    backend_checks.check(config, source_of(given, "storage.backends"))
     _check_encryption(config, given)
     _check_tls(config, given)
     _check_listeners(config, given)
@@ -51,7 +50,7 @@ def check(config: Config, given: Mapping[str, Given]) -> None:
 def _check_masks(config: Config, given: Mapping[str, Given]) -> None:
     """Reject masked secrets, which appear if the output of `config show` is used as a configuration file."""
     secrets = [
-        (_location(given, each.path), each.default)
+        (source_of(given, each.path), each.default)
         for each in walk(config)
         if each.is_secret or _MASKED_LOGIN in str(each.default)
     ]
@@ -68,7 +67,7 @@ def _check_users(config: Config, given: Mapping[str, Given]) -> None:
     auth = config.auth
     for path, value in (("auth.access_key", auth.access_key), ("auth.secret_key", auth.secret_key)):
         if not value:
-            raise ConfigError(f"{_location(given, path)}: must not be empty")
+            raise ConfigError(f"{source_of(given, path)}: must not be empty")
     for user in (User(ROOT_NAME, "", auth.access_key, auth.secret_key), *auth.users):
         if "/" in user.access_key or "," in user.access_key:
             raise ConfigError(f'the access key of {user.name}: must not contain "/" or ","')
@@ -79,7 +78,7 @@ def _check_users(config: Config, given: Mapping[str, Given]) -> None:
             value = getattr(user, field)
             if value in seen:
                 raise ConfigError(
-                    f"{_location(given, 'auth.users')}: two users have the same {field}, {value} (root included)"
+                    f"{source_of(given, 'auth.users')}: two users have the same {field}, {value} (root included)"
                 )
             seen.add(value)
 
@@ -88,27 +87,27 @@ def _check_openid(config: Config, given: Mapping[str, Given]) -> None:
     auth = config.auth
     if auth.openid_config_url and not auth.openid_client_id:
         raise ConfigError(
-            f"{_location(given, 'auth.openid_config_url')}: needs auth.openid_client_id as well, "
+            f"{source_of(given, 'auth.openid_config_url')}: needs auth.openid_client_id as well, "
             "the audience of the tokens; otherwise tokens issued for other services would be accepted"
         )
     for name in ("openid_keys_url", "openid_ca_file", "openid_token_file"):
         if getattr(auth, name) and not auth.openid_config_url:
-            raise ConfigError(f"{_location(given, f'auth.{name}')}: needs auth.openid_config_url as well")
+            raise ConfigError(f"{source_of(given, f'auth.{name}')}: needs auth.openid_config_url as well")
     urls = (auth.openid_config_url, auth.openid_keys_url)
     if auth.openid_token_file and any(url and not url.startswith("https://") for url in urls):
         raise ConfigError(
-            f"{_location(given, 'auth.openid_token_file')}: the token is sent over TLS only, "
+            f"{source_of(given, 'auth.openid_token_file')}: the token is sent over TLS only, "
             "so auth.openid_config_url and auth.openid_keys_url must begin with https://"
         )
     for name in ("openid_ca_file", "openid_token_file"):
         if path := getattr(auth, name):
-            _check_readable(_location(given, f"auth.{name}"), path)
+            _check_readable(source_of(given, f"auth.{name}"), path)
 
 
 def _check_encryption(config: Config, given: Mapping[str, Given]) -> None:
     encryption = config.encryption
     if encryption.by_default and not (encryption.keys or encryption.kms):
-        raise ConfigError(f"{_location(given, 'encryption.by_default')}: needs encryption.keys or encryption.kms")
+        raise ConfigError(f"{source_of(given, 'encryption.by_default')}: needs encryption.keys or encryption.kms")
     if encryption.kms and not encryption.kms_key_id:
         raise ConfigError(
             "encryption.kms_key_id: is needed as well; it is the default key for requests that specify none"
@@ -126,7 +125,7 @@ def _check_tls(config: Config, given: Mapping[str, Given]) -> None:
     for field in fields(tls):
         path = getattr(tls, field.name)
         if path:
-            _check_readable(_location(given, f"server.tls.{field.name}"), path)
+            _check_readable(source_of(given, f"server.tls.{field.name}"), path)
 
 
 def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
@@ -150,7 +149,7 @@ def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
         host, port = host_and_port(bind)
         for owner, other_host, other_port in taken:
             if port == other_port and (host == other_host or wildcards & {host, other_host}):
-                raise ConfigError(f"{_location(given, path)}: port {port} is already used by {owner}")
+                raise ConfigError(f"{source_of(given, path)}: port {port} is already used by {owner}")
         taken.append((path, host, port))
 
 
@@ -158,7 +157,7 @@ def _check_grpc(config: Config, given: Mapping[str, Given]) -> None:
     server = config.server
     if not server.grpc_bind:
         return
-    source = _location(given, "server.grpc_bind")
+    source = source_of(given, "server.grpc_bind")
     if config.auth.enabled and not (server.tls.cert_file or is_loopback(host_and_port(server.grpc_bind)[0])):
         raise ConfigError(
             f"{source}: gRPC calls carry the secret key, so {server.grpc_bind} needs TLS. Set server.tls.cert_file and "
@@ -185,7 +184,7 @@ def _check_domains(config: Config, given: Mapping[str, Given]) -> None:
         for name in domains_in(config.server.domain):
             if f".{name}".endswith(f".{website}"):
                 raise ConfigError(
-                    f"{_location(given, 'server.website_domain')}: "
+                    f"{source_of(given, 'server.website_domain')}: "
                     f"the S3 domain {name} (server.domain) would be served "
                     f"as a website under {website}; choose another domain, such as web.{website}"
                 )
@@ -213,7 +212,3 @@ def _check_default_credentials(config: Config) -> None:
                 "BLEEPSTORE_AUTH_SECRET_KEY_FILE for a file that holds it. The default secret key is public, so it "
                 f"is accepted on a loopback address only, and {setting} is {host}"
             )
-
-
-def _location(given: Mapping[str, Given], path: str) -> str:
-    return given[path].source if path in given else path

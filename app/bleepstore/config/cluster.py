@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 
 from bleepstore.config.addresses import bind
-from bleepstore.config.kinds import Auto, AutoOr, Choice, Flag, Integer, Size, Text, TextList, setting
+from bleepstore.config.kinds import Auto, AutoOr, Choice, Flag, Integer, Size, Text, TextList, secret_setting, setting
 from bleepstore.config.paths import FilePath
 
 DATA_MAX = 16
@@ -46,7 +46,7 @@ class Cluster:
     data_dir: str = setting(
         "./data/cluster", FilePath(), "directory for this node's state, its metadata and, by default, its object data"
     )
-    secret: str = setting("", Text(is_secret=True), "secret by which the nodes authenticate each other", is_secret=True)
+    secret: str = secret_setting("secret by which the nodes authenticate each other")
     secret_file: str = setting("", FilePath(), "file to read secret from")
     tls: bool = setting(True, Flag(), "encrypt object data between nodes; metadata is always encrypted")
     rqlited: str = setting("rqlited", Text(), "the rqlited program, as a path or a name to find on PATH")

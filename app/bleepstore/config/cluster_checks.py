@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Final
 
 from bleepstore.config.cluster import CONVERTING, RAFT_DIRECTORY, STATE_FILE, Cluster, node_id
-from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port
+from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port, source_of
 from bleepstore.config.model import PORT_MAX, Config
 from bleepstore.config.paths import METADATA_PATHS, SearchDirs, joined
 from bleepstore.config.sources import FILE
@@ -36,7 +36,7 @@ def completed(config: Config, given: Mapping[str, Given], search_dirs: SearchDir
     """Return `config` with the values that `cluster.peers` and `storage.erasure.disks` imply. Raises: ConfigError."""
     if _is_cluster_unused(config, given):
         return replace(config, cluster=Cluster(data_dir=config.cluster.data_dir), has_unused_cluster=True)
-    disks = tuple(expand_disks(config.storage.erasure.disks, _source(given, DISKS)))
+    disks = tuple(expand_disks(config.storage.erasure.disks, source_of(given, DISKS)))
     if disks and search_dirs is not None and given[DISKS].rank == FILE:
         disks = tuple(joined(search_dirs.home, disk) for disk in disks)
     implied: dict[str, object] = {"storage.backend": "erasure"}
@@ -109,9 +109,9 @@ def _with_identity(config: Config) -> Config:
 
 
 def _check_disks(config: Config, given: Mapping[str, Given]) -> None:
-    storage, source = config.storage, _source(given, DISKS)
+    storage, source = config.storage, source_of(given, DISKS)
     if storage.backend != "erasure":
-        cause = _source(given, "cluster.peers") if config.is_cluster else source
+        cause = source_of(given, "cluster.peers") if config.is_cluster else source
         raise ConfigError(f"{cause}: needs storage.backend: erasure, but the backend is {storage.backend}")
     disks = storage.erasure.disks
     if len(disks) < (1 if config.is_cluster else 2):
@@ -133,22 +133,19 @@ def _check_node(config: Config, given: Mapping[str, Given]) -> None:
     cluster, engine = config.cluster, config.metadata.engine
     if engine in METADATA_PATHS or engine == "memory":
         raise ConfigError(
-            f"{_source(given, 'metadata.engine')}: the nodes of a cluster cannot share the {engine} engine. Leave the "
-            "setting out, or choose postgres. To convert an existing store, run `bleepstore cluster init`"
+            f"{source_of(given, 'metadata.engine')}: the nodes of a cluster cannot share the {engine} engine. Leave "
+            "the setting out, or choose postgres. To convert an existing store, run `bleepstore cluster init`"
         )
     if len(cluster.secret) < SECRET_CHARS_MIN:
         raise ConfigError(
-            f"{_source(given, 'cluster.secret') if cluster.secret else 'cluster.secret_file'}: the nodes of a cluster "
-            f"need the same secret, of at least {SECRET_CHARS_MIN} characters. Create one with `openssl rand -hex 32`"
+            f"{source_of(given, 'cluster.secret') if cluster.secret else 'cluster.secret_file'}: the nodes of a "
+            f"cluster need the same secret, of at least {SECRET_CHARS_MIN} characters. "
+            "Create one with `openssl rand -hex 32`"
         )
     for path, addresses in (("cluster.advertise_addr", [cluster.advertise_addr]), ("cluster.peers", cluster.peers)):
         for address in addresses:
             if host_and_port(address)[0] in _WILDCARDS:
-                raise ConfigError(f"{_source(given, path)}: {address} is not an address that other nodes can reach")
+                raise ConfigError(f"{source_of(given, path)}: {address} is not an address that other nodes can reach")
     for path, address in (("cluster.bind_addr", cluster.bind_addr), ("cluster.advertise_addr", cluster.advertise_addr)):
         if host_and_port(address)[1] + 2 > PORT_MAX:
-            raise ConfigError(f"{_source(given, path)}: rqlite takes the next two ports, so choose a lower one")
-
-
-def _source(given: Mapping[str, Given], path: str) -> str:
-    return given[path].source if path in given else path
+            raise ConfigError(f"{source_of(given, path)}: rqlite takes the next two ports, so choose a lower one")

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from bleepstore.config.kinds import ConfigError, Given
+from bleepstore.config.kinds import ConfigError, Given, errors_in
 from bleepstore.config.paths import DATA_PATHS, SearchDirs
 from bleepstore.config.sources import FILE, SECRET_FILES
 from bleepstore.config.variables import Variables
@@ -59,10 +59,8 @@ def expand(
         if entry.rank != FILE or _is_overridden_by_file(name, given):
             continue
         variables = Variables(environ)
-        try:
+        with errors_in(entry.source, ConfigError):
             value = variables.expand(entry.value, name.rpartition(".")[2], keeps)
-        except ValueError as error:
-            raise ConfigError(f"{entry.source}: {error}") from None
         used = ", ".join(dict.fromkeys(variables.used))
         source = f"{entry.source} (with {used})" if used else entry.source
         if used and value == "" and f"{name}_file" in SECRET_FILES:  # Compose passes an unset variable as an empty one

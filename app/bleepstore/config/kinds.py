@@ -10,6 +10,7 @@ import dataclasses
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import date
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
@@ -91,6 +92,25 @@ def setting(default: T, kind: Kind[T], help: str, *, is_secret: bool = False) ->
     """Declare a field of a settings dataclass."""
     declared: T = field(default=default, metadata={"kind": kind, "help": help, "is_secret": is_secret})
     return declared
+
+
+def secret_setting(help: str, check: Callable[[str], str | None] | None = None, default: str = "") -> str:
+    """Declare a text field whose value is never shown."""
+    return setting(default, Text(check, is_secret=True), help, is_secret=True)
+
+
+def source_of(given: Mapping[str, Given], path: str) -> str:
+    """Return how messages name a setting: by its source, or by its path if it was not given."""
+    return given[path].source if path in given else path
+
+
+@contextmanager
+def errors_in(source: str, raised: type[Exception] = ValueError) -> Iterator[None]:
+    """Put `source` before the message of a ValueError, and raise it again as an error of the type `raised`."""
+    try:
+        yield
+    except ValueError as error:
+        raise raised(f"{source}: {error}") from None
 
 
 def walk(section: object, prefix: str = "") -> Iterator[Setting]:

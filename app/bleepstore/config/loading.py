@@ -11,7 +11,7 @@ from bleepstore.config.checks import check
 from bleepstore.config.data_paths import default_path_sources, with_data_paths
 from bleepstore.config.expansion import expand
 from bleepstore.config.file_paths import read_pipes, with_file_paths
-from bleepstore.config.kinds import ConfigError, Given, fill
+from bleepstore.config.kinds import ConfigError, Given, errors_in, fill
 from bleepstore.config.model import Config, all_settings
 from bleepstore.config.new_store import check_new
 from bleepstore.config.paths import SearchDirs
@@ -96,10 +96,8 @@ def _with_minio_targets(config: Config, sources: dict[str, str], environ: Mappin
 def _with_listed_users(config: Config, given: dict[str, Given], environ: Mapping[str, str]) -> Config:
     """Append the users in `auth.users_file` to `auth.users`, and record the source in `given`. Raises: ConfigError."""
     entry = given["auth.users_file"]
-    try:
+    with errors_in(entry.source, ConfigError):
         users = read_users(config.auth.users_file, config.auth.users, environ)
-    except ValueError as error:
-        raise ConfigError(f"{entry.source}: {error}") from None
     sources = [given[name].source for name in ("auth.users", "auth.users_file") if name in given]
     given["auth.users"] = replace(entry, source=" and ".join(sources))
     return fill(config, {"auth.users": users})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bleepstore.config.kinds import Flag, Integer, Text, TextList, setting
+from bleepstore.config.kinds import Flag, Integer, Text, TextList, secret_setting, setting
 from bleepstore.config.paths import FilePath
 from bleepstore.config.storage import endpoint
 
@@ -17,16 +17,14 @@ class Raft:
         "comma-separated URLs of the rqlite nodes, such as http://rqlite-0:4001",
     )
     username: str = setting("", Text(), "rqlite user; needs the execute, query, status and ready permissions")
-    password: str = setting("", Text(is_secret=True), "password of the rqlite user", is_secret=True)
+    password: str = secret_setting("password of the rqlite user")
     ca_file: str = setting("", FilePath(), "PEM file of CA certificates for verifying rqlite; empty: the system's CAs")
     tls_server_name: str = setting("", Text(), "name that rqlite's certificates must have; empty: the host in the URL")
 
 
 @dataclass(frozen=True, slots=True)
 class Redis:
-    url: str = setting(
-        "", Text(is_secret=True), "URL such as redis://:password@host:6379/0; rediss:// for TLS", is_secret=True
-    )
+    url: str = secret_setting("URL such as redis://:password@host:6379/0; rediss:// for TLS")
     prefix: str = setting(
         "bleepstore:", Text(), "prefix of all Redis keys, so that several stores can share one Redis; never change it"
     )
@@ -39,12 +37,7 @@ class Redis:
 
 @dataclass(frozen=True, slots=True)
 class Postgres:
-    url: str = setting(
-        "",
-        Text(is_secret=True),
-        "URL such as postgresql://user:password@host/database; libpq parameters may follow a ?",
-        is_secret=True,
-    )
+    url: str = secret_setting("URL such as postgresql://user:password@host/database; libpq parameters may follow a ?")
     schema: str = setting(
         "bleepstore", Text(), "schema for all tables, so that several stores can share one database; never change it"
     )
@@ -84,12 +77,7 @@ class Cosmos:
         Text(endpoint, drops_login=True),
         "URL of the Cosmos DB account, for authenticating with the identity of the machine or pod",
     )
-    connection_string: str = setting(
-        "",
-        Text(is_secret=True),
-        "connection string with the account key, as an alternative to endpoint",
-        is_secret=True,
-    )
+    connection_string: str = secret_setting("connection string with the account key, as an alternative to endpoint")
 
 
 @dataclass(frozen=True, slots=True)

@@ -37,6 +37,7 @@ from bleepstore.config.kinds import (
     Text,
     TextList,
     host_and_port,
+    secret_setting,
     setting,
     walk,
 )
@@ -373,12 +374,7 @@ class Observability:
         Text(bind),
         "HOST:PORT or :PORT of a separate listener for metrics and health checks; empty: use the S3 port",
     )
-    metrics_token: str = setting(
-        "",
-        Text(token, is_secret=True),
-        "bearer token required to read metrics; empty: no token is required",
-        is_secret=True,
-    )
+    metrics_token: str = secret_setting("bearer token required to read metrics; empty: no token is required", token)
     metrics_token_file: str = setting("", FilePath(), "file to read metrics_token from")
     bucket_labels_max: int = setting(
         100,

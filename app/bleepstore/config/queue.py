@@ -4,24 +4,20 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bleepstore.config.kinds import Choice, Flag, Integer, Text, TextList, setting
+from bleepstore.config.kinds import Choice, Flag, Integer, Text, TextList, secret_setting, setting
 from bleepstore.config.paths import FilePath
 
 
 @dataclass(frozen=True, slots=True)
 class QueueRedis:
-    url: str = setting(
-        "", Text(is_secret=True), "URL such as redis://:password@host:6379/0; rediss:// for TLS", is_secret=True
-    )
+    url: str = secret_setting("URL such as redis://:password@host:6379/0; rediss:// for TLS")
     stream_prefix: str = setting("bleepstore", Text(), "events are added to the stream PREFIX:events")
     consumer_group: str = setting("bleepstore", Text(), "consumer group to create on the stream; empty: none")
 
 
 @dataclass(frozen=True, slots=True)
 class QueueRabbitMq:
-    url: str = setting(
-        "", Text(is_secret=True), "URL such as amqp://user:password@host:5672/%2F; amqps:// for TLS", is_secret=True
-    )
+    url: str = secret_setting("URL such as amqp://user:password@host:5672/%2F; amqps:// for TLS")
     exchange: str = setting("bleepstore", Text(), "exchange to publish to; the routing key is the event's type")
     exchange_type: str = setting("topic", Choice(("topic", "direct", "fanout")), "topic, direct or fanout")
     queue_prefix: str = setting("bleepstore", Text(), "the queue PREFIX.events is bound to all events; empty: no queue")
@@ -38,7 +34,7 @@ class QueueKafka:
     tls: bool = setting(False, Flag(), "connect to the brokers with TLS")
     sasl_mechanism: str = setting("", Text(), "plain, scram-sha-256 or scram-sha-512; empty: plain, if there is a user")
     username: str = setting("", Text(), "SASL user; empty: no authentication")
-    password: str = setting("", Text(is_secret=True), "password of the SASL user", is_secret=True)
+    password: str = secret_setting("password of the SASL user")
 
 
 @dataclass(frozen=True, slots=True)

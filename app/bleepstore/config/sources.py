@@ -11,7 +11,7 @@ from bleepstore.config import minio
 from bleepstore.config.addresses import AUTO
 from bleepstore.config.file_formats import read_document
 from bleepstore.config.keys import MasterKeyRing
-from bleepstore.config.kinds import ConfigError, Given, Setting, Text, unknown
+from bleepstore.config.kinds import ConfigError, Given, Setting, Text, errors_in, unknown
 from bleepstore.config.paths import FilePath, clean_path, unquoted
 from bleepstore.config.variables import names_in
 from bleepstore.util.text_files import read_secret, read_text
@@ -121,19 +121,15 @@ def resolve(settings: Mapping[str, Setting], given: dict[str, Given]) -> dict[st
 
 
 def _parse(setting: Setting, entry: Given) -> object:
-    try:
+    with errors_in(entry.source, ConfigError):
         return setting.kind.parse(entry.value)
-    except ValueError as error:
-        raise ConfigError(f"{entry.source}: {error}") from None
 
 
 def _secret_from_file(setting: Setting, entry: Given, path: str) -> object:
-    try:
+    with errors_in(entry.source, ConfigError):
         secret = read_secret(path)
         # Errors in a key file report line numbers, so its empty lines must be kept.
         return setting.kind.parse(read_text(path) if isinstance(setting.kind, MasterKeyRing) else secret)
-    except ValueError as error:
-        raise ConfigError(f"{entry.source}: {error}") from None
 
 
 # -- The file ----------------------------------------------------------------------------------------------------
@@ -145,7 +141,7 @@ def _from_file(settings: Mapping[str, Setting], path: str) -> dict[str, Given]:
         return {}
     if not isinstance(document, dict):
         raise ConfigError(f"{path}: expected sections such as server: and storage: at the top")
-    sections = {"", *(".".join(parts[:end]) for parts in _split(settings) for end in range(1, len(parts)))}
+    sections = {".".join(name.split(".")[:end]) for name in settings for end in range(1, name.count(".") + 1)} | {""}
     return {
         name: Given(value, f"{path}: {name}", FILE) for name, value in _leaves(path, document, "", settings, sections)
     }
@@ -166,10 +162,6 @@ def _leaves(
             yield from _leaves(path, value, name + ".", settings, sections)
         elif value is not None:
             raise ConfigError(f"{path}: {name} is a section; its settings go below it, indented")
-
-
-def _split(settings: Mapping[str, Setting]) -> list[list[str]]:
-    return [name.split(".") for name in settings]
 
 
 # -- The environment and the flags -------------------------------------------------------------------------------
@@ -236,10 +228,8 @@ def config_file(path: str | None, environ: Mapping[str, str]) -> str:
 
 
 def _path(flag: str, path: str | None, variable: str, environ: Mapping[str, str]) -> str:
-    try:
+    with errors_in(variable if path is None else flag, ConfigError):
         return clean_path(environ.get(variable, "") if path is None else path)
-    except ValueError as error:
-        raise ConfigError(f"{variable if path is None else flag}: {error}") from None
 
 
 def _apply_data_dir(given: dict[str, Given], overrides: Mapping[str, str], environ: Mapping[str, str]) -> None:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from bleepstore.config.kinds import Flag, Integer, Size, Text, setting, without_logins
+from bleepstore.config.kinds import Flag, Integer, Size, Text, secret_setting, setting, without_logins
 from bleepstore.config.paths import FilePath
 
 MEMORY_MAX_BYTES = 1 << 50
@@ -79,7 +79,7 @@ class Aws:
         False, Flag(), "use path-style requests, with the bucket in the path instead of the host name"
     )
     access_key_id: str = setting("", Text(), "access key; empty: boto3's credential chain")
-    secret_access_key: str = setting("", Text(is_secret=True), "secret key for access_key_id", is_secret=True)
+    secret_access_key: str = secret_setting("secret key for access_key_id")
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +101,7 @@ class Azure:
     prefix: str = setting("", Text(prefix), "prefix for the names of all stored blobs")
     account: str = setting("", Text(), "storage account name; not needed with a connection string")
     endpoint_url: str = setting("", Text(endpoint), "custom URL of the storage account; empty: the standard Azure URL")
-    connection_string: str = setting("", Text(is_secret=True), "connection string with the account key", is_secret=True)
+    connection_string: str = secret_setting("connection string with the account key")
     use_managed_identity: bool = setting(
         False, Flag(), "authenticate with the managed identity of the machine or pod instead of a key"
     )

@@ -20,6 +20,7 @@ from bleepstore.config.kinds import (
     Kind,
     Text,
     TextList,
+    errors_in,
     from_json,
     host_and_port,
     unknown,
@@ -306,12 +307,10 @@ def _options(name: str, target_type: TargetType, entry: Mapping[str, object]) ->
         option = secret_files.get(key, key)
         if option not in kinds:
             raise ValueError(str(unknown(name, str(key), [*kinds, *secret_files])))
-        try:
+        with errors_in(f"{name}.{key}"):
             if option != key and option in entry:
                 raise ValueError(f"{option} is given as well; leave one of them out")
             options[option] = _value(kinds[option], read_secret(FilePath().parse(value)) if option != key else value)
-        except ValueError as error:
-            raise ValueError(f"{name}.{key}: {error}") from None
     return options
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from bleepstore.config.addresses import printable
-from bleepstore.config.kinds import from_json, unknown
+from bleepstore.config.kinds import errors_in, from_json, unknown
 from bleepstore.config.paths import clean_path
 from bleepstore.config.variables import Variables
 from bleepstore.domain.names import canonical_id
@@ -60,10 +60,8 @@ def read_users(path: str, others: tuple[User, ...], environ: Mapping[str, str]) 
         if not line:
             continue
         source = f"{path}, line {number}"
-        try:
+        with errors_in(source):
             key, _, secret = (part.strip() for part in variables.expand_text(line).partition(":"))
-        except ValueError as error:
-            raise ValueError(f"{source}: {error}") from None
         if not key or not secret:
             raise ValueError(f"{source}, column {len(line) + 1 if key else 1}: expected ACCESS_KEY:SECRET_KEY")
         for text, column in ((key, 1), (secret, line.find(":") + 2)):
