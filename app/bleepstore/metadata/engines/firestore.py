@@ -19,6 +19,7 @@ import base64
 import secrets
 import time
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from threading import Lock
 from typing import TYPE_CHECKING, Any, Final, Self
@@ -169,10 +170,8 @@ class FirestoreKeyspace(Keyspace):
         transaction = next(each["transaction"] for each in response if each.get("transaction"))
         found = {name: None if entry is None else entry.token for name, entry in _documents(response)}
         if found != expected:
-            try:
+            with suppress(*_FAILURES):
                 self._call("rollback", {"transaction": transaction})  # release its locks, which would block others
-            except _FAILURES:
-                pass
             raise Conflict
         return str(transaction)
 

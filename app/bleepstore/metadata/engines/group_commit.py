@@ -102,7 +102,6 @@ class GroupedKeyspace(Keyspace):
         """
         commits: list[Commit] = []
         written: dict[ScopedKey, int | None] = {}  # the tokens that this group changes
-        accepted: list[runtime.Ticket[_Work, None]] = []
         try:
             if self._broken:
                 raise MetadataUnavailable(self._broken)
@@ -111,7 +110,6 @@ class GroupedKeyspace(Keyspace):
                 if any(self._current_token(written, scope, key) != token for key, token in batch.checks.items()):
                     ticket.error = Conflict()
                     continue
-                accepted.append(ticket)
                 self._newest += 1
                 commits.append(Commit(self._newest, scope, batch.writes))
                 for key, value in batch.writes.items():

@@ -138,7 +138,7 @@ class KeyedAnnotations(Feed, Annotations):
                     self.put_annotation(copy, *found, new_op_id())
 
     def stage_annotations(self, version: Version, given: Iterable[tuple[Annotation, bytes]], now_ms: int) -> Version:
-        staged = version._replace(sequence=self._sequence(self._read_bucket(version.bucket)[0].bucket))
+        staged = version._replace(sequence=self._sequence(self._read_bucket(version.bucket)))
         for new, payload in given:
             self._put_annotation(staged, new, payload, "", staged_ms=now_ms)
         return staged

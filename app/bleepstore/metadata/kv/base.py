@@ -72,6 +72,7 @@ class KeyValueBase:
     ) -> None:
         self.name = keyspace.name
         self.shared = keyspace.shared
+        self.is_remote = keyspace.is_remote
         self.inline_max_bytes = min(inline_max_bytes, keyspace.value_max_bytes)
         self._keyspace = keyspace
         self._clock_ms = clock_ms
@@ -148,14 +149,19 @@ class KeyValueBase:
         self._known_ids[name] = id_
         yield id_
 
-    def _read_bucket(self, name: str) -> tuple[BucketRow, Entry]:
-        """Return a bucket's record, both decoded and as the raw key-value entry. Raises: NoSuchBucket."""
+    def _read_bucket(self, name: str) -> Bucket:
+        """Return the bucket with this name. Raises: NoSuchBucket."""
         for id_ in self._bucket_ids(name):
-            entry = self._keyspace.get(layout.bucket_scope(id_), layout.BUCKET)
-            row = load_bucket(entry.value) if entry else None
-            if entry is not None and row is not None and not row.is_deleted and row.bucket.name == name:
-                return row, entry
+            bucket = self._live_bucket(id_)
+            if bucket is not None and bucket.name == name:
+                return bucket
         raise NoSuchBucket(BucketName=name)
+
+    def _live_bucket(self, bucket_id: int) -> Bucket | None:
+        """Return the bucket with this id, or None if it has been deleted."""
+        entry = self._keyspace.get(layout.bucket_scope(bucket_id), layout.BUCKET)
+        row = load_bucket(entry.value) if entry else None
+        return None if row is None or row.is_deleted else row.bucket
 
     def _change_in(self, name: str, ahead: Sequence[bytes] = ()) -> tuple[Transaction, BucketRow]:
         """Begin a transaction on the rows of the bucket `name`. Return the transaction and the bucket's record.
@@ -187,8 +193,10 @@ class KeyValueBase:
 
         The list includes deleted buckets whose garbage has not been collected yet.
         """
-        rows = self._under(layout.CATALOGUE, layout.SCOPE)
-        return [int.from_bytes(key[len(layout.SCOPE) :], "big") for key, _ in rows]
+        return self._ids_under(layout.SCOPE)
+
+    def _ids_under(self, tag: bytes) -> list[int]:
+        return [layout.number_in(key) for key, _ in self._under(layout.CATALOGUE, tag)]
 
     # -- sequences -----------------------------------------------------------------------------------------------
 
@@ -258,6 +266,13 @@ class KeyValueBase:
 
     # -- reference counts and garbage ----------------------------------------------------------------------------
 
+    def _content(self, content: bytes) -> ContentRow:
+        value = self._value(layout.content_scope(content), content)
+        return load_content(value) if value else ContentRow()
+
+    def _ref_count(self, bucket_id: int, content: bytes) -> RefCount:
+        return load_ref_count(self._value(layout.bucket_scope(bucket_id), layout.REF_COUNT + content))
+
     def _register(self, content: bytes, bucket_id: int, *, home: int | None = None) -> None:
         """Record that a bucket may refer to `content`, which identifies a blob or a multipart upload.
 
@@ -310,10 +325,7 @@ class KeyValueBase:
             self._put_ref_count(tx, content, RefCount(count, garbage, ref_count.is_fenced))
 
     def _put_ref_count(self, tx: Transaction, content: bytes, ref_count: RefCount) -> None:
-        if ref_count.is_empty:
-            tx.delete(layout.REF_COUNT + content)
-        else:
-            tx.put(layout.REF_COUNT + content, dump_ref_count(ref_count))
+        tx.put(layout.REF_COUNT + content, None if ref_count == RefCount() else dump_ref_count(ref_count))
 
     def _add_garbage(self, tx: Transaction, bucket: Bucket, kind: str, ref: str, created_ms: int) -> Age:
         id_ = self._sequence(bucket)  # entries in the garbage queue use sequence numbers as their ids

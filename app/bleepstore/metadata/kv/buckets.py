@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator
+from contextlib import suppress
+from itertools import islice
 
 from bleepstore.domain.errors import (
     BucketAlreadyExists,
@@ -70,8 +72,7 @@ class Buckets(Feed):
         if value is None:
             return
         id_, owner_id, *_ = load(value)
-        bucket = self._value(layout.bucket_scope(id_), layout.BUCKET)
-        if bucket is None or load_bucket(bucket).is_deleted:
+        if self._live_bucket(id_) is None:
             return  # the bucket is deleted; only its name was left behind
         if owner_id == new.owner_id:
             raise BucketAlreadyOwnedByYou(BucketName=new.name)
@@ -94,10 +95,8 @@ class Buckets(Feed):
         value = catalogue.get(layout.NAME + name.encode())
         if value is not None and load(value)[0] == bucket_id:
             catalogue.delete(layout.NAME + name.encode())
-            try:
+            with suppress(Conflict):  # a new bucket has already taken the name
                 catalogue.commit()
-            except Conflict:
-                pass  # a new bucket has already taken the name
         self._retire(bucket_id)
 
     def _delete_bucket(self, name: str, op_id: str, now_ms: int) -> int:
@@ -119,17 +118,14 @@ class Buckets(Feed):
         return row.bucket.id
 
     def bucket(self, name: str) -> Bucket:
-        return self._read_bucket(name)[0].bucket
+        return self._read_bucket(name)
 
     def list_buckets(self, query: BucketQuery) -> Page[Bucket]:
-        found: list[Bucket] = []
         if query.limit <= 0:
             return Page(())
-        for bucket in self._buckets(query):
-            if len(found) == query.limit:
-                return Page(tuple(found), is_truncated=True, last=found[-1].name)
-            found.append(bucket)
-        return Page(tuple(found), last=found[-1].name if found else "")
+        found = tuple(islice(self._buckets(query), query.limit + 1))
+        entries = found[: query.limit]
+        return Page(entries, is_truncated=len(found) > query.limit, last=entries[-1].name if entries else "")
 
     def _buckets(self, query: BucketQuery) -> Iterator[Bucket]:
         prefix = layout.NAME + query.prefix.encode()
@@ -138,10 +134,8 @@ class Buckets(Feed):
             id_, owner_id, region, _ = load(entry.value)
             if query.owner_id not in (None, owner_id) or query.region not in (None, region):
                 continue
-            value = self._value(layout.bucket_scope(id_), layout.BUCKET)
-            row = load_bucket(value) if value else None
-            if row is not None and not row.is_deleted:
-                yield dataclasses.replace(row.bucket, documents={})
+            if (bucket := self._live_bucket(id_)) is not None:
+                yield dataclasses.replace(bucket, documents={})
 
     def set_versioning(self, name: str, versioning: Versioning, op_id: str) -> None:
         def attempt() -> None:

@@ -56,7 +56,7 @@ class Feed(Outboxes):
         start = layout.LOG + layout.number(after_sequence + 1)
         end = layout.prefix_end(layout.LOG)
         rows = self._keyspace.scan(layout.CATALOGUE, start, end, min(limit, CHANGES_PAGE_MAX))
-        return [Change(int.from_bytes(key[1:], "big"), *load(entry.value)) for key, entry in rows]
+        return [Change(layout.number_in(key), *load(entry.value)) for key, entry in rows]
 
     def acknowledge(self, consumer: str, sequence: int) -> None:
         def attempt() -> None:

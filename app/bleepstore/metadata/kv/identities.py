@@ -55,10 +55,7 @@ class KeyedIdentities(KeyValueBase, MetadataStore):
             value = tx.get(row_key)
             if (None if value is None else value.decode()) != expected:
                 return False
-            if text is None:
-                tx.delete(row_key)
-            else:
-                tx.put(row_key, text.encode())
+            tx.put(row_key, None if text is None else text.encode())
         if is_counted:
             value = tx.get(layout.CHANGES)
             tx.put(layout.CHANGES, dump(load(value) + 1 if value else 1))

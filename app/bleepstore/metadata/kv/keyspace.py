@@ -194,7 +194,8 @@ class Transaction:
                 return self._batch.writes[key]
         return self._read[key]
 
-    def put(self, key: bytes, value: bytes) -> None:
+    def put(self, key: bytes, value: bytes | None) -> None:
+        """Write a row, or delete it if `value` is None."""
         self._batch.writes[key] = value
 
     def delete(self, key: bytes) -> None:

@@ -168,6 +168,11 @@ def number(value: int) -> bytes:
     return value.to_bytes(8, "big")
 
 
+def number_in(row_key: bytes) -> int:
+    """Return the number in a row key that consists of a tag and a number."""
+    return int.from_bytes(row_key[1:], "big")
+
+
 def newest_first(sequence: int) -> bytes:
     return number(NUMBER_MAX - sequence)
 

@@ -12,7 +12,8 @@ even in tests, which shorten it to one second.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import islice
 
 from bleepstore.domain.config.lifecycle import DOCUMENT
@@ -43,11 +44,7 @@ class KeyedLifecycle(KeyValueBase, Aging):
         return sorted(names)[:limit]
 
     def _all_buckets(self) -> Iterator[Bucket]:
-        for id_ in self._scope_ids():
-            value = self._value(layout.bucket_scope(id_), layout.BUCKET)
-            row = load_bucket(value) if value else None
-            if row is not None and not row.is_deleted:
-                yield row.bucket
+        return filter(None, map(self._live_bucket, self._scope_ids()))
 
     def written_after(self, bucket: Bucket, sequence: int, limit: int) -> Written:
         versions = list(islice(self._versions_in(bucket.id, sequence, False), limit))
@@ -55,39 +52,29 @@ class KeyedLifecycle(KeyValueBase, Aging):
 
     def _versions_in(self, bucket_id: int, after_sequence: int, inline: bool) -> Iterator[Version]:
         scope = layout.bucket_scope(bucket_id)
-        value = self._value(scope, layout.BUCKET)
-        bucket = load_bucket(value) if value else None
-        if bucket is None or bucket.is_deleted:
+        if (bucket := self._live_bucket(bucket_id)) is None:
             return
         start = layout.BY_SEQUENCE + layout.number(after_sequence + 1)
         for row_key, entry in self._walk(scope, start, layout.prefix_end(layout.BY_SEQUENCE)):
             key = layout.ended(entry.value.decode())
-            row = self._value(scope, layout.VERSION + key + layout.newest_first(int.from_bytes(row_key[1:], "big")))
+            row = self._value(scope, layout.VERSION + key + layout.newest_first(layout.number_in(row_key)))
             if row is None:
                 continue  # deleted since the index was read
-            version = load_version(row, bucket.bucket.name, is_current=False)
+            version = load_version(row, bucket.name, is_current=False)
             head = self._value(scope, layout.CURRENT + key) or self._value(scope, layout.MARKER + key)
             is_current = bool(head) and load(head or b"")["s"] == version.sequence
             body = self._value(scope, layout.INLINE + row_key[1:]) if inline and version.content.is_inline else None
-            yield load_version(row, bucket.bucket.name, is_current=is_current, inline=body)
+            yield load_version(row, bucket.name, is_current=is_current, inline=body)
 
     # -- scheduled rechecks --------------------------------------------------------------------------------------
 
     def remind(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
-        def change(tx: Transaction, row_key: bytes, reminder: Reminder) -> None:
-            tx.put(row_key, reminder.key.encode())
-
-        self._change_reminders(bucket, reminders, change)
+        self._change_reminders(bucket, reminders, deletes=False)
 
     def forget_reminders(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
-        self._change_reminders(bucket, reminders, lambda tx, row_key, _: tx.delete(row_key))
+        self._change_reminders(bucket, reminders, deletes=True)
 
-    def _change_reminders(
-        self,
-        bucket: Bucket,
-        reminders: Sequence[Reminder],
-        change: Callable[[Transaction, bytes, Reminder], None],
-    ) -> None:
+    def _change_reminders(self, bucket: Bucket, reminders: Sequence[Reminder], *, deletes: bool) -> None:
         step = BATCH_MAX - 1  # the commit also checks the bucket's record
 
         def attempt(some: Sequence[Reminder]) -> None:
@@ -96,12 +83,11 @@ class KeyedLifecycle(KeyValueBase, Aging):
             if value is None or load_bucket(value).is_deleted:
                 return
             for each in some:
-                change(tx, layout.reminder(each.due_ms, each.key), each)
+                tx.put(layout.reminder(each.due_ms, each.key), None if deletes else each.key.encode())
             tx.commit()
 
         for first in range(0, len(reminders), step):
-            some = reminders[first : first + step]
-            self._retried(lambda some=some: attempt(some))  # type: ignore[misc]
+            self._retried(partial(attempt, reminders[first : first + step]))
 
     def reminders(self, bucket: Bucket, before_ms: int, limit: int) -> Sequence[Reminder]:
         end = layout.REMINDER + layout.number(max(before_ms, 0))

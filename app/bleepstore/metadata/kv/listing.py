@@ -42,7 +42,7 @@ class Listings(KeyValueBase):
     def list_current(self, query: ListQuery, *, brief: Literal[True]) -> Page[Listed]: ...
 
     def list_current(self, query: ListQuery, *, brief: bool = False) -> Page[Version] | Page[Listed]:
-        bucket = self._read_bucket(query.bucket)[0].bucket
+        bucket = self._read_bucket(query.bucket)
 
         def load_row(_: bytes, value: bytes) -> tuple[Any, None]:
             if brief:
@@ -59,7 +59,7 @@ class Listings(KeyValueBase):
     def list_versions(self, query: VersionQuery, *, brief: Literal[True]) -> Page[ListedVersion]: ...
 
     def list_versions(self, query: VersionQuery, *, brief: bool = False) -> Page[Version] | Page[ListedVersion]:
-        bucket = self._read_bucket(query.bucket)[0].bucket
+        bucket = self._read_bucket(query.bucket)
         scope, start = layout.bucket_scope(bucket.id), self._start(layout.VERSION, query.after)
         previous = b""
         if query.after and query.after_version_id is not None:
@@ -104,7 +104,7 @@ class Listings(KeyValueBase):
         return None if value is None else load(value)
 
     def list_uploads(self, query: UploadQuery) -> Page[Upload]:
-        bucket = self._read_bucket(query.bucket)[0].bucket
+        bucket = self._read_bucket(query.bucket)
         scope, start = layout.bucket_scope(bucket.id), self._start(layout.OPEN_BY_KEY, query.after)
 
         def read(upload_id: bytes) -> UploadRow | None:

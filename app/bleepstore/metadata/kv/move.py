@@ -24,7 +24,6 @@ from bleepstore.metadata.kv.rows import (
     dump_part,
     load,
     load_bucket,
-    load_content,
     load_part,
     load_ref_count,
     load_upload,
@@ -74,9 +73,7 @@ class BlobMoves(KeyValueBase):
         return True
 
     def move_part(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        content = layout.upload_content(upload_id)
-        value = self._value(layout.content_scope(content), content)
-        home = load_content(value).home if value else None
+        home = self._content(layout.upload_content(upload_id)).home
         attempt = partial(self._move_part, home or 0, upload_id, part, new, now_ms, sure_until_s)
         return home is not None and self._retried(attempt)
 

@@ -10,7 +10,6 @@ from bleepstore.domain.errors import (
     ConditionalRequestConflict,
     MethodNotAllowed,
     NoSuchKey,
-    NoSuchUpload,
     NoSuchVersion,
     ObjectLocked,
     PreconditionFailed,
@@ -28,6 +27,7 @@ from bleepstore.domain.types import (
     Published,
     Removal,
     Removed,
+    Upload,
     UploadState,
     Version,
     VersionChange,
@@ -45,7 +45,8 @@ from bleepstore.metadata.kv.key_rows import (
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.lifecycle import remind_of
 from bleepstore.metadata.kv.quotas import KeyedQuotas
-from bleepstore.metadata.kv.rows import BucketRow, UploadRow, dump_upload, load_upload
+from bleepstore.metadata.kv.rows import BucketRow, UploadRow, dump_upload
+from bleepstore.metadata.kv.uploads import read_open_upload
 from bleepstore.metadata.kv.usage import counters_of
 
 READS_MAX = 100  # attempts at one lookup while concurrent writers keep changing its rows
@@ -123,7 +124,7 @@ class Objects(KeyedQuotas):
         history: History,
         new: NewVersion,
         version: Version,
-        upload: UploadRow | None,
+        upload: Upload | None,
         counts: Counter[bytes],
         op_id: str,
         *,
@@ -178,7 +179,7 @@ class Objects(KeyedQuotas):
         if id_ is not None:
             counts[id_] -= 1
 
-    def _fenced_upload(self, tx: Transaction, new: NewVersion, completion: Completion) -> UploadRow:
+    def _fenced_upload(self, tx: Transaction, new: NewVersion, completion: Completion) -> Upload:
         """Read and return the row of the multipart upload that is being completed.
 
         The row is read through the transaction `tx`, so the transaction will commit only if the row has not changed in
@@ -186,18 +187,15 @@ class Objects(KeyedQuotas):
 
         Raises: NoSuchUpload, ConditionalRequestConflict.
         """
-        value = tx.get(layout.UPLOAD + completion.upload_id.encode())
-        row = load_upload(value, new.bucket) if value else None
-        if row is None or row.is_aborted or row.upload.key != new.key or row.upload.state is not UploadState.OPEN:
-            raise NoSuchUpload(UploadId=completion.upload_id)
-        if row.upload.revision != completion.revision:
+        upload = read_open_upload(tx, new.bucket, new.key, completion.upload_id)
+        if upload.revision != completion.revision:
             raise ConditionalRequestConflict
-        return row
+        return upload
 
     def _close(
-        self, tx: Transaction, row: UploadRow, new: NewVersion, version: Version, versioning: Versioning
+        self, tx: Transaction, upload: Upload, new: NewVersion, version: Version, versioning: Versioning
     ) -> None:
-        upload, manifest = row.upload, new.content.manifest
+        manifest = new.content.manifest
         completed = CompletedUpload(
             new.etag, version.version_id, versioning, manifest.runs if manifest else (), new.checksum
         )
@@ -268,14 +266,12 @@ class Objects(KeyedQuotas):
         adds_marker = removal.version_id is None and versioning is not Versioning.UNVERSIONED
         if removal.version_id is not None:
             old = history.named(removal.version_id)
+            check_condition_on_named(condition, old)
         else:
             old = history.same(removal.marker_id) if is_enabled else history.named(NULL_VERSION)
             if old is not None and is_enabled:
                 return Removed(versioning, old.version_id, True)  # a retry of the same request
-        if removal.version_id is None:
             check_condition(condition, history.head)
-        else:
-            check_condition_on_named(condition, old)
         self._check_newest(removal, history)
         check_premise(removal, history, history.head if removal.version_id is None else old)
         if (

@@ -81,7 +81,9 @@ class Outboxes(KeyValueBase):
             ids = self._scope_ids()
         elif abs(now_ms - self._patrolled_ms) >= PATROL_EVERY_MS:
             start, end = layout.SCOPE + layout.number(self._patrolled_id + 1), layout.prefix_end(layout.SCOPE)
-            ids = [_number_in(key) for key, _ in self._keyspace.scan(layout.CATALOGUE, start, end, PATROL_BUCKETS)]
+            ids = [
+                layout.number_in(key) for key, _ in self._keyspace.scan(layout.CATALOGUE, start, end, PATROL_BUCKETS)
+            ]
             self._patrolled_id = ids[-1] if len(ids) == PATROL_BUCKETS else 0
         else:
             return
@@ -107,14 +109,11 @@ class Outboxes(KeyValueBase):
             catalogue.delete(layout.ACTIVE + layout.number(bucket_id))
             catalogue.commit()
 
-    def _ids_under(self, tag: bytes) -> list[int]:
-        return [_number_in(key) for key, _ in self._under(layout.CATALOGUE, tag)]
-
     def _queued(self, bucket_id: int, limit: int) -> list[_Queued]:
         rows = self._keyspace.scan(
             layout.bucket_scope(bucket_id), layout.OUTBOX, layout.prefix_end(layout.OUTBOX), limit
         )
-        changes = ((_number_in(key), load(entry.value)) for key, entry in rows)
+        changes = ((layout.number_in(key), load(entry.value)) for key, entry in rows)
         return [_Queued(change[-1], bucket_id, number, change) for number, change in changes]
 
     # -- moving changes ------------------------------------------------------------------------------------------
@@ -173,8 +172,8 @@ class Outboxes(KeyValueBase):
         return self._value(layout.bucket_scope(bucket_id), layout.OUTBOX + layout.number(number)) is not None
 
     def _append(self, tx: Transaction, feed: FeedRow, changes: Sequence[Sequence[Any]]) -> None:
-        for number, (op_id, kind, bucket, key, version_id, now_ms) in enumerate(changes, feed.head + 1):
-            tx.put(layout.LOG + layout.number(number), dump([op_id, kind, bucket, key, version_id, now_ms]))
+        for number, change in enumerate(changes, feed.head + 1):
+            tx.put(layout.LOG + layout.number(number), dump(change))
         tx.put(layout.FEED, dump_feed(dataclasses.replace(feed, head=feed.head + len(changes))))
 
     def _forget(self, changes: Iterable[_Queued], done: Mapping[int, int]) -> None:
@@ -227,7 +226,3 @@ class Outboxes(KeyValueBase):
         tx.delete(layout.CURSOR + layout.number(bucket_id))
         tx.commit()
         self._blocks.pop(bucket_id, None)
-
-
-def _number_in(row_key: bytes) -> int:
-    return int.from_bytes(row_key[1:], "big")

@@ -45,10 +45,7 @@ class KeyedProperties(KeyValueBase, MetadataStore):
             value = tx.get(row_key)
             if (None if value is None else value.decode()) != expected:
                 return False
-            if text is None:
-                tx.delete(row_key)
-            else:
-                tx.put(row_key, text.encode())
+            tx.put(row_key, None if text is None else text.encode())
             tx.commit()
             return True
 

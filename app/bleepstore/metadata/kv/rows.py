@@ -104,7 +104,7 @@ def load_version(value: bytes, bucket: str, *, is_current: bool, inline: bytes |
     return Version(
         bucket, f["k"], f["v"], f["s"], is_current, f.get("x", False), f["o"], f["m"], f.get("n", 0), f.get("e", ""),
         Content(f.get("b"), _load_manifest(f.get("p")), f.get("i", False), inline),
-        _load_attributes(f), _load_tags(f), _load_acl(f), _load_checksum(f.get("c")), _load_lock(f),
+        _load_attributes(f), _pairs(f.get("t")), _load_acl(f), _load_checksum(f.get("c")), _load_lock(f),
         _load_encryption(f), f.get("wr"),
     )  # fmt: skip
 
@@ -153,7 +153,7 @@ def dump_upload(row: UploadRow) -> bytes:
         "s": ABORTED if row.is_aborted else upload.state.value, "r": upload.revision,
         "done": completed and [
             completed.etag, completed.version_id, completed.versioning.value, _dump_runs(completed.runs),
-            _dump_checksum(completed.checksum),
+            completed.checksum,
         ],
         **_dump_attributes(upload.attributes, upload.tags, upload.acl, None), "l": upload.lock,
         "z": upload.encryption, "wr": upload.writer,
@@ -165,7 +165,7 @@ def load_upload(value: bytes, bucket: str) -> UploadRow:
     f: Fields = load(value)
     is_aborted = f["s"] == ABORTED
     upload = Upload(
-        f["id"], bucket, f["k"], f["o"], f["by"], f["m"], _load_attributes(f), _load_tags(f), _load_acl(f),
+        f["id"], bucket, f["k"], f["o"], f["by"], f["m"], _load_attributes(f), _pairs(f.get("t")), _load_acl(f),
         f.get("ca"), f.get("ct"), UploadState.OPEN if is_aborted else UploadState(f["s"]), f.get("r", 0),
         _load_completed(f.get("done")), _load_lock(f), _load_encryption(f), f.get("wr"),
     )  # fmt: skip
@@ -180,7 +180,7 @@ def _load_completed(done: list[Any] | None) -> CompletedUpload | None:
 
 
 def dump_part(part: Part) -> bytes:
-    fields = [part.number, part.size_bytes, part.etag, part.modified_ms, part.blob, _dump_checksum(part.checksum)]
+    fields = [part.number, part.size_bytes, part.etag, part.modified_ms, part.blob, part.checksum]
     return dump(fields if part.seal is None else [*fields, part.seal])
 
 
@@ -208,10 +208,6 @@ class RefCount:
     count: int = 0
     garbage: Age | None = None
     is_fenced: bool = False
-
-    @property
-    def is_empty(self) -> bool:
-        return self == RefCount()
 
 
 def dump_ref_count(ref_count: RefCount) -> bytes:
@@ -288,7 +284,7 @@ def _dump_attributes(attributes: Attributes, tags: Tags, acl_: acl.Acl | None, c
         "rp": attributes.replication or None,
         "t": tags or None,
         "a": acl.dump(acl_) if acl_ else None,
-        "c": _dump_checksum(checksum),
+        "c": checksum,
     }
 
 
@@ -296,10 +292,6 @@ def _load_attributes(f: Fields) -> Attributes:
     restored = Restored(*f["rs"]) if "rs" in f else None
     headers, user_metadata = _pairs(f.get("h")), _pairs(f.get("u"))
     return Attributes(headers, user_metadata, f.get("sc", "STANDARD"), f.get("w"), restored, f.get("rp", ""))
-
-
-def _load_tags(f: Fields) -> Tags:
-    return _pairs(f.get("t"))
 
 
 def _load_acl(f: Fields) -> acl.Acl | None:
@@ -319,10 +311,6 @@ def _load_lock(f: Fields) -> Lock | None:
 
 def _pairs(value: list[list[str]] | None) -> tuple[tuple[str, str], ...]:
     return tuple((name, text) for name, text in value or ())
-
-
-def _dump_checksum(checksum: Checksum | None) -> list[str] | None:
-    return [checksum.algorithm, checksum.value, checksum.type] if checksum else None
 
 
 def _load_checksum(value: list[str] | None) -> Checksum | None:

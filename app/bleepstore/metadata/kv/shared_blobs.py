@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import dataclasses
 import enum
-from collections.abc import Callable
 
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.feed import Feed
@@ -23,10 +22,6 @@ class Verdict(enum.Enum):
 
 
 class SharedBlobs(Feed):
-    def _content(self, content: bytes) -> ContentRow:
-        value = self._value(layout.content_scope(content), content)
-        return load_content(value) if value else ContentRow()
-
     def _condemn_content(self, content: bytes, age: Age | None, now_ms: int) -> Verdict:
         """Mark a blob or an upload's parts for deletion by the garbage collector, and forbid new references to them.
 
@@ -58,9 +53,6 @@ class SharedBlobs(Feed):
     def _is_in_use(self, row: ContentRow, content: bytes, age: Age | None) -> bool:
         return any(_is_used(self._ref_count(holder, content), age) for holder in row.holders)
 
-    def _ref_count(self, bucket_id: int, content: bytes) -> RefCount:
-        return load_ref_count(self._value(layout.bucket_scope(bucket_id), layout.REF_COUNT + content))
-
     def _fence(self, bucket_id: int, content: bytes, age: Age | None) -> None:
         tx = self._in(layout.bucket_scope(bucket_id))
         ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
@@ -88,13 +80,13 @@ class SharedBlobs(Feed):
         tx.put(content, dump_content(dataclasses.replace(row, epoch=row.epoch + 1)))
         tx.commit()
         for holder in fenced:
-            self._change_ref_count(holder, content, lambda ref_count: dataclasses.replace(ref_count, is_fenced=False))
+            self._lift_fence(holder, content)
 
-    def _change_ref_count(self, bucket_id: int, content: bytes, change: Callable[[RefCount], RefCount]) -> None:
+    def _lift_fence(self, bucket_id: int, content: bytes) -> None:
         def attempt() -> None:
             tx = self._in(layout.bucket_scope(bucket_id))
             ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
-            self._put_ref_count(tx, content, change(ref_count))
+            self._put_ref_count(tx, content, dataclasses.replace(ref_count, is_fenced=False))
             tx.commit()
 
         self._retried(attempt)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Mapping, Sequence
-from typing import Any
+from itertools import islice
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import Health, Version
@@ -53,10 +53,6 @@ class KeyValueStore(
     replicates = True
     checks_replica_conditions = True
 
-    def __init__(self, *args: Any, **named: Any) -> None:
-        super().__init__(*args, **named)
-        self.is_remote = self._keyspace.is_remote
-
     def open(self) -> None:
         self._keyspace.open()
         try:
@@ -82,15 +78,9 @@ class KeyValueStore(
         return self._keyspace.file_bytes()
 
     def scan_versions(self, after_sequence: int, limit: int, *, inline: bool = False) -> Sequence[Version]:
-        found: list[Version] = []
-        for bucket_id in self._scope_ids():
-            if bucket_id < layout.bucket_of(after_sequence):
-                continue
-            for version in self._versions_in(bucket_id, after_sequence, inline):
-                if len(found) >= limit:
-                    return found
-                found.append(version)
-        return found
+        ids = [id_ for id_ in self._scope_ids() if id_ >= layout.bucket_of(after_sequence)]
+        versions = (version for id_ in ids for version in self._versions_in(id_, after_sequence, inline))
+        return list(islice(versions, max(limit, 0)))
 
     def verify(self) -> Sequence[str]:
         problems: list[str] = []

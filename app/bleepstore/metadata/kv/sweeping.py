@@ -295,7 +295,7 @@ class Sweeping(GarbageCheck):
         tx = self._in(scope)
         value = tx.get(content)
         for holder in load_content(value).holders if value else ():
-            self._change_ref_count(holder, content, lambda ref_count: dataclasses.replace(ref_count, is_fenced=False))
+            self._lift_fence(holder, content)
         tx.delete(content)
         tx.delete(key)
         tx.commit()

@@ -21,7 +21,6 @@ from bleepstore.metadata.kv.rows import (
     UploadRow,
     dump_part,
     dump_upload,
-    load_bucket,
     load_content,
     load_part,
     load_ref_count,
@@ -46,8 +45,7 @@ class Uploads(KeyValueBase):
         self._retried(attempt)
 
     def upload(self, bucket: str, key: str, upload_id: str) -> Upload:
-        row, _ = self._read_bucket(bucket)
-        value = self._value(layout.bucket_scope(row.bucket.id), layout.UPLOAD + upload_id.encode())
+        value = self._value(layout.bucket_scope(self._read_bucket(bucket).id), layout.UPLOAD + upload_id.encode())
         found = load_upload(value, bucket) if value else None
         if found is None or found.is_aborted or found.upload.key != key:
             raise NoSuchUpload(UploadId=upload_id)
@@ -57,17 +55,12 @@ class Uploads(KeyValueBase):
 
     def _is_referenced(self, content: bytes) -> bool:
         """Return whether any bucket still refers to a blob or to an upload's parts. `content` is their row key."""
-        value = self._value(layout.content_scope(content), content)
-        holders = load_content(value).holders if value else ()
-        return any(
-            load_ref_count(self._value(layout.bucket_scope(holder), layout.REF_COUNT + content)).count
-            for holder in holders
-        )
+        return any(self._ref_count(holder, content).count for holder in self._content(content).holders)
 
     def put_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str) -> None:
         def attempt() -> None:
             tx, row = self._change_in(bucket)
-            upload = self._open_upload(tx, bucket, key, upload_id)
+            upload = read_open_upload(tx, bucket, key, upload_id)
             row_key, content = layout.part(upload_id, part.number), layout.blob_content(part.blob)
             old = tx.get(row_key)
             self._register(content, row.bucket.id)
@@ -83,17 +76,8 @@ class Uploads(KeyValueBase):
 
         self._retried(attempt)
 
-    def _open_upload(self, tx: Transaction, bucket: str, key: str, upload_id: str) -> Upload:
-        value = tx.get(layout.UPLOAD + upload_id.encode())
-        row = load_upload(value, bucket) if value else None
-        if row is None or row.is_aborted or row.upload.key != key or row.upload.state is not UploadState.OPEN:
-            raise NoSuchUpload(UploadId=upload_id)
-        return row.upload
-
     def parts(self, upload_id: str, first: int, last: int, limit: int) -> Sequence[Part]:
-        content = layout.upload_content(upload_id)
-        value = self._value(layout.content_scope(content), content)
-        home = load_content(value).home if value else None
+        home = self._content(layout.upload_content(upload_id)).home
         if home is None:
             return []
         rows = self._keyspace.scan(layout.bucket_scope(home), *layout.parts_between(upload_id, first, last), limit)
@@ -102,7 +86,7 @@ class Uploads(KeyValueBase):
     def abort_upload(self, bucket: str, key: str, upload_id: str, op_id: str, now_ms: int) -> None:
         def attempt() -> None:
             tx, row = self._change_in(bucket)
-            upload = self._open_upload(tx, bucket, key, upload_id)
+            upload = read_open_upload(tx, bucket, key, upload_id)
             tx.put(layout.UPLOAD + upload_id.encode(), dump_upload(UploadRow(upload, is_aborted=True)))
             for index in layout.open_upload(upload.key, upload.created_ms, upload_id):
                 tx.delete(index)
@@ -123,15 +107,13 @@ class Uploads(KeyValueBase):
 
     def _stale_in(self, bucket_id: int, before_ms: int, limit: int) -> list[tuple[int, int, str, Upload]]:
         scope = layout.bucket_scope(bucket_id)
-        value = self._value(scope, layout.BUCKET)
-        bucket = load_bucket(value) if value else None
-        if bucket is None or bucket.is_deleted:
+        if (bucket := self._live_bucket(bucket_id)) is None:
             return []
         found = []
         end = layout.OPEN_BY_AGE + layout.number(max(before_ms, 0))
         for _, entry in self._keyspace.scan(scope, layout.OPEN_BY_AGE, end, limit):
             value = self._value(scope, layout.UPLOAD + entry.value)
-            row = load_upload(value, bucket.bucket.name) if value else None
+            row = load_upload(value, bucket.name) if value else None
             if row is not None and row.upload.state is UploadState.OPEN and not row.is_aborted:
                 found.append((row.upload.created_ms, bucket_id, row.upload.upload_id, row.upload))
         return found
@@ -153,3 +135,11 @@ class Uploads(KeyValueBase):
             between = layout.parts_between(upload_id, first, layout.PART_NUMBER_MAX)
             for _, row in self._walk(layout.bucket_scope(home), *between):
                 yield upload_id, load_part(row.value)
+
+
+def read_open_upload(tx: Transaction, bucket: str, key: str, upload_id: str) -> Upload:
+    value = tx.get(layout.UPLOAD + upload_id.encode())
+    row = load_upload(value, bucket) if value else None
+    if row is None or row.is_aborted or row.upload.key != key or row.upload.state is not UploadState.OPEN:
+        raise NoSuchUpload(UploadId=upload_id)
+    return row.upload

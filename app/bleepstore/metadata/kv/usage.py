@@ -23,7 +23,7 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.keyspace import Transaction
-from bleepstore.metadata.kv.rows import dump, load, load_bucket, load_version
+from bleepstore.metadata.kv.rows import dump, load, load_version
 from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, SHARDS, Tally, Used, total
 
 WRITERS_MAX: Final = 10_000  # (user, bucket) pairs that a process caches
@@ -73,13 +73,11 @@ class Counters(KeyValueBase, MetadataStore):
     def _usage_of(self, bucket_id: int) -> tuple[BucketUsage, int] | None:
         """Return a bucket's usage and the number of its open uploads, or None for a deleted bucket."""
         scope = layout.bucket_scope(bucket_id)
-        value = self._value(scope, layout.BUCKET)
-        row = load_bucket(value) if value else None
-        if row is None or row.is_deleted:
+        if (bucket := self._live_bucket(bucket_id)) is None:
             return None
-        used, limits = self._used(bucket_id, EVERYBODY), quotas.limits_of(row.bucket)
+        used, limits = self._used(bucket_id, EVERYBODY), quotas.limits_of(bucket)
         uploads = sum(1 for _ in self._under(scope, layout.OPEN_BY_KEY))
-        return BucketUsage(row.bucket.name, used.objects, used.versions, used.size_bytes, *limits), uploads
+        return BucketUsage(bucket.name, used.objects, used.versions, used.size_bytes, *limits), uploads
 
     def _used(self, bucket_id: int, user_id: str) -> Used:
         rows = self._under(layout.bucket_scope(bucket_id), layout.USED + layout.ended(user_id))

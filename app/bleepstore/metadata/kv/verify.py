@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from itertools import islice
 
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.key_rows import content_of
 from bleepstore.metadata.kv.keyspace import Entry, Keyspace
-from bleepstore.metadata.kv.rows import load, load_content, load_part, load_ref_count, load_version
+from bleepstore.metadata.kv.rows import ContentRow, load, load_content, load_part, load_ref_count, load_version
 
 PAGE = 1_000
 PROBLEMS_MAX = 1_000  # per bucket
@@ -19,13 +20,8 @@ PROBLEMS_MAX = 1_000  # per bucket
 
 def verify_bucket(keyspace: Keyspace, bucket_id: int) -> list[str]:
     """Return a message for each inconsistency in a bucket's rows, up to PROBLEMS_MAX."""
-    verification = _Verification(keyspace, bucket_id)
-    problems: list[str] = []
-    for problem in verification.problems():
-        problems.append(f"bucket {bucket_id}: {problem}")
-        if len(problems) == PROBLEMS_MAX:
-            break
-    return problems
+    problems = _Verification(keyspace, bucket_id).problems()
+    return [f"bucket {bucket_id}: {problem}" for problem in islice(problems, PROBLEMS_MAX)]
 
 
 class _Verification:
@@ -92,23 +88,16 @@ class _Verification:
             count = self._counts.pop(content, 0)
             if ref_count.count != count:
                 yield f"{count} rows refer to {_name(content)}, but its reference count is {ref_count.count}"
-            if ref_count.count and ref_count.is_fenced and self._is_condemned(content):
+            if ref_count.count and ref_count.is_fenced and self._content(content).condemned_ms is not None:
                 yield f"{_name(content)} is condemned, but rows refer to it"
-            if ref_count.count and not self._is_registered(content):
+            if ref_count.count and self._bucket_id not in self._content(content).holders:
                 yield f"the record of {_name(content)} does not list this bucket, which refers to it"
         for content, count in self._counts.items():
             yield f"{count} rows refer to {_name(content)}, which has no reference count"
 
-    def _record(self, content: bytes) -> Entry | None:
-        return self._keyspace.get(layout.content_scope(content), content)
-
-    def _is_registered(self, content: bytes) -> bool:
-        record = self._record(content)
-        return record is not None and self._bucket_id in load_content(record.value).holders
-
-    def _is_condemned(self, content: bytes) -> bool:
-        record = self._record(content)
-        return record is not None and load_content(record.value).condemned_ms is not None
+    def _content(self, content: bytes) -> ContentRow:
+        entry = self._keyspace.get(layout.content_scope(content), content)
+        return load_content(entry.value) if entry else ContentRow()
 
 
 def _name(content: bytes) -> str:

@@ -11,16 +11,15 @@ from __future__ import annotations
 
 import json
 import secrets
-from abc import abstractmethod
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from bleepstore.domain.annotations import COUNT_MAX, Annotation, AnnotationLimitExceeded
 from bleepstore.domain.encryption import dump_seal, load_seal
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.object_lock import GOVERNANCE
-from bleepstore.domain.types import Checksum, Condition, NewVersion, Published, Version, Versioning
+from bleepstore.domain.types import Checksum, Condition, NewVersion, Published, Version
 from bleepstore.metadata.base import attempts_at
 from bleepstore.metadata.features.annotations import STAGED_MS
 from bleepstore.metadata.sql import params
@@ -29,10 +28,7 @@ from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.listing import AFTER_ALL_KEYS, successor
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
 from bleepstore.metadata.sql.objects import publish_of
-from bleepstore.metadata.sql.writing import SqlWrites
-
-if TYPE_CHECKING:
-    from bleepstore.metadata.sql.reads import Reads
+from bleepstore.metadata.sql.writing import SqlWrites, published_by
 
 READ_ON_HUB_MAX_BYTES: Final = 131_072  # larger payloads are read in a thread, off the gevent hub
 DROPPED_ROWS_MAX: Final = 100  # annotations deleted per batch
@@ -168,10 +164,6 @@ class SqlAnnotations(SqlWrites):
     annotates = True
     _scan_cursor = _SCAN_START  # the last sequence that `drop_annotations` has checked
 
-    @property
-    @abstractmethod
-    def _opened(self) -> Reads: ...
-
     def put_annotation(self, version: Version, new: Annotation, payload: bytes, op_id: str) -> None:
         named = {**_version_params(version), **_columns(new, payload)}
         if self.submit(Request(PUT_ANNOTATION, named, op_id, len(payload))).rejection == NOTHING_TO_DO:
@@ -219,17 +211,8 @@ class SqlAnnotations(SqlWrites):
     def publish_annotated(self, new: NewVersion, condition: Condition | None, op_id: str, source: Version) -> Published:
         publish = publish_of(new)
         named: params.Named = {**params.of_version(new, condition), "annotated": source.sequence}
-        inline = new.content.inline
-        outcome = self.submit(
-            Request(
-                replace(publish, steps=(*_COPY, *publish.steps)), named, op_id, 0 if inline is None else len(inline)
-            )
-        )
-        if outcome.found is None:
-            version_id, sequence, modified_ms, versioning = outcome.rows[0]
-            return Published(version_id, sequence, modified_ms, Versioning(versioning))
-        found = outcome.found
-        return Published(found.version_id, found.sequence, found.modified_ms, Versioning(found.versioning))
+        mutation = replace(publish, steps=(*_COPY, *publish.steps))
+        return published_by(self.submit(Request(mutation, named, op_id, len(new.content.inline or b""))))
 
     def stage_annotations(self, version: Version, given: Iterable[tuple[Annotation, bytes]], now_ms: int) -> Version:
         until_ms = now_ms + STAGED_MS

@@ -6,14 +6,13 @@ Both come from the database's sequence counter, so no value is ever reused.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Final
 
 from bleepstore.domain.types import Bucket, BucketQuery, Page
 from bleepstore.metadata.sql import rows, usage
 from bleepstore.metadata.sql.lifecycle import DELETE_BUCKET_REMINDERS
 from bleepstore.metadata.sql.listing import AFTER_ALL_KEYS, successor
-from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Params, Step, plan
+from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Read, Step, plan
 from bleepstore.metadata.sql.rows import BUCKET_COLUMNS
 from bleepstore.metadata.sql.schema import HIDDEN, LISTED
 
@@ -142,7 +141,7 @@ SELECT {BUCKET_COLUMNS} FROM buckets AS bucket WHERE owner_id = :owner_id AND {_
 LIST_ALL_BUCKETS: Final = f"SELECT {BUCKET_COLUMNS} FROM buckets AS bucket WHERE {_LISTED_BUCKETS}"  # noqa: S608 - constants
 
 
-def list_buckets(read: Callable[[str, Params], Sequence[Any]], query: BucketQuery) -> Page[Bucket]:
+def list_buckets(read: Read, query: BucketQuery) -> Page[Bucket]:
     if query.limit < 1:
         return Page(())
     of_owner = {} if query.owner_id is None else {"owner_id": query.owner_id}

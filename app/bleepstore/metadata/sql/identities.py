@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from abc import abstractmethod
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.domain.errors import ConditionalRequestConflict
 from bleepstore.metadata.features.identities import IdentityEdit
@@ -13,9 +12,6 @@ from bleepstore.metadata.sql.generations import IDENTITIES_COUNTER, GenerationCo
 from bleepstore.metadata.sql.mutation import Mutation, Step, plan
 from bleepstore.metadata.sql.params import Named
 from bleepstore.metadata.sql.writing import SqlWrites
-
-if TYPE_CHECKING:
-    from bleepstore.metadata.sql.reads import Reads
 
 READ_IDENTITY: Final = "SELECT body FROM identities WHERE kind = :kind AND name = :name"
 LIST_IDENTITIES: Final = """
@@ -55,10 +51,6 @@ class EditIdentity(Request):
 class SqlIdentities(SqlWrites):
     keeps_identities = True
     _generations: GenerationCounters | None
-
-    @property
-    @abstractmethod
-    def _opened(self) -> Reads: ...
 
     def identity(self, kind: str, name: str) -> str | None:
         found = self._opened.rows(READ_IDENTITY, {"kind": kind, "name": name})

@@ -9,18 +9,15 @@ The `reminders` table lists object keys that must be checked against the rules a
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Final
 
 from bleepstore.domain.config.lifecycle import DOCUMENT
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.features.lifecycle import Reminder, Written
 from bleepstore.metadata.sql import rows
-from bleepstore.metadata.sql.mutation import Mutation, Params, Step
+from bleepstore.metadata.sql.mutation import Mutation, Read, Step
 from bleepstore.metadata.sql.rows import VERSION_COLUMNS
 from bleepstore.metadata.sql.schema import HIDDEN
-
-Read = Callable[[str, Params], Sequence[Any]]
 
 SCANNED_ROWS_MAX: Final = 20_000  # rows that one call reads, counting those of other buckets
 

@@ -11,14 +11,13 @@ from typing import Any, Final, NamedTuple, TypeVar
 from bleepstore.domain.names import creation_of_upload, has_version_time
 from bleepstore.domain.types import ListedVersion, ListQuery, Page, Upload, UploadQuery, Version, VersionQuery
 from bleepstore.metadata.sql import listing_statements, rows
-from bleepstore.metadata.sql.mutation import Params
+from bleepstore.metadata.sql.mutation import Params, Read
 from bleepstore.metadata.sql.rows import UPLOAD_COLUMNS, VERSION_COLUMNS
 from bleepstore.metadata.sql.version_ids import NEXT_NEWER
 
 T = TypeVar("T")
 V = TypeVar("V", bound=ListedVersion)
 Row = Sequence[Any]
-Read = Callable[[str, Params], Sequence[Sequence[Any]]]
 
 KEY_MAX_BYTES: Final = 1_024
 _LAST_CHARACTER: Final = "\U0010ffff"
@@ -284,7 +283,7 @@ def _is_inside(query: VersionQuery | UploadQuery) -> bool:
     return query.after.startswith(query.prefix) and not _is_common_prefix(query)
 
 
-def _page(found: Sequence[Any], limit: int, make: Callable[[Row], T], id_of: Callable[[T], str] | None) -> Page[T]:
+def _page(found: Sequence[Any], limit: int, make: Callable[[Row], T], id_of: Callable[[T], str]) -> Page[T]:
     """Build a page from the result of a listing statement, which is one JSON array for each column.
 
     The statement fetches one item more than `limit`. If that extra item exists, it is left out and the page is marked
@@ -304,5 +303,5 @@ def _page(found: Sequence[Any], limit: int, make: Callable[[Row], T], id_of: Cal
         entries = tuple(make(row) for row, is_prefix in zip(page, commons, strict=True) if not is_prefix)
         ends_on_entry = not commons[-1]
     last = shown[min(limit, len(shown)) - 1] if shown else ""
-    last_id = id_of(entries[-1]) if id_of is not None and entries and ends_on_entry else None
+    last_id = id_of(entries[-1]) if entries and ends_on_entry else None
     return Page(entries, prefixes, len(shown) > limit, last, last_id)

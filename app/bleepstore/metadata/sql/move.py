@@ -8,7 +8,7 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from bleepstore.domain.types import BlobRef, Part, Version
+from bleepstore.domain.types import BlobRef, Version
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import counter_of_key
 from bleepstore.metadata.sql.mutation import Mutation, Step, plan
@@ -72,9 +72,9 @@ class Move(Request):
 
     __slots__ = ("_base_params", "_sure_until_s")
 
-    def __init__(self, mutation: Mutation, named: Named, sure_until_s: float) -> None:
+    def __init__(self, mutation: Mutation, named: Named, new: BlobRef, now_ms: int, sure_until_s: float) -> None:
         super().__init__(mutation, None)
-        self._base_params = named
+        self._base_params: Named = {**named, "new": new, "now_ms": now_ms}
         self._sure_until_s = sure_until_s
 
     def _named(self) -> Named:
@@ -91,23 +91,9 @@ class MoveVersion(Move):
     __slots__ = ("_version",)
 
     def __init__(self, version: Version, new: BlobRef, now_ms: int, sure_until_s: float) -> None:
-        named: Named = {
-            "sequence": version.sequence,
-            "key": version.key,
-            "old": version.content.blob,
-            "new": new,
-            "now_ms": now_ms,
-        }
-        super().__init__(MOVE_BLOB, named, sure_until_s)
+        named: Named = {"sequence": version.sequence, "key": version.key, "old": version.content.blob}
+        super().__init__(MOVE_BLOB, named, new, now_ms, sure_until_s)
         self._version = version
 
     def counter(self) -> int:
         return counter_of_key(self._version.bucket, self._version.key)
-
-
-class MovePart(Move):
-    __slots__ = ()
-
-    def __init__(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, sure_until_s: float) -> None:
-        named: Named = {"upload_id": upload_id, "number": part.number, "old": part.blob, "new": new, "now_ms": now_ms}
-        super().__init__(MOVE_PART, named, sure_until_s)

@@ -13,12 +13,13 @@ must send all statements of a transaction at once.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 Value = str | int | bytes | None
 Params = Mapping[str, Value]
+Read = Callable[[str, Params], Sequence[Any]]  # runs a statement, and returns all its rows
 
 
 class PlanRow(NamedTuple):

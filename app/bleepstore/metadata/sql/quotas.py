@@ -5,17 +5,13 @@ A bucket's limits are stored in one of its configuration documents. A user's lim
 
 from __future__ import annotations
 
-from abc import abstractmethod
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.domain import quotas
 from bleepstore.domain.quotas import Limits, Quota
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.sql.mutation import Mutation, Step
 from bleepstore.metadata.sql.writing import SqlWrites
-
-if TYPE_CHECKING:
-    from bleepstore.metadata.sql.reads import Reads
 
 READ_BUCKET: Final = "SELECT size_bytes, objects FROM bucket_usage WHERE bucket_id = :id"
 READ_USER: Final = "SELECT max_bytes, max_objects, size_bytes, objects FROM user_usage WHERE user_id = :id"
@@ -35,10 +31,6 @@ LIMIT_USER: Final = Mutation(
 
 class SqlQuotas(SqlWrites):
     has_quotas = True
-
-    @property
-    @abstractmethod
-    def _opened(self) -> Reads: ...
 
     def bucket_quota(self, bucket: Bucket) -> Quota:
         found = self._opened.rows(READ_BUCKET, {"id": bucket.id})

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from bleepstore.domain.types import Part, Version
 from bleepstore.metadata.sql import rows
-from bleepstore.metadata.sql.mutation import Params
+from bleepstore.metadata.sql.mutation import Read
 from bleepstore.metadata.sql.rows import VERSION_COLUMNS, VERSION_WIDTH
 from bleepstore.metadata.sql.uploads import READ_PARTS, SCAN_PARTS
-
-Read = Callable[[str, Params], Sequence[Any]]
 
 _ROWS_MAX: Final = 1_000  # rows per statement, so that no statement runs for long
 _INLINE_ROWS_MAX: Final = 100

@@ -9,7 +9,6 @@ For reads, it implements the property `_opened` (see reads.py).
 from __future__ import annotations
 
 import json
-from abc import abstractmethod
 from collections.abc import Sequence
 from typing import Any, Literal, overload
 
@@ -53,9 +52,8 @@ from bleepstore.metadata.sql import (
 from bleepstore.metadata.sql.annotations import SqlAnnotations
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.identities import SqlIdentities
-from bleepstore.metadata.sql.mutation import Mutation, Value
+from bleepstore.metadata.sql.mutation import Mutation, Params, Value
 from bleepstore.metadata.sql.quotas import SqlQuotas
-from bleepstore.metadata.sql.reads import Reads
 
 
 class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
@@ -67,14 +65,10 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
     ages = True
     checks_premises = True
 
-    @property
-    @abstractmethod
-    def _opened(self) -> Reads: ...
-
     def _write_rows(self, mutation: Mutation, named: dict[str, Value]) -> Sequence[Sequence[Any]]:
         return self.write(mutation, named).rows
 
-    def _read(self, sql: str, named: dict[str, Any]) -> list[Any]:
+    def _read(self, sql: str, named: Params) -> list[Any]:
         return self._opened.rows(sql, named)
 
     def bucket(self, name: str) -> Bucket:

@@ -10,9 +10,8 @@ from bleepstore.domain.multipart import PART_NUMBER_MAX
 from bleepstore.domain.types import BlobRef, Garbage, GarbageKind
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.metadata.sql import garbage
-from bleepstore.metadata.sql.mutation import Mutation, Value
+from bleepstore.metadata.sql.mutation import Mutation, Read, Value
 
-Read = Callable[[str, dict[str, Any]], Sequence[Any]]
 Write = Callable[[Mutation, dict[str, Value]], Sequence[Sequence[Any]]]
 
 MANIFESTS_MAX = 100  # versions that `spare` checks for references to an upload's unlisted parts

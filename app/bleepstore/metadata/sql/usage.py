@@ -15,12 +15,11 @@ verify.py recounts the rows and compares the result with the counters.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Final
 
 from bleepstore.domain import quotas
 from bleepstore.domain.types import BucketUsage, Usage
-from bleepstore.metadata.sql.mutation import Params, Step
+from bleepstore.metadata.sql.mutation import Read, Step
 from bleepstore.metadata.sql.schema import LISTED
 
 _OF_BUCKET: Final = "WHERE bucket_id = (SELECT bucket_id FROM plan)"
@@ -102,7 +101,7 @@ SELECT * FROM (
 """
 
 
-def read_usage(read: Callable[[str, Params], Sequence[Any]], largest: int) -> Usage:
+def read_usage(read: Read, largest: int) -> Usage:
     totals, *buckets = read(_READ, {"limit": largest})
     _, count, objects, versions, size_bytes, uploads, _ = totals
     return Usage(

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Final
 
 import apsw
 
 from bleepstore.domain.encryption import FRAME_BYTES, TAG_BYTES
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.metadata.sql.mutation import Params
+from bleepstore.metadata.sql.mutation import Read
 from bleepstore.metadata.sql.schema import COUNTED_WRITER, HIDDEN, LISTED
 
 MISMATCH: Final = (
@@ -19,7 +18,6 @@ MISMATCH: Final = (
 
 _TABLES: Final = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%' ORDER BY name"
 
-Read = Callable[[str, Params], Sequence[Any]]
 
 PROBLEMS_MAX: Final = 100  # problems reported per kind; a longer list would not help the operator
 _BATCH_ROWS: Final = 2_000  # rows per read, so that no single read takes long

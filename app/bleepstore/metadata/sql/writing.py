@@ -30,6 +30,7 @@ from bleepstore.metadata.sql import buckets, move, params, rows, uploads
 from bleepstore.metadata.sql.constraint_errors import REPEATED
 from bleepstore.metadata.sql.execution import Batch, PublishRequest, RemoveRequest, Request, UpdateRequest
 from bleepstore.metadata.sql.mutation import Mutation, Outcome, PlanRow
+from bleepstore.metadata.sql.reads import Reads
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -45,6 +46,10 @@ RENAMES_MAX = 1_000
 class SqlWrites(MetadataStore):
     replicates = True
     checks_replica_conditions = True
+
+    @property
+    @abstractmethod
+    def _opened(self) -> Reads: ...
 
     @abstractmethod
     def submit(self, request: Request) -> Any:
@@ -74,7 +79,8 @@ class SqlWrites(MetadataStore):
             "documents": json.dumps(dict(new.documents)),
             "versioning": new.versioning.value,
         }
-        found = _plan_row(self.write(buckets.CREATE_BUCKET, named, op_id))
+        found = self.write(buckets.CREATE_BUCKET, named, op_id).found
+        assert found is not None, "a mutation that is never repeated has a plan row"
         return Bucket(
             found.sequence, new.name, new.owner_id, new.region, new.created_ms, new.versioning,
             found.sequence, dict(new.documents),
@@ -94,7 +100,7 @@ class SqlWrites(MetadataStore):
         outcome: Published | Outcome = self.submit(PublishRequest(new, condition, op_id))
         if isinstance(outcome, Published):
             return outcome
-        return _published_by(outcome)
+        return published_by(outcome)
 
     def publish_all(self, versions: Sequence[NewVersion]) -> None:
         for outcome in self.submit_all([PublishRequest(new, None, secrets.token_hex(16)) for new in versions]):
@@ -110,7 +116,7 @@ class SqlWrites(MetadataStore):
     appends = True
 
     def append(self, append: Append, op_id: str) -> Published:
-        return _published_by(self.write(appending.APPEND, appending.named(append), op_id))
+        return published_by(self.write(appending.APPEND, appending.named(append), op_id))
 
     renames_max = RENAMES_MAX
 
@@ -152,13 +158,14 @@ class SqlWrites(MetadataStore):
         return _is_moved(self.submit(move.MoveVersion(version, new, now_ms, sure_until_s)))
 
     def move_part(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        return _is_moved(self.submit(move.MovePart(upload_id, part, new, now_ms, sure_until_s)))
+        named: params.Named = {"upload_id": upload_id, "number": part.number, "old": part.blob}
+        return _is_moved(self.submit(move.Move(move.MOVE_PART, named, new, now_ms, sure_until_s)))
 
     def remember_backend(self, name: str) -> None:
         self.write(move.REMEMBER_BACKEND, {"name": name})
 
 
-def _published_by(outcome: Outcome) -> Published:
+def published_by(outcome: Outcome) -> Published:
     if outcome.found is not None:
         return _published(outcome.found)
     version_id, sequence, modified_ms, versioning = outcome.rows[0]  # a repeated request
@@ -185,8 +192,3 @@ def _removed(outcome: Removed | Outcome) -> Removed:
     if outcome.rejection == "repeated":
         return Removed(Versioning(versioning), marker_id, True)
     return Removed(Versioning(versioning))
-
-
-def _plan_row(outcome: Outcome) -> PlanRow:
-    assert outcome.found is not None, "a mutation that is never repeated has a plan row"
-    return outcome.found

@@ -7,6 +7,7 @@ the database file, and expect that copy to be complete.
 from __future__ import annotations
 
 import threading
+from contextlib import closing
 
 import apsw
 
@@ -23,8 +24,7 @@ def settle(path: str, max_s: float) -> None:
 
     Raises: ForeignLog if the log belongs to another database file; SchemaMismatch; apsw.Error; OSError.
     """
-    state = StateFile(path)
-    try:
+    with closing(StateFile(path)) as state:
         wal_check.require_own_log(path, state)
         connection = open_reader(path, OTHER_CACHE_KIB)
         connection.execute("PRAGMA query_only = OFF")
@@ -41,5 +41,3 @@ def settle(path: str, max_s: float) -> None:
         finally:
             timer.cancel()
             connection.close()
-    finally:
-        state.close()

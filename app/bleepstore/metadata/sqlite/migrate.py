@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import secrets
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import apsw
 
@@ -38,8 +38,7 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS, prepare
     file_modes.make_directories(directory)
     for suffix in (*SQLITE_SUFFIXES, *OWN_SUFFIXES, ".ballast"):
         file_modes.restrict(path + suffix)
-    state = StateFile(path)
-    try:
+    with closing(StateFile(path)) as state:
         wal_check.require_own_log(path, state)
         rewrite_checksums.renew_if_written_elsewhere(path, state)
         _request_check_if_needed(path, state)
@@ -48,16 +47,13 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS, prepare
         if not os.path.exists(path):
             os.close(file_modes.open_file(path, os.O_RDWR))
         _migrate(path, migrations, state, prepare)
-    finally:
-        state.close()
     for each in (directory, os.path.dirname(os.path.abspath(directory))):
         sync_directory(each)  # SQLite syncs only the files
 
 
 def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile, prepare: Prepare | None) -> None:
     can_check = checksums.load()
-    connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE)
-    try:
+    with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE)) as connection:
         connection.set_busy_timeout(5_000)
         connection.pragma("fullfsync", True)
         if schema_version(connection) == 0:
@@ -82,8 +78,6 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile, p
             if prepare is not None:
                 prepare(connection)
             _begin_epoch(connection, state)
-    finally:
-        connection.close()
 
 
 def _begin_epoch(connection: apsw.Connection, state: StateFile) -> None:
@@ -120,14 +114,11 @@ def end_leases(path: str) -> None:
     No other process can be using the database at that point, so any remaining lease belongs to a process that has
     exited.
     """
-    connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)
-    try:
+    with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)) as connection:
         connection.set_busy_timeout(5_000)
         connection.pragma("fullfsync", True)
         with suppress(apsw.Error):  # a full disk must not keep a server from starting
             connection.execute("DELETE FROM leases")
-    finally:
-        connection.close()
 
 
 def _apply(connection: apsw.Connection, migrations: Sequence[Sequence[str]]) -> None:

@@ -185,7 +185,7 @@ class Reader:
         The caller should convert the rows to objects in its own thread. Converting them in the pool would make the
         pool's thread compete with the event loop for the GIL.
         """
-        rows: Sequence[Any] = self.scan(_all_rows, sql, params)
+        rows: Sequence[Any] = self.scan(lambda read: read(sql, params))
         return rows
 
     def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
@@ -220,10 +220,6 @@ class Reader:
                 return function(read, *args)
             except (apsw.Error, UnicodeDecodeError) as error:
                 raise _failure(error) from error
-
-
-def _all_rows(read: Callable[[str, Params], Sequence[Any]], sql: str, params: Params) -> Sequence[Any]:
-    return read(sql, params)
 
 
 def _failure(error: apsw.Error | UnicodeDecodeError) -> S3Error:

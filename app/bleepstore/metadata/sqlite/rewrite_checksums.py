@@ -45,12 +45,9 @@ def renew_checksums_on_request(path: str) -> None:
     This implements `bleepstore fsck --renew-checksums`. An operator runs that command after another program has written
     to the file and left wrong checksums.
     """
-    state = StateFile(path)
-    try:
+    with closing(StateFile(path)) as state:
         if not _checksums_match(path):
             renew(path, state)
-    finally:
-        state.close()
 
 
 def renew(path: str, state: StateFile) -> None:

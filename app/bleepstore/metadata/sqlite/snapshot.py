@@ -14,7 +14,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Final
 
 import apsw
@@ -289,8 +289,7 @@ def restore(
 
 def _prepare_restored(path: str, edit_notes: EditNotes) -> None:
     checksums.load()
-    connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)
-    try:
+    with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)) as connection:
         found = problems(lambda sql, named: connection.execute(sql, named).fetchall())
         if found:
             raise ServiceUnavailable(f"The metadata in the backup is damaged: {found[0]}")
@@ -300,8 +299,6 @@ def _prepare_restored(path: str, edit_notes: EditNotes) -> None:
             connection.execute("DELETE FROM notes")
             connection.executemany("INSERT INTO notes (name, body) VALUES (?, ?)", edit_notes(notes).items())
         connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
-    finally:
-        connection.close()
     if file_size(f"{path}-wal"):
         raise ServiceUnavailable(f"{path}-wal could not be emptied.")
 
@@ -320,7 +317,5 @@ def _sync(path: str) -> None:
 
 
 def _remove(path: str) -> None:
-    try:
+    with suppress(FileNotFoundError):
         os.unlink(path)
-    except FileNotFoundError:
-        pass

@@ -177,14 +177,9 @@ class SqliteStore(SqlStore):
             files.leave()
         if self._writer is not None:
             self._writer.stop()
-        if self._reader is not None:
-            self._reader.close()
-        if self._write_lock is not None:
-            self._write_lock.close()
-        if self._generations is not None:
-            self._generations.close()
-        if files is not None:
-            files.close()
+        for each in (self._reader, self._write_lock, self._generations, files):
+            if each is not None:
+                each.close()
         self._reader = self._writer = self._write_lock = self._generations = None
 
     @contextmanager

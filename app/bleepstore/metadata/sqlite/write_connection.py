@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import apsw
@@ -103,11 +104,9 @@ class WriteConnection:
         """Roll back and close the connection. The next transaction opens another one."""
         connection, self.current = self.current, None
         if connection is not None:
-            try:
+            with suppress(apsw.Error):  # closing rolls back too
                 if connection.in_transaction:
                     connection.execute("ROLLBACK")
-            except apsw.Error:
-                pass  # closing rolls back too
             connection.close(force=True)
 
     def close(self) -> None:
