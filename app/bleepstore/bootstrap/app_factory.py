@@ -187,22 +187,22 @@ def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
     from bleepstore.core.clock.store_clock import StoreClock
     from bleepstore.core.gc.quarantine import quarantines
     from bleepstore.core.integrity import damage
-    from bleepstore.observe.metrics.process_collector import ProcessCollector
-    from bleepstore.observe.metrics.store_collector import (
-        ClockCollector,
-        DamageCollector,
-        OrphanCollector,
-        Sources,
-        StoreCollector,
-        disks_of,
-    )
+    from bleepstore.observe.metrics import store_collector as scraped
+    from bleepstore.observe.metrics.process_collector import process_metrics
+    from bleepstore.observe.singleflight import CachedReading
 
-    metadata, labels_max = store.metadata, config.observability.bucket_labels_max
-    metrics.register(StoreCollector(Sources(metadata.usage, metadata.file_bytes, disks_of(config), labels_max)))
-    metrics.register(OrphanCollector(partial(quarantines, store)))
-    metrics.register(DamageCollector(partial(damage.read, metadata)))
-    metrics.register(ClockCollector(lambda: StoreClock(store).difference_s()))
-    metrics.register(ProcessCollector())
+    metadata = store.metadata
+    usage = CachedReading(partial(metadata.usage, config.observability.bucket_labels_max))
+    collector = scraped.ScrapeCollector(
+        usage=lambda: scraped.usage_gauges(usage()),
+        files=lambda: scraped.file_gauges(metadata.file_bytes()),
+        disks=partial(scraped.disk_gauges, scraped.disks_of(config)),
+        orphans=lambda: scraped.orphan_gauges(quarantines(store)),
+        damage=lambda: scraped.damage_gauges(damage.read(metadata)),
+        clock=lambda: scraped.clock_gauges(StoreClock(store).difference_s()),
+        processes=process_metrics,
+    )
+    metrics.register(collector)
     if config.storage.backend == "erasure":
         from bleepstore.cluster.metrics import ClusterCollector
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
 import flask
@@ -57,7 +57,7 @@ def service_blueprint(
     metrics/token.py). `server` is this server's address, for metrics that use it as a label.
     """
     blueprint = flask.Blueprint("observe", __name__)
-    description, admin_description = ApiDescription(S3_SCHEMA), ApiDescription(ADMIN_SCHEMA)
+    description = cache(partial(runtime.offload_scan, _read_schema))  # parsing the YAML is slow
     scrapes = Scrapes(server)
 
     def respond_to_probe() -> flask.Response:
@@ -78,11 +78,11 @@ def service_blueprint(
 
     @blueprint.get("/openapi.json")
     def openapi() -> flask.Response:
-        return _json(200, description.as_json())
+        return _json(200, description(S3_SCHEMA))
 
     @blueprint.get("/docs/admin.json")
     def admin_openapi() -> flask.Response:
-        return _json(200, admin_description.as_json())
+        return _json(200, description(ADMIN_SCHEMA))
 
     # /docs/admin and /docs/admin.json are served only on the administration API's listener.
     @blueprint.get("/docs")
@@ -124,19 +124,6 @@ class Scrapes:
         accepted = OPEN_METRICS if kind == "openmetrics" else ""
         # Reading every worker's file is a long Python loop, so it runs in a thread and does not block requests.
         return self._shared.get(kind, partial(runtime.offload_scan, metrics.render, accepted, view))
-
-
-class ApiDescription:
-    """An OpenAPI document as JSON. Parsing the YAML is slow, so it is done once, on the first request."""
-
-    def __init__(self, schema: str) -> None:
-        self._schema = schema
-        self._document: bytes | None = None
-
-    def as_json(self) -> bytes:
-        if self._document is None:
-            self._document = runtime.offload_scan(_read_schema, self._schema)
-        return self._document
 
 
 def _read_schema(name: str) -> bytes:

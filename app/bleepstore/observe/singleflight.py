@@ -5,8 +5,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
-from typing import Generic, TypeVar, cast
+from typing import Generic, TypeVar
 
 from bleepstore import runtime
 
@@ -35,16 +34,18 @@ class SingleFlight(Generic[T]):
         """
         call = self._in_flight.get(kind)
         if call is not None:
-            outcome = _outcome_of(call)
-            if outcome is not None:
-                return outcome.unwrap()
+            call.wait()
+            if call.error is not None:
+                raise call.error
+            if call.result:
+                return call.result[0]
         call = self._in_flight[kind] = _Call()
         try:
             result = make()
-            call.outcome = _Outcome(result, None)
+            call.result = (result,)
             return result
         except Exception as error:
-            call.outcome = _Outcome(None, error)
+            call.error = error
             raise
         finally:
             if self._in_flight.get(kind) is call:
@@ -52,29 +53,14 @@ class SingleFlight(Generic[T]):
 
 
 class _Call(Generic[T]):
-    outcome: _Outcome[T] | None = None
+    result: tuple[T] | tuple[()] = ()  # empty until the computation has returned
+    error: Exception | None = None
 
-
-@dataclass(frozen=True, slots=True)
-class _Outcome(Generic[T]):
-    result: T | None
-    error: Exception | None
-
-    def unwrap(self) -> T:
-        if self.error is not None:
-            raise self.error
-        return cast("T", self.result)
-
-
-def _outcome_of(call: _Call[T]) -> _Outcome[T] | None:
-    """Wait for a computation that another caller is running, and return its outcome.
-
-    Return None if the computation has not finished after WAIT_MAX_S seconds.
-    """
-    until_s = time.monotonic() + WAIT_MAX_S
-    while call.outcome is None and time.monotonic() < until_s:
-        runtime.sleep(WAIT_STEP_S)
-    return call.outcome
+    def wait(self) -> None:
+        """Wait until the computation has finished, but no longer than WAIT_MAX_S seconds."""
+        until_s = time.monotonic() + WAIT_MAX_S
+        while not self.result and self.error is None and time.monotonic() < until_s:
+            runtime.sleep(WAIT_STEP_S)
 
 
 class CachedReading(Generic[T]):

@@ -58,8 +58,8 @@ def test_a_failed_reading_is_not_cached() -> None:
 @pytest.fixture
 def waiting(monkeypatch: pytest.MonkeyPatch) -> list[object]:
     """Return a list that gains an entry whenever a caller begins to wait for another caller's result."""
-    waiting, outcome_of = list[object](), sharing._outcome_of
-    monkeypatch.setattr(sharing, "_outcome_of", lambda making: waiting.append(making) or outcome_of(making))
+    waiting, wait = list[object](), sharing._Call.wait
+    monkeypatch.setattr(sharing._Call, "wait", lambda call: waiting.append(call) or wait(call))
     monkeypatch.setattr(sharing, "WAIT_MAX_S", NEVER_S)
     return waiting
 

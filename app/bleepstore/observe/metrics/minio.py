@@ -69,12 +69,8 @@ class _Samples:
     def all(self, name: str) -> list[tuple[Labels, float]]:
         return self._samples.get(name, [])
 
-    def total(self, name: str) -> float | None:
-        """Return the sum over all labels, or None if there is no sample of that name."""
-        samples = self.all(name)
-        return sum(value for _, value in samples) if samples else None
-
-    def of(self, name: str, **labels: str) -> float | None:
+    def total(self, name: str, **labels: str) -> float | None:
+        """Return the sum of the samples that have these labels, or None if there are none."""
         found = [value for each, value in self.all(name) if labels.items() <= each.items()]
         return sum(found) if found else None
 
@@ -83,18 +79,18 @@ class _Samples:
 
 
 def _cluster(ours: _Samples) -> Iterator[Metric]:
-    usable_share = (ours.of("erasure_fragments", kind="data") or 1) / (ours.total("erasure_fragments") or 1)
+    usable_share = (ours.total("erasure_fragments", kind="data") or 1) / (ours.total("erasure_fragments") or 1)
     for what, text, share in (("raw", "Capacity", 1.0), ("usable", "Usable capacity", usable_share)):
         for part, series, suffix in (("total", "disk_size_bytes", ""), ("free", "disk_free_bytes", " that is free")):
-            raw = ours.total(f"erasure_{series}") if ours.all("erasure_disks") else ours.of(series, disk="storage")
+            raw = ours.total(f"erasure_{series}") if ours.all("erasure_disks") else ours.total(series, disk="storage")
             yield from _gauge(f"cluster_capacity_{what}_{part}_bytes", text + suffix, raw and raw * share)
     yield from _gauge("cluster_usage_object_total", "Objects", ours.total("objects_total"))
     yield from _gauge("cluster_usage_total_bytes", "Bytes of all objects", ours.total("bucket_bytes"))
     for name in ("cluster_bucket_total", "cluster_buckets_total"):  # MinIO's actual name, and the documented one
         yield from _gauge(name, "Buckets", ours.total("buckets_total"))
-    online = ours.of("cluster_nodes", state="up")
+    online = ours.total("cluster_nodes", state="up")
     yield from _gauge("cluster_nodes_online_total", "Online servers", 1 if online is None else online)
-    yield from _gauge("cluster_nodes_offline_total", "Offline servers", ours.of("cluster_nodes", state="down") or 0)
+    yield from _gauge("cluster_nodes_offline_total", "Offline servers", ours.total("cluster_nodes", state="down") or 0)
     if (drives := ours.total("erasure_disks")) is not None:
         answering = len(ours.all("erasure_disk_size_bytes"))
         yield from _gauge("cluster_drive_total", "Drives", drives)
@@ -153,13 +149,9 @@ def _software(ours: _Samples) -> Iterator[Metric]:
 
 
 def _buckets(ours: _Samples) -> Iterator[Metric]:
-    yield from _per("bucket_usage_object_total", "Objects", "bucket", _by("bucket", ours.all("bucket_objects")))
-    yield from _per(
-        "bucket_usage_total_bytes", "Bytes of all versions", "bucket", _by("bucket", ours.all("bucket_bytes"))
-    )
-    yield from _per(
-        "bucket_quota_total_bytes", "Quota of the bucket", "bucket", _by("bucket", ours.all("bucket_quota_bytes"))
-    )
+    yield from _labelled("bucket_usage_object_total", "Objects", ours.all("bucket_objects"), ("bucket",))
+    yield from _labelled("bucket_usage_total_bytes", "Bytes of all versions", ours.all("bucket_bytes"), ("bucket",))
+    yield from _labelled("bucket_quota_total_bytes", "Quota of the bucket", ours.all("bucket_quota_bytes"), ("bucket",))
     finished = [(_with_api(labels), value) for labels, value in ours.all("s3_requests_total") if labels["bucket"]]
     yield from _counter("bucket_requests_total", "S3 requests on a bucket", finished, ("bucket", "api"))
     for first in "45":

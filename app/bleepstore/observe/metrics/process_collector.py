@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from bleepstore.observe.metrics.store_collector import collect_or_skip, gauge
-from bleepstore.observe.metrics.worker_files import MASTER_STARTED_S, LiveWorker, live_workers
+from bleepstore.observe.metrics.store_collector import Samples, gauge
+from bleepstore.observe.metrics.worker_files import MASTER_STARTED_S, live_workers
 from bleepstore.util import syscalls
 
 if TYPE_CHECKING:
@@ -53,48 +52,30 @@ def _stat(pid: int) -> list[str]:
         return file.read().rpartition(")")[2].split()
 
 
-class ProcessCollector:
-    """Collects the process metrics of all workers for a scrape.
-
-    The server's start time is that of the master process, which is the parent of every worker.
-    """
-
-    def __init__(
-        self, workers: Callable[[], Sequence[LiveWorker]] = live_workers, master: Callable[[], int] = os.getppid
-    ) -> None:
-        self._workers = workers
-        self._master = master
-
-    def collect(self) -> Iterator[Metric]:
-        yield from collect_or_skip("processes", self._processes)
-
-    def _processes(self) -> list[Metric]:
-        seen = {str(worker_index): read_process(pid) for worker_index, pid in self._workers()}
-        live = {worker_index: process for worker_index, process in seen.items() if process is not None}
-        columns = {
-            "process_resident_memory_bytes": ("Resident memory of a worker, including shared pages", "resident_bytes"),
-            "process_open_fds": ("Files and sockets that a worker has open", "open_fds"),
-        }
-        of_server = [
-            gauge("workers", "Live worker processes", {(): len(live)}),
-            gauge(
-                "process_start_time_seconds",
-                "Server start time in seconds since the epoch",
-                {(): start_time_s(self._master())},
-            ),
-        ]
-        if not syscalls.HAS_PROC:
-            return of_server
-        return [
-            *of_server,
-            *(
-                gauge(
-                    name, text, {(worker_index,): getattr(each, field) for worker_index, each in live.items()}, "worker"
-                )
-                for name, (text, field) in columns.items()
-            ),
-            _counter("process_cpu_seconds", "CPU time of a worker", live),
-        ]
+def process_metrics() -> list[Metric]:
+    """Return the metrics of all live workers. Call it in a worker, whose parent is the master."""
+    seen = {str(worker_index): read_process(pid) for worker_index, pid in live_workers()}
+    live = {worker_index: process for worker_index, process in seen.items() if process is not None}
+    of_server = [
+        gauge("workers", "Live worker processes", {(): len(live)}),
+        gauge(
+            "process_start_time_seconds",
+            "Server start time in seconds since the epoch",
+            {(): start_time_s(os.getppid())},
+        ),
+    ]
+    if not syscalls.HAS_PROC:
+        return of_server
+    resident: Samples = {(index,): each.resident_bytes for index, each in live.items()}
+    open_fds: Samples = {(index,): each.open_fds for index, each in live.items()}
+    return [
+        *of_server,
+        gauge(
+            "process_resident_memory_bytes", "Resident memory of a worker, including shared pages", resident, "worker"
+        ),
+        gauge("process_open_fds", "Files and sockets that a worker has open", open_fds, "worker"),
+        _counter("process_cpu_seconds", "CPU time of a worker", live),
+    ]
 
 
 def _counter(name: str, text: str, live: dict[str, Process]) -> Metric:

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from bleepstore.domain.types import BucketUsage, Usage
 from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS
-from bleepstore.observe.singleflight import CachedReading
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -30,29 +29,6 @@ class Disk(NamedTuple):
     free_bytes: int  # available to this process, which may not be root
     inodes: int
     inodes_free: int
-
-
-class Sources:
-    """The data sources for `StoreCollector`.
-
-    * `usage(n)` returns the total usage, and the usage of each of the `n` largest buckets.
-    * `files()` returns the sizes of the metadata engine's files, keyed by "database" and "wal".
-    * `disks` maps the labels "metadata", "storage", "storage.NAME" and "storage:PATH" to directories.
-    """
-
-    def __init__(
-        self,
-        usage: Callable[[int], Usage],
-        files: Callable[[], Mapping[str, int]],
-        disks: Mapping[str, str],
-        bucket_labels_max: int,
-    ) -> None:
-        self.usage: Callable[[], Usage] = CachedReading(lambda: usage(bucket_labels_max))
-        self.files = files
-        self._directories = disks
-
-    def disks(self) -> dict[str, Disk]:
-        return {name: read_disk(path) for name, path in self._directories.items() if os.path.isdir(path)}
 
 
 def read_disk(path: str) -> Disk:
@@ -78,7 +54,7 @@ def largest_and_rest(usage: Usage) -> Iterator[BucketUsage]:
 
 
 def disks_of(config: Config) -> dict[str, str]:
-    """Return the configured data directories by metric label, in the format that `Sources.disks` expects."""
+    """Return the configured data directories by label: "metadata", "storage", "storage.NAME" or "storage:PATH"."""
     from bleepstore.config.backend_checks import config_of
 
     found = {"metadata": os.path.dirname(config.metadata.path)} if config.metadata.path else {}
@@ -95,67 +71,49 @@ def disks_of(config: Config) -> dict[str, str]:
     return {name: path or "." for name, path in found.items()}
 
 
-class StoreCollector:
-    """Collects bucket usage, database file sizes and disk space for a scrape. Runs in a thread."""
+def usage_gauges(usage: Usage) -> list[Metric]:
+    buckets = list(largest_and_rest(usage))
 
-    def __init__(self, sources: Sources) -> None:
-        self._sources = sources
+    def of_each(name: str, text: str, value: Callable[[BucketUsage], int | None]) -> Metric:
+        samples: Samples = {(each.bucket,): number for each in buckets if (number := value(each)) is not None}
+        return gauge(name, text, samples, "bucket")
 
-    def collect(self) -> Iterator[Metric]:
-        for name, read in (("usage", self._usage), ("files", self._files), ("disks", self._disks)):
-            yield from collect_or_skip(name, read)
+    return [
+        gauge("buckets_total", "Buckets", {(): usage.buckets}),
+        gauge("objects_total", "Current objects", {(): usage.objects}),
+        gauge("multipart_uploads_open", "Uploads that are neither completed nor aborted", {(): usage.uploads_open}),
+        of_each("bucket_objects", "Current objects", lambda each: each.objects),
+        of_each(
+            "bucket_versions", "Versions, including current ones but not delete markers", lambda each: each.versions
+        ),
+        of_each("bucket_bytes", "Bytes of all versions", lambda each: each.size_bytes),
+        of_each("bucket_quota_bytes", "Limit of bucket_bytes, for buckets that have one", lambda each: each.max_bytes),
+        of_each(
+            "bucket_quota_objects", "Limit of bucket_objects, for buckets that have one", lambda each: each.max_objects
+        ),
+    ]
 
-    def _usage(self) -> list[Metric]:
-        usage = self._sources.usage()
-        buckets = list(largest_and_rest(usage))
-        return [
-            gauge("buckets_total", "Buckets", {(): usage.buckets}),
-            gauge("objects_total", "Current objects", {(): usage.objects}),
-            gauge("multipart_uploads_open", "Uploads that are neither completed nor aborted", {(): usage.uploads_open}),
-            gauge("bucket_objects", "Current objects", {(each.bucket,): each.objects for each in buckets}, "bucket"),
-            gauge(
-                "bucket_versions",
-                "Versions, including current ones but not delete markers",
-                {(each.bucket,): each.versions for each in buckets},
-                "bucket",
-            ),
-            gauge(
-                "bucket_bytes", "Bytes of all versions", {(each.bucket,): each.size_bytes for each in buckets}, "bucket"
-            ),
-            gauge(
-                "bucket_quota_bytes",
-                "Limit of bucket_bytes, for buckets that have one",
-                {(each.bucket,): each.max_bytes for each in buckets if each.max_bytes is not None},
-                "bucket",
-            ),
-            gauge(
-                "bucket_quota_objects",
-                "Limit of bucket_objects, for buckets that have one",
-                {(each.bucket,): each.max_objects for each in buckets if each.max_objects is not None},
-                "bucket",
-            ),
-        ]
 
-    def _files(self) -> list[Metric]:
-        files = self._sources.files()
-        texts = {
-            "database": ("sqlite_db_bytes", "Size of the database file"),
-            "wal": ("sqlite_wal_bytes", "Size of the database's write-ahead log"),
-        }
-        return [gauge(*texts[name], {(): size_bytes}) for name, size_bytes in files.items() if name in texts]
+def file_gauges(files: Mapping[str, int]) -> list[Metric]:
+    texts = {
+        "database": ("sqlite_db_bytes", "Size of the database file"),
+        "wal": ("sqlite_wal_bytes", "Size of the database's write-ahead log"),
+    }
+    return [gauge(*texts[name], {(): size_bytes}) for name, size_bytes in files.items() if name in texts]
 
-    def _disks(self) -> list[Metric]:
-        disks = self._sources.disks()
-        columns = {
-            "disk_size_bytes": ("Size of the file system", "size_bytes"),
-            "disk_free_bytes": ("Free bytes that the server can use", "free_bytes"),
-            "inodes": ("Files that the file system can hold; 0 if it has no such limit", "inodes"),
-            "inodes_free": ("Files that the server can still create", "inodes_free"),
-        }
-        return [
-            gauge(name, help_, {(disk,): getattr(status, field) for disk, status in disks.items()}, "disk")
-            for name, (help_, field) in columns.items()
-        ]
+
+def disk_gauges(directories: Mapping[str, str]) -> list[Metric]:
+    disks = {name: read_disk(path) for name, path in directories.items() if os.path.isdir(path)}
+    columns = {
+        "disk_size_bytes": ("Size of the file system", "size_bytes"),
+        "disk_free_bytes": ("Free bytes that the server can use", "free_bytes"),
+        "inodes": ("Files that the file system can hold; 0 if it has no such limit", "inodes"),
+        "inodes_free": ("Files that the server can still create", "inodes_free"),
+    }
+    return [
+        gauge(name, help_, {(disk,): getattr(status, field) for disk, status in disks.items()}, "disk")
+        for name, (help_, field) in columns.items()
+    ]
 
 
 class Quarantine(Protocol):
@@ -165,27 +123,18 @@ class Quarantine(Protocol):
     def is_suspended(self) -> bool: ...
 
 
-class OrphanCollector:
-    """Collects metrics on each backend's orphans, which are stored blobs that the metadata does not refer to.
+def orphan_gauges(states: Mapping[str, Quarantine]) -> list[Metric]:
+    """Return metrics on each backend's orphans, which are stored blobs that the metadata does not refer to.
 
-    It reports how many orphans are waiting to be deleted, and whether their deletion is suspended. The garbage
+    They show how many orphans are waiting to be deleted, and whether their deletion is suspended. The garbage
     collector records these values in the metadata, so all servers that share the metadata report the same values.
     """
-
-    def __init__(self, read: Callable[[], Mapping[str, Quarantine]]) -> None:
-        self._read = read
-
-    def collect(self) -> Iterator[Metric]:
-        yield from collect_or_skip("orphans", self._orphans)
-
-    def _orphans(self) -> list[Metric]:
-        states = self._read().items()
-        orphans: Samples = {(name,): each.orphans for name, each in states}
-        suspended: Samples = {(name,): int(each.is_suspended) for name, each in states}
-        return [
-            gauge("orphans", "Orphaned blobs in quarantine", orphans, "backend"),
-            gauge("orphan_deletion_suspended", "1 while orphan deletion waits for the operator", suspended, "backend"),
-        ]
+    orphans: Samples = {(name,): each.orphans for name, each in states.items()}
+    suspended: Samples = {(name,): int(each.is_suspended) for name, each in states.items()}
+    return [
+        gauge("orphans", "Orphaned blobs in quarantine", orphans, "backend"),
+        gauge("orphan_deletion_suspended", "1 while orphan deletion waits for the operator", suspended, "backend"),
+    ]
 
 
 class Damage(Protocol):
@@ -195,36 +144,32 @@ class Damage(Protocol):
     def finished_ms(self) -> int | None: ...
 
 
-class DamageCollector:
-    """Reports what reads and scrubs have recorded in the metadata. All servers of a store report the same values."""
-
-    def __init__(self, read: Callable[[], Damage]) -> None:
-        self._read = read
-
-    def collect(self) -> Iterator[Metric]:
-        yield from collect_or_skip("damage", self._damage)
-
-    def _damage(self) -> list[Metric]:
-        record = self._read()
-        finished_s = (record.finished_ms or 0) / 1_000
-        return [
-            gauge("damaged_objects", "Blobs and inline objects that are known to be damaged", {(): record.damaged}),
-            gauge("last_scrub_timestamp_seconds", "End of the last complete scrub; 0: none yet", {(): finished_s}),
-        ]
+def damage_gauges(record: Damage) -> list[Metric]:
+    """Report what reads and scrubs have recorded in the metadata. All servers of a store report the same values."""
+    finished_s = (record.finished_ms or 0) / 1_000
+    return [
+        gauge("damaged_objects", "Blobs and inline objects that are known to be damaged", {(): record.damaged}),
+        gauge("last_scrub_timestamp_seconds", "End of the last complete scrub; 0: none yet", {(): finished_s}),
+    ]
 
 
-class ClockCollector:
-    """Reports how many seconds this machine's clock is ahead of the store's estimate of the real time.
+def clock_gauges(difference_s: float) -> list[Metric]:
+    """Report how many seconds this machine's clock is ahead of the store's estimate of the real time.
 
     The store saves that estimate in the metadata, and uses it to decide when data expires.
     """
+    return [gauge("clock_difference_seconds", "This machine's clock minus the store's date", {(): difference_s})]
 
-    def __init__(self, read: Callable[[], float]) -> None:
-        self._read = read
+
+class ScrapeCollector:
+    """A Prometheus collector that calls each of the named functions at every scrape, and skips those that fail."""
+
+    def __init__(self, **reads: Callable[[], list[Metric]]) -> None:
+        self._reads = reads
 
     def collect(self) -> Iterator[Metric]:
-        help_ = "This machine's clock minus the store's date"
-        yield from collect_or_skip("clock", lambda: [gauge("clock_difference_seconds", help_, {(): self._read()})])
+        for name, read in self._reads.items():
+            yield from collect_or_skip(name, read)
 
 
 def collect_or_skip(name: str, read: Callable[[], list[Metric]]) -> list[Metric]:
