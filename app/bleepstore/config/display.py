@@ -56,6 +56,8 @@ def _user(user: User) -> dict[str, str]:
 def _backend(backend: Backend) -> dict[str, object]:
     described: dict[str, object] = {"backend": backend.kind, "buckets": list(backend.buckets)}
     described |= {"location": backend.location, "default": backend.is_default}
+    if backend.storage_class:
+        described["storage_class"] = backend.storage_class
     settings = entry_settings()
     for path, value in backend.values:
         _, *sections, name = path.split(".")

@@ -135,11 +135,22 @@ def test_the_error_for_an_unknown_backend_type_names_its_entry() -> None:
 
 
 def test_config_show_prints_named_backends_without_secrets(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["config", "show", "--storage.backends", json.dumps({"cold": COLD, "warm": WARM})]) == 0
+    assert (
+        main(
+            [
+                "config",
+                "show",
+                "--storage.backends",
+                json.dumps({"cold": COLD | {"storage_class": "GLACIER"}, "warm": WARM}),
+            ]
+        )
+        == 0
+    )
     text = capsys.readouterr().out
     assert "hush-hush" not in text
     shown = yaml.safe_load(text)["storage"]["backends"]
     assert shown["cold"]["aws"]["bucket"] == "our-archive"
+    assert shown["cold"]["storage_class"] == "GLACIER"
     assert shown["warm"] == {
         "backend": "local", "buckets": [], "location": "warm", "default": False, "local": {"root_dir": "/srv/warm"},
     }  # fmt: skip
