@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
 from typing import Final, TypeVar
 
 from bleepstore.backup.format import RequiredBlob, ref_of
@@ -39,10 +40,8 @@ def save(storage: ObjectStorage, blob: RequiredBlob, repository: Repository) -> 
             chunks = read.chunks(storage.holder(ref).read(ref))
         except BlobMissing:
             raise Gone("its bytes are missing") from None
-        try:
+        with closing(chunks):
             repository.put(blob.name, verified(readable(chunks), blob.size_bytes, blob.digest), blob.size_bytes)
-        finally:
-            chunks.close()
         return blob.size_bytes
 
     return _with_retries(attempt)

@@ -83,11 +83,11 @@ def prune(
         for entry in repository.list("objects/"):
             tick()
             if backup_format.is_object(entry.name) and not needed.has(entry.name):
-                workers.submit(partial(repository.delete, entry.name), _ignore)
+                workers.submit(partial(repository.delete, entry.name), lambda _: None)
                 pruned.files, pruned.size_bytes = pruned.files + 1, pruned.size_bytes + entry.size_bytes
         for entry in repository.list("metadata/"):
             if backup_format.is_chunk(entry.name) and entry.name not in chunks:
-                workers.submit(partial(repository.delete, entry.name), _ignore)
+                workers.submit(partial(repository.delete, entry.name), lambda _: None)
                 pruned.files, pruned.size_bytes = pruned.files + 1, pruned.size_bytes + entry.size_bytes
         workers.finish()
     repository.clean_up()
@@ -106,10 +106,6 @@ def _snapshot_files(repository: Repository, made: str) -> dict[str, set[str]]:
 
 def _names(repository: Repository, manifest: backup_format.Manifest) -> Iterator[str]:
     return (blob.name for blob in backup_format.read_required_blobs(repository, manifest))
-
-
-def _ignore(_: None) -> None:
-    """Ignore the result of a deletion."""
 
 
 class _Names:

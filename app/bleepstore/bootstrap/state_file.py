@@ -24,6 +24,7 @@ from bleepstore import runtime
 from bleepstore.admin.state_file import plan, seeds
 from bleepstore.admin.state_file.workspace import Workspace, unrecorded
 from bleepstore.config import Config, ConfigError
+from bleepstore.config.buckets import DefaultBucket
 from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import Entry, State
 from bleepstore.core.buckets import defaults
@@ -51,7 +52,7 @@ def check(config: Config, store: Store) -> None:
     _rehearse(StateFile(config.server.state_file), store, config.server.default_buckets)
 
 
-def _rehearse(file: StateFile, store: Store, default_buckets: Sequence[defaults.DefaultBucket] = ()) -> None:
+def _rehearse(file: StateFile, store: Store, default_buckets: Sequence[DefaultBucket] = ()) -> None:
     if _was_accepted(file, store):
         return
     space = Workspace(store, _ACTOR, unrecorded)

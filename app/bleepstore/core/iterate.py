@@ -1,4 +1,4 @@
-"""Iterates over all buckets, or over a bucket's versions or unfinished multipart uploads, one page at a time."""
+"""Iterates over all buckets, a bucket's versions or unfinished uploads, or an upload's parts, one page at a time."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from bleepstore.domain.types import BucketQuery, ListQuery, Page, Upload, UploadQuery, Version, VersionQuery
+from bleepstore.domain.multipart import PART_NUMBER_MAX
+from bleepstore.domain.types import BucketQuery, ListQuery, Page, Part, Upload, UploadQuery, Version, VersionQuery
 from bleepstore.metadata.base import MetadataStore
 
 PAGE_ROWS = 1_000
@@ -55,3 +56,10 @@ def versions_of(metadata: MetadataStore, bucket: str, prefix: str = "") -> Itera
 def uploads_of(metadata: MetadataStore, bucket: str) -> Iterator[Upload]:
     """Yield a bucket's unfinished multipart uploads."""
     return entries(metadata.list_uploads, UploadQuery(bucket, limit=PAGE_ROWS))
+
+
+def parts_of(metadata: MetadataStore, upload_id: str, first: int = 1, last: int = PART_NUMBER_MAX) -> Iterator[Part]:
+    """Yield an upload's parts with numbers from `first` to `last`, in ascending order."""
+    while first <= last and (page := metadata.parts(upload_id, first, last, PAGE_ROWS)):
+        yield from page
+        first = page[-1].number + 1

@@ -45,20 +45,9 @@ class Limits:
     orphan_keep_s: int = 0  # how long orphans stay in quarantine; 0 disables the quarantine
 
 
-class Directory(Protocol):
-    """Looks up the users that an ACL grant can name, and their display names, by canonical user id."""
-
-    def exists(self, user_id: str) -> bool: ...
-
-    def display_name(self, user_id: str) -> str:
-        """Return a user's display name, or an empty string if the user does not exist."""
-
-    def is_user(self, id_or_name: str) -> bool: ...
-
-
 @dataclass(frozen=True, slots=True)
 class KnownUsers:
-    """A `Directory` of the users in the configuration and the users in the metadata store.
+    """Looks up the users that an ACL grant can name, in the configuration and in the metadata store.
 
     `names` maps the canonical ids of the configured users to their display names.
 
@@ -73,6 +62,7 @@ class KnownUsers:
         return user_id in self.names
 
     def display_name(self, user_id: str) -> str:
+        """Return a user's display name, or an empty string if the user does not exist."""
         if user_id.startswith("arn:"):  # a user in the metadata store
             return user_id.rpartition("/")[2]
         return self.names.get(user_id, "")
@@ -121,7 +111,7 @@ class Store:
     now_ms: Callable[[], int]
     limits: Limits = Limits()
     region: str = "us-east-1"  # if empty, each bucket may have any region
-    directory: Directory = KnownUsers()
+    directory: KnownUsers = KnownUsers()
     encrypted_at_rest: bool = False  # the operator declares that the underlying disk or service encrypts data
     helpers: Helpers = field(default_factory=Helpers)
     placement: Placement | None = None  # None if there is only one backend

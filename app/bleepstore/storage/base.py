@@ -325,6 +325,23 @@ class ObjectStorage(ABC):
         """
 
 
+class Wrapper(ObjectStorage):
+    """A layer over another backend, whose attributes and ownership marker it shares."""
+
+    def __init__(self, below: ObjectStorage) -> None:
+        self.stand_before(below)
+        self._below = below
+
+    def read_mark(self) -> bytes | None:
+        return self._below.read_mark()
+
+    def write_mark(self, mark: bytes) -> None:
+        self._below.write_mark(mark)
+
+    def settle(self, max_s: float) -> None:
+        self._below.settle(max_s)
+
+
 class Absent(ObjectStorage):
     """A placeholder for a backend that a blob reference names, but that is missing from the configuration.
 

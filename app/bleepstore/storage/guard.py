@@ -16,7 +16,7 @@ from typing import Final, Protocol, TypeVar
 from bleepstore import runtime
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Health
-from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage, PlaceGone, PlaceUnavailable
+from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage, PlaceGone, PlaceUnavailable, Wrapper
 from bleepstore.storage.remote.probe import Probe
 
 # Minimum time between two checks of the storage location, however many requests are waiting.
@@ -32,7 +32,7 @@ class OwnershipChecks(Protocol):
     def why_suspended(self, name: str) -> str: ...
 
 
-class GuardedBackend(ObjectStorage):
+class GuardedBackend(Wrapper):
     """Wraps a storage backend, and blocks calls while its storage location is missing or belongs to another store.
 
     The storage location is where the backend keeps its data, such as a directory.
@@ -50,9 +50,8 @@ class GuardedBackend(ObjectStorage):
         monotonic: Callable[[], float] = time.monotonic,
         why_read_only: Callable[[], str] = str,
     ) -> None:
-        self.stand_before(below)
+        super().__init__(below)
         self._backend = backend
-        self._below = below
         self._monitor = monitor
         self._why_read_only = why_read_only
         self._monotonic = monotonic
@@ -129,15 +128,6 @@ class GuardedBackend(ObjectStorage):
 
     def clean_up(self) -> int:
         return (self._below if self._is_available else self._require_available()).clean_up()
-
-    def read_mark(self) -> bytes | None:
-        return self._below.read_mark()
-
-    def write_mark(self, mark: bytes) -> None:
-        self._below.write_mark(mark)
-
-    def settle(self, max_s: float) -> None:
-        self._below.settle(max_s)
 
     # -- the storage location ------------------------------------------------------------------------------------
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, TypeVar
 from bleepstore import runtime
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, Health
-from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage
+from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage, Wrapper
 
 if TYPE_CHECKING:
     from bleepstore.storage.remote.retry import Watch
@@ -22,7 +22,7 @@ T = TypeVar("T")
 _monotonic = time.monotonic
 
 
-class Measured(ObjectStorage):
+class Measured(Wrapper):
     """Wraps a backend, and reports the outcome and duration of its operations to a `Watch`.
 
     The operations are reported under these names:
@@ -34,8 +34,7 @@ class Measured(ObjectStorage):
     """
 
     def __init__(self, below: ObjectStorage, watch: Watch) -> None:
-        self.stand_before(below)
-        self._below = below
+        super().__init__(below)
         self._watch = watch
         self._read_at_once = below.read_at_once
 
@@ -45,20 +44,11 @@ class Measured(ObjectStorage):
     def close(self) -> None:
         self._below.close()
 
-    def settle(self, max_s: float) -> None:
-        self._below.settle(max_s)
-
     def is_current(self) -> bool:
         return self._below.is_current()
 
     def check(self) -> Health:
         return self._below.check()
-
-    def read_mark(self) -> bytes | None:
-        return self._below.read_mark()
-
-    def write_mark(self, mark: bytes) -> None:
-        self._below.write_mark(mark)
 
     def clean_up(self) -> int:
         return self._below.clean_up()

@@ -19,7 +19,7 @@ from typing import Final
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Health
-from bleepstore.storage.base import MAIN, Absent, BlobInfo, BlobWriter, ObjectStorage, name_in
+from bleepstore.storage.base import MAIN, Absent, BlobInfo, BlobWriter, ObjectStorage, Wrapper, name_in
 
 OPEN_RETRY_S: Final = 5.0  # delay before retrying a backend that could not be opened
 
@@ -140,17 +140,16 @@ class MultiBackend(ObjectStorage):
         return count
 
 
-class NamedBackend(ObjectStorage):
+class NamedBackend(Wrapper):
     """Wraps one backend of `storage.backends`, so that its blob references carry the prefix `name:`.
 
     If the backend fails to open, the wrapper tries again when the backend is needed.
     """
 
     def __init__(self, name: str, below: ObjectStorage, *, monotonic: Callable[[], float] = time.monotonic) -> None:
-        self.stand_before(below)
+        super().__init__(below)
         self.name = name
         self._prefix = f"{name}:"
-        self._below = below
         self._monotonic = monotonic
         self._is_open = False
         self._opening = threading.Lock()
@@ -172,15 +171,6 @@ class NamedBackend(ObjectStorage):
             return self._opened().check()
         except ServiceUnavailable as error:
             return Health(ok=False, detail=error.message)
-
-    def read_mark(self) -> bytes | None:
-        return self._below.read_mark()
-
-    def write_mark(self, mark: bytes) -> None:
-        self._below.write_mark(mark)
-
-    def settle(self, max_s: float) -> None:
-        self._below.settle(max_s)
 
     def is_current(self) -> bool:
         return self._below.is_current()

@@ -12,7 +12,7 @@ from bleepstore.auth.disabled import DisabledAuthenticator
 from bleepstore.core.feed.state import FeedState
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.iterate import bucket_names
-from bleepstore.core.store import KnownUsers, Store
+from bleepstore.core.store import Store
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.identities import Actor, Kind
 from bleepstore.domain.names import new_op_id
@@ -76,7 +76,6 @@ class Workspace:
                     quota = store.metadata.user_quota(user.id)
                     copy.limit_user(user.id, Limits(quota.max_bytes, quota.max_objects))
             identities = self.identities.over(copy, unrecorded)
-            assert isinstance(store.directory, KnownUsers)
             copied = replace(
                 store,
                 metadata=copy,

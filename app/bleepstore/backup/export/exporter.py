@@ -14,21 +14,20 @@ from collections.abc import Callable, Collection, Iterator
 from typing import Any, Final
 
 from bleepstore.core.integrity.expected import is_intact
-from bleepstore.core.iterate import bucket_names
+from bleepstore.core.iterate import bucket_names, parts_of, uploads_of
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.config.names import REMOTE_TARGETS
 from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.quotas import NO_LIMITS, Limits
 from bleepstore.domain.serialize import to_plain
-from bleepstore.domain.types import Bucket, Part, UploadQuery, Version
+from bleepstore.domain.types import Bucket, Version
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.system_property import Transfer
 
 FORMAT: Final = 1
 PAGE: Final = 500
-PART_NUMBER_MAX: Final = 10_000
 
 Line = dict[str, Any]
 
@@ -151,21 +150,13 @@ class Exporter:
         )
 
     def _uploads(self, bucket: str) -> Iterator[Line]:
-        query, is_truncated = UploadQuery(bucket), True
-        while is_truncated:
-            page = self._metadata.list_uploads(query)
-            for upload in page.entries:
-                # The revision is left out, because it only counts changes to the parts.
-                plain = to_plain(upload, without=frozenset({"revision"}))
-                yield {"kind": "upload", **plain, "parts": [to_plain(each) for each in self._parts(upload.upload_id)]}
-            query = UploadQuery(bucket, after=page.last, after_upload_id=page.last_id)
-            is_truncated = page.is_truncated
+        for upload in uploads_of(self._metadata, bucket):
+            # The revision is left out, because it only counts changes to the parts.
+            plain = to_plain(upload, without=frozenset({"revision"}))
+            yield {"kind": "upload", **plain, "parts": self._parts(upload.upload_id)}
 
-    def _parts(self, upload_id: str) -> Iterator[Part]:
-        first = 1
-        while found := self._metadata.parts(upload_id, first, PART_NUMBER_MAX, PAGE):
-            yield from found
-            first = found[-1].number + 1
+    def _parts(self, upload_id: str) -> list[Line]:
+        return [to_plain(each) for each in parts_of(self._metadata, upload_id)]
 
     # -- versions ------------------------------------------------------------------------------------------------
 
@@ -193,7 +184,7 @@ class Exporter:
         line = {"kind": "version", **to_plain(version, without=frozenset({"sequence", "is_current"}))}
         manifest = version.content.manifest
         if manifest is not None:
-            line["parts"] = [to_plain(each) for each in self._parts(manifest.upload_id)]
+            line["parts"] = self._parts(manifest.upload_id)
         annotations = list(self._annotations(version))
         if annotations:
             line["annotations"] = annotations

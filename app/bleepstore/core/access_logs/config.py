@@ -8,13 +8,13 @@ from bleepstore.auth.authz import resource as access
 from bleepstore.core.access_logs.spool import SpooledRecord
 from bleepstore.core.buckets import object_lock, public_access
 from bleepstore.core.buckets.crud import check_grants
-from bleepstore.core.encryption import selection as encryption
+from bleepstore.core.encryption.selection import choose_encryption
 from bleepstore.core.store import Store
 from bleepstore.domain.acl import Acl, private
 from bleepstore.domain.config import access_logs
 from bleepstore.domain.config.access_logs import ABSENT, DOCUMENT, Configuration, Record, Source
 from bleepstore.domain.config.public_access import block_of
-from bleepstore.domain.encryption import Encryption, EncryptionSpec
+from bleepstore.domain.encryption import Encryption
 from bleepstore.domain.errors import (
     AccessControlListNotSupported,
     InternalError,
@@ -70,7 +70,7 @@ def put_configuration(
         check_grants(Acl(target.owner_id, new.grants), store.directory)
         public_access.refuse_public_acl(target, Acl(target.owner_id, new.grants))
         if permit is not None:
-            spec = encryption_for(store, target)
+            spec = choose_encryption(store, target, None)
             sealed = None if spec is None else Encryption(spec.kind, "", spec.key_id)
             acl = acl_for(target, new)
             permit(
@@ -129,16 +129,12 @@ def target_for(store: Store, source: Source, config: Configuration) -> Bucket:
         raise _invalid_target("The target bucket for logging must not have a default retention of Object Lock.", name)
     if access.REQUEST_PAYMENT_DOCUMENT in target.documents:
         raise _invalid_target("The target bucket for logging must not have Requester Pays enabled.", name)
-    spec = encryption_for(store, target)
+    spec = choose_encryption(store, target, None)
     if spec is not None and not store.keys.has(spec.kind):
         raise _invalid_target(
             "The target bucket for logging has a default encryption that this server has no key for.", name
         )
     return target
-
-
-def encryption_for(store: Store, target: Bucket) -> EncryptionSpec | None:
-    return encryption.choose_encryption(store, target, None)
 
 
 def acl_for(target: Bucket, config: Configuration) -> Acl | None:

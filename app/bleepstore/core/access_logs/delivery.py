@@ -22,10 +22,11 @@ from typing import Final, NamedTuple, Unpack
 
 from bleepstore import runtime
 from bleepstore.core.access_logs import spool as spools
-from bleepstore.core.access_logs.config import UNIQUE_LENGTH, acl_for, encryption_for, target_for
+from bleepstore.core.access_logs.config import UNIQUE_LENGTH, acl_for, target_for
 from bleepstore.core.access_logs.spool import Spool, SpooledRecord, SpoolFile
 from bleepstore.core.background import Background, Options, Step
 from bleepstore.core.clock.moment import Moment
+from bleepstore.core.encryption.selection import choose_encryption
 from bleepstore.core.leases import FileLease
 from bleepstore.core.objects import write as objects
 from bleepstore.core.objects.write import NewObject
@@ -141,7 +142,7 @@ class Deliverer(Background):
             raise InternalError("The bucket's logging configuration cannot be read.")
         target = target_for(store, source, configuration)
         unique = secrets.token_hex(UNIQUE_LENGTH // 2).upper()
-        spec = encryption_for(store, target)
+        spec = choose_encryption(store, target, None)
         new = NewObject(
             target.name,
             access_logs.object_key(source, configuration, records[0].time_ms, store.now_ms(), unique),

@@ -31,7 +31,7 @@ import secrets
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.domain.config.access_logs import Source
@@ -63,10 +63,6 @@ class SpooledRecord(NamedTuple):
     line: str
 
 
-class CountLost(Protocol):
-    def __call__(self, records: int) -> None: ...
-
-
 class Spool:
     """Writes this process's access log records to spool files under `data_dir`.
 
@@ -90,7 +86,7 @@ class Spool:
         self.directory = os.path.join(data_dir, DIRECTORY_NAME)
         self.interval_s = interval_s
         self._is_alone = is_alone
-        self.count_lost: CountLost | None = None
+        self.count_lost: Callable[[int], None] | None = None
         self._wall_clock_s = wall_clock_s
         self._monotonic = monotonic
         self._file: _File | None = None

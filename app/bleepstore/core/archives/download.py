@@ -11,6 +11,7 @@ import base64
 import tempfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
 from functools import partial
 from typing import IO, Final, NamedTuple, Protocol
 
@@ -240,12 +241,9 @@ def _require_size(stored: Version | ArchiveMember, size_bytes: int) -> None:
 
 
 def _joined(body: Body) -> bytes:
-    chunks = content.chunks(body)
-    try:
+    with closing(content.chunks(body)) as chunks:
         cached = _read_cached(body) if isinstance(body, FileSpan) else None
         return b"".join(chunks) if cached is None else cached
-    finally:
-        chunks.close()
 
 
 def _read_cached(span: FileSpan) -> bytes | None:

@@ -22,7 +22,7 @@ from bleepstore.auth.authz import resource as access
 from bleepstore.core import placement
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.feed.describe import op_id
-from bleepstore.core.store import Directory, Store
+from bleepstore.core.store import KnownUsers, Store
 from bleepstore.domain import acl as acls
 from bleepstore.domain.acl import Acl, GranteeType
 from bleepstore.domain.config.names import REPLICATION
@@ -266,7 +266,7 @@ def refuse_acl_if_enforced(bucket: Bucket) -> None:
         raise AccessControlListNotSupported
 
 
-def check_grants(new: Acl, directory: Directory) -> None:
+def check_grants(new: Acl, directory: KnownUsers) -> None:
     """Validate an ACL's grants. Raises: InvalidArgument (unknown grantee), MalformedACLError (too many grants)."""
     if len(new.grants) > acls.GRANTS_MAX:
         raise MalformedACLError

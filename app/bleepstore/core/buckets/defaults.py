@@ -3,31 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Protocol
 
+from bleepstore.config.buckets import DefaultBucket
 from bleepstore.core.buckets import policy as bucket_policy
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Versioning
-
-
-class DefaultBucket(Protocol):
-    """A bucket to create at startup.
-
-    The property `access` is the name of a predefined bucket policy that grants anonymous access (see `policy.canned`).
-    If it is empty, the bucket gets no policy.
-    """
-
-    @property
-    def name(self) -> str: ...
-    @property
-    def is_versioned(self) -> bool: ...
-    @property
-    def access(self) -> str: ...
-    @property
-    def is_locked(self) -> bool: ...
 
 
 def ensure(store: Store, specs: Iterable[DefaultBucket], owner_id: str) -> None:

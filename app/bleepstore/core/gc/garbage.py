@@ -19,8 +19,8 @@ from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.delete_guard import DeleteGuard, backends_of
 from bleepstore.core.gc.pins import is_pinned
 from bleepstore.core.gc.sweep_report import SweepReport
+from bleepstore.core.iterate import parts_of
 from bleepstore.core.store import Store
-from bleepstore.domain.multipart import PART_NUMBER_MAX
 from bleepstore.domain.types import BlobRef, Garbage, GarbageKind, Upload
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.storage.base import ObjectStorage, name_in
@@ -28,7 +28,6 @@ from bleepstore.storage.base import ObjectStorage, name_in
 BATCH_ROWS_MAX = GARBAGE_SLICE_MAX
 BATCH_MAX_S = 0.020
 DEFERRED_MAX = 10_000  # the number of deferred garbage rows that one batch can skip
-PARTS_PAGE = 1_000
 FAR_FUTURE_MS = 1 << 50
 AHEAD_ROWS_MAX = 1_000  # the most rows searched for future timestamps; few enough to read on the gevent hub at once
 RECHECK_AFTER_S = 10.0
@@ -228,12 +227,7 @@ def rows_older_than(read: Callable[[int, int], Sequence[Row]], now: Moment, age_
 
 def has_parts_on(store: Store, upload_id: str, names: Collection[str]) -> bool:
     """Return whether any part of an upload is stored on one of the named backends."""
-    first = 1
-    while parts := store.metadata.parts(upload_id, first, PART_NUMBER_MAX, PARTS_PAGE):
-        if any(name_in(part.blob) in names for part in parts):
-            return True
-        first = parts[-1].number + 1
-    return False
+    return any(name_in(part.blob) in names for part in parts_of(store.metadata, upload_id))
 
 
 def delete_all(storage: ObjectStorage, blobs: Sequence[BlobRef], until_s: float) -> Sequence[BlobRef]:

@@ -93,7 +93,7 @@ class OrphanScanner:
         if not self._batch:
             return self._conclude(now)
         orphans = self._store.metadata.unreferenced([blob.ref for blob in self._batch])
-        known = refs_under_other_names(self._store, other_names(self._store, self._name), orphans) if orphans else ()
+        known = refs_under_other_names(self._store, self._name, orphans)
         if known:
             self.reset()
             raise InternalError(
@@ -115,7 +115,7 @@ class OrphanScanner:
             self._census = Census(self._store, self._name, now) if self._store.limits.orphan_keep_s else None
             self._scan = self._storage.scan_roughly(now.before(self._store.limits.orphan_grace_s))
         try:
-            return self._offload_scan(_take, self._scan)
+            return self._offload_scan(take_batch, self._scan)
         except BaseException:
             self._scan = None  # a scan cannot resume after an error, so the next attempt starts a new one
             raise
@@ -161,17 +161,8 @@ class OrphanScanner:
         return True
 
 
-def other_names(store: Store, name: str) -> list[str]:
-    """Return all known backend names except `name`.
-
-    These are the possible former names of that backend, in case it has been renamed.
-    """
-    known = {MAIN, *store.storage.members(), *store.metadata.backends()}
-    return sorted(known - {name})
-
-
-def refs_under_other_names(store: Store, names: Sequence[str], blobs: Sequence[BlobRef]) -> set[BlobRef]:
-    """Look up `blobs` in the metadata under each backend name in `names`, and return the references found.
+def refs_under_other_names(store: Store, own_name: str, blobs: Sequence[BlobRef]) -> set[BlobRef]:
+    """Look up a backend's `blobs` in the metadata under every other backend name, and return the references found.
 
     This detects a renamed backend. For example, after "old" is renamed to "new", the blob "new:ID" looks unreferenced,
     because the metadata still calls it "old:ID". The result then contains "old:ID".
@@ -179,7 +170,8 @@ def refs_under_other_names(store: Store, names: Sequence[str], blobs: Sequence[B
     `blobs` must be unreferenced under the backend's current name.
     """
     found: set[BlobRef] = set()
-    for name in names if blobs else ():
+    known = {MAIN, *store.storage.members(), *store.metadata.backends()} if blobs else set()
+    for name in sorted(known - {own_name}):
         # Blob ids are random, so the same id under another backend name is certainly the same blob.
         others = [_renamed(blob, name) for blob in blobs]
         found |= set(others) - set(store.metadata.unreferenced(others))
@@ -196,5 +188,5 @@ def _renamed(blob: BlobRef, name: str) -> BlobRef:
     return BlobRef(bare_ref(blob) if name == MAIN else f"{name}:{bare_ref(blob)}")
 
 
-def _take(scan: Iterator[BlobInfo]) -> list[BlobInfo]:
+def take_batch(scan: Iterator[BlobInfo]) -> list[BlobInfo]:
     return list(islice(scan, GARBAGE_SLICE_MAX))

@@ -30,16 +30,14 @@ class ExpectedContent(NamedTuple):
         return Checksum("MD5", base64.b64encode(bytes.fromhex(self.etag)).decode()) if is_md5_etag(self.etag) else None
 
 
-def expected_content(size_bytes: int, etag: str, checksum: Checksum | None, seal: Seal | None) -> ExpectedContent:
-    """Describe stored bytes. For encrypted data, the result describes the ciphertext, so no key is needed."""
-    if seal is None:
-        return ExpectedContent(size_bytes, etag, checksum)
-    return ExpectedContent(sealed_bytes(size_bytes), "", Checksum(CRC, seal.crc))
-
-
 def expected_of(row: Version | Part | Annotation) -> ExpectedContent:
-    """Describe the stored bytes of a part, an annotation, or a version that has no parts."""
-    return expected_content(row.size_bytes, row.etag, row.checksum, seal_of(row))
+    """Describe the stored bytes of a part, an annotation, or a version that has no parts.
+
+    For encrypted data, the result describes the ciphertext, so no key is needed.
+    """
+    if (seal := seal_of(row)) is None:
+        return ExpectedContent(row.size_bytes, row.etag, row.checksum)
+    return ExpectedContent(sealed_bytes(row.size_bytes), "", Checksum(CRC, seal.crc))
 
 
 def seal_of(row: Version | Part | Annotation) -> Seal | None:

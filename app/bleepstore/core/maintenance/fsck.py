@@ -13,26 +13,24 @@ import enum
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import islice
 
 from bleepstore import runtime
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.delete_guard import backends_of
-from bleepstore.core.gc.orphans import bare_ref, other_names, refs_under_other_names
+from bleepstore.core.gc.orphans import bare_ref, refs_under_other_names, take_batch
 from bleepstore.core.integrity.expected import ExpectedContent, expected_of
+from bleepstore.core.iterate import parts_of
 from bleepstore.core.maintenance import fsck_blobs
 from bleepstore.core.maintenance.fsck_blobs import Problem
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
 from bleepstore.domain import digests, multipart
 from bleepstore.domain.errors import NoSuchBucket, NoSuchVersion, S3Error
-from bleepstore.domain.types import REPLICA, GarbageKind, Manifest, Part, PartRun, Version
-from bleepstore.metadata.base import GARBAGE_SLICE_MAX
+from bleepstore.domain.types import REPLICA, GarbageKind, Manifest, Part, Version
 from bleepstore.storage.base import MAIN, BlobInfo, ObjectStorage
 
 ROWS_PER_BATCH = 100
-PARTS_PAGE = 1_000
 FINDINGS_MAX = 1_000  # the number of findings kept in the report; all findings are counted
 GARBAGE_ROWS_MAX = 100_000
 _FAR_FUTURE_MS = 1 << 53
@@ -138,10 +136,8 @@ class _Run:
     # -- versions ------------------------------------------------------------------------------------------------
 
     def versions(self) -> Iterator[None]:
-        while True:
-            rows = self._store.metadata.scan_versions(self._report.sequence, ROWS_PER_BATCH, inline=self._verify_bytes)
-            if not rows:
-                return
+        metadata = self._store.metadata
+        while rows := metadata.scan_versions(self._report.sequence, ROWS_PER_BATCH, inline=self._verify_bytes):
             for row in rows:
                 self._version(row)
                 self._report.versions += 1
@@ -178,7 +174,10 @@ class _Run:
         problems: list[Problem] = []
         etags: list[str] = []
         for run in manifest.runs:
-            for expected, part in self._parts_of(manifest.upload_id, run):
+            first, end = run.first_number, run.first_number + run.count
+            parts = {part.number: part for part in parts_of(self._store.metadata, manifest.upload_id, first, end - 1)}
+            for expected in range(first, end):
+                part = parts.get(expected)
                 if part is None:
                     problems.append(Problem("manifest", f"part {expected} has no row"))
                 elif part.size_bytes != run.size_bytes:
@@ -196,17 +195,6 @@ class _Run:
         if not problems and is_derived and digests.multipart_etag(etags) != row.etag:
             problems.append(Problem("digest", f"the ETag is not that of its {len(etags)} parts"))
         return problems
-
-    def _parts_of(self, upload_id: str, run: PartRun) -> Iterator[tuple[int, Part | None]]:
-        """Yield (part number, metadata row) for each part in `run`, a range of consecutive parts of a multipart upload.
-
-        The row is None if the metadata has no such part.
-        """
-        for first in range(run.first_number, run.first_number + run.count, PARTS_PAGE):
-            last = min(first + PARTS_PAGE, run.first_number + run.count) - 1
-            rows = {row.number: row for row in self._store.metadata.parts(upload_id, first, last, PARTS_PAGE)}
-            for number in range(first, last + 1):
-                yield number, rows.get(number)
 
     def _is_unchanged(self, row: Version) -> bool:
         """Return whether the version in `row` still exists with the same content.
@@ -227,10 +215,7 @@ class _Run:
     # -- parts ---------------------------------------------------------------------------------------------------
 
     def parts(self) -> Iterator[None]:
-        while True:
-            rows = self._store.metadata.scan_parts(self._report.part, ROWS_PER_BATCH)
-            if not rows:
-                return
+        while rows := self._store.metadata.scan_parts(self._report.part, ROWS_PER_BATCH):
             for upload_id, part in rows:
                 self._part(upload_id, part)
                 self._report.parts += 1
@@ -282,9 +267,7 @@ class _Run:
         scan = storage.scan_roughly(now_ms)
         while batch := self._next_blobs(name, scan):
             free = self._store.metadata.unreferenced([blob.ref for blob in batch])
-            others = {
-                bare_ref(ref) for ref in refs_under_other_names(self._store, other_names(self._store, name), free)
-            }
+            others = {bare_ref(ref) for ref in refs_under_other_names(self._store, name, free)}
             for blob in batch:
                 self._report.blobs += 1
                 if bare_ref(blob.ref) in others:
@@ -303,7 +286,7 @@ class _Run:
         failure as a finding and return no blobs.
         """
         try:
-            return runtime.offload_scan(_take, scan)
+            return runtime.offload_scan(take_batch, scan)
         except (S3Error, OSError) as error:
             if name == MAIN:
                 raise
@@ -337,7 +320,3 @@ class _Run:
 
 def _name(row: Version) -> str:
     return f"{row.bucket}/{row.key} version {row.version_id}"
-
-
-def _take(scan: Iterator[BlobInfo]) -> Sequence[BlobInfo]:
-    return list(islice(scan, GARBAGE_SLICE_MAX))

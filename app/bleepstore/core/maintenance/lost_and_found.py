@@ -12,14 +12,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from itertools import islice
 from typing import Final
 
 from bleepstore import runtime
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket
 from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.delete_guard import backends_of
-from bleepstore.core.gc.orphans import bare_ref, other_names, refs_under_other_names
+from bleepstore.core.gc.orphans import bare_ref, refs_under_other_names, take_batch
 from bleepstore.core.objects import read
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
@@ -27,7 +26,7 @@ from bleepstore.domain.digests import Digests
 from bleepstore.domain.errors import BlobMissing, BucketAlreadyExists, BucketAlreadyOwnedByYou, ServiceUnavailable
 from bleepstore.domain.names import new_op_id, new_version_id
 from bleepstore.domain.types import Content, NewVersion
-from bleepstore.metadata.base import GARBAGE_SLICE_MAX, BlobCondemned
+from bleepstore.metadata.base import BlobCondemned
 from bleepstore.storage.base import BlobInfo, ObjectStorage
 
 BUCKET: Final = "lost-and-found"
@@ -91,9 +90,9 @@ def _orphans(store: Store, name: str, storage: ObjectStorage) -> Iterator[Sequen
     under none of those names.
     """
     scan = storage.scan(store.now_ms())
-    while batch := runtime.offload_scan(_take, scan):
+    while batch := runtime.offload_scan(take_batch, scan):
         free = store.metadata.unreferenced([blob.ref for blob in batch])
-        others = {bare_ref(ref) for ref in refs_under_other_names(store, other_names(store, name), free)}
+        others = {bare_ref(ref) for ref in refs_under_other_names(store, name, free)}
         wanted = {ref for ref in free if bare_ref(ref) not in others}
         yield [blob for blob in batch if blob.ref in wanted]
 
@@ -149,7 +148,3 @@ def _bucket(store: Store, owner_id: str) -> str:
     raise ServiceUnavailable(
         f"no bucket can be created: {BUCKET} and {BUCKETS_MAX - 1} similar names belong to other users"
     )
-
-
-def _take(scan: Iterator[BlobInfo]) -> list[BlobInfo]:
-    return list(islice(scan, GARBAGE_SLICE_MAX))

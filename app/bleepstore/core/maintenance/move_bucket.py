@@ -103,7 +103,7 @@ class Mover:
         self._copies: OrderedDict[BlobRef, BlobRef] = OrderedDict()
         self._wrong: set[BlobRef] = set()
         self._is_first_pass = True
-        self._progress: Progress = _ignore
+        self._progress: Progress = lambda _: None
 
     def run(self, progress: Progress | None = None) -> MoveReport:
         """Move all of the bucket's blobs. Raises: NoSuchBucket, and ServiceUnavailable or SlowDown if retries fail."""
@@ -221,7 +221,3 @@ class Mover:
         if not is_taken:
             self._target.delete(copy)  # the commit definitely failed, so no row refers to the copy
         return Outcome(row, copy, True, is_taken)
-
-
-def _ignore(report: MoveReport) -> None:
-    """Ignore a progress report."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from contextlib import closing
 
 from bleepstore.core.integrity.expected import ExpectedContent
 from bleepstore.core.maintenance import fsck_blobs
@@ -41,21 +42,16 @@ def copy_blob(
     Raises: WrongBytes, and any error from the backends.
     """
     computed = fsck_blobs.digests_for(expected)
-    chunks = _open(source, blob)
-    try:
-        with target.create(expected.size_bytes) as writer:
-            while chunk := _next(chunks, blob):
-                computed.update(chunk)
-                writer.write(chunk)
-            problems = fsck_blobs.differences(computed, expected)
-            if problems:
-                raise WrongBytes(problems)
-            # Garbage collection leaves a tombstone for each blob that it deletes, and `move_blob` fails if the copy has
-            # one. Tombstones expire, but one for this copy cannot expire before this deadline.
-            sure_until_s = time.monotonic() + SURE_S
-            return writer.commit(), sure_until_s
-    finally:
-        chunks.close()
+    with closing(_open(source, blob)) as chunks, target.create(expected.size_bytes) as writer:
+        while chunk := _next(chunks, blob):
+            computed.update(chunk)
+            writer.write(chunk)
+        if problems := fsck_blobs.differences(computed, expected):
+            raise WrongBytes(problems)
+        # Garbage collection leaves a tombstone for each blob that it deletes, and `move_blob` fails if the copy has
+        # one. Tombstones expire, but one for this copy cannot expire before this deadline.
+        sure_until_s = time.monotonic() + SURE_S
+        return writer.commit(), sure_until_s
 
 
 def _open(storage: ObjectStorage, blob: BlobRef) -> read.Chunks:

@@ -7,12 +7,11 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import NamedTuple, Protocol, TypeVar
 
 from bleepstore.core import iterate
-from bleepstore.core.integrity.expected import ExpectedContent, expected_content
+from bleepstore.core.integrity.expected import ExpectedContent, expected_of
 from bleepstore.domain.multipart import PART_NUMBER_MAX
 from bleepstore.domain.types import BlobRef, Part, PartRun, Version
 from bleepstore.metadata.base import MetadataStore
 
-PAGE_ROWS = 1_000
 CACHE_ENTRIES_MAX = 50_000  # the size of two caches: copied blobs, which several rows can share, and visited uploads
 
 K = TypeVar("K")
@@ -87,14 +86,9 @@ class Rows:
                 continue
             cache_put(self._uploads, upload_id, seen | unseen)
             first, last = (unseen & -unseen).bit_length() - 1, unseen.bit_length() - 1
-            while first <= last:
-                page = self._metadata.parts(upload_id, first, last, PAGE_ROWS)
-                for part in page:
-                    if unseen >> part.number & 1:
-                        yield self._row_of_part(upload_id, part)
-                if len(page) < PAGE_ROWS:
-                    break
-                first = page[-1].number + 1
+            for part in iterate.parts_of(self._metadata, upload_id, first, last):
+                if unseen >> part.number & 1:
+                    yield self._row_of_part(upload_id, part)
 
     def _row_of(self, version: Version, blob: BlobRef) -> Row:
         metadata = self._metadata
@@ -109,9 +103,7 @@ class Rows:
             return metadata.move_blob(version, new, now_ms, sure_until_s=sure_until_s)
 
         name = f"{version.bucket}/{version.key} version {version.version_id}"
-        seal = None if version.encryption is None else version.encryption.seal
-        expected = expected_content(version.size_bytes, version.etag, version.checksum, seal)
-        return Row(name, blob, expected, exchange, is_unchanged)
+        return Row(name, blob, expected_of(version), exchange, is_unchanged)
 
     def _row_of_part(self, upload_id: str, part: Part) -> Row:
         metadata = self._metadata
@@ -126,8 +118,7 @@ class Rows:
             return metadata.move_part(upload_id, part, new, now_ms, sure_until_s=sure_until_s)
 
         name = f"upload {upload_id} part {part.number}"
-        expected = expected_content(part.size_bytes, part.etag, part.checksum, part.seal)
-        return Row(name, part.blob, expected, exchange, is_unchanged)
+        return Row(name, part.blob, expected_of(part), exchange, is_unchanged)
 
 
 def cache_put(kept: OrderedDict[K, V], key: K, value: V) -> None:

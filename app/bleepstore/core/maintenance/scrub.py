@@ -17,8 +17,8 @@ from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.damage import Cursor, Finding, Record
 from bleepstore.core.integrity.expected import expected_of, is_intact
 from bleepstore.core.integrity.readers import VerifyingReader
-from bleepstore.core.iterate import bucket_names, uploads_of
-from bleepstore.core.objects.read import PARTS_PAGE, part_rows
+from bleepstore.core.iterate import bucket_names, parts_of, uploads_of
+from bleepstore.core.objects.read import part_rows
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
 from bleepstore.domain.errors import (
@@ -116,13 +116,10 @@ class Scrub:
     def _uploads(self, bucket: str) -> Iterator[None]:
         """Verify the unfinished uploads. They are few and expire, so the cursor has no position among them."""
         for upload in uploads_of(self._metadata, bucket):
-            first = 1
-            while parts := self._metadata.parts(upload.upload_id, first, multipart.PART_NUMBER_MAX, PARTS_PAGE):
-                for part in parts:
-                    finding = Finding(bucket, upload.key, None, 0, part.blob, "")
-                    yield from self._blob(finding, part, partial(self._is_still_uploaded, upload, part))
-                    yield
-                first = parts[-1].number + 1
+            for part in parts_of(self._metadata, upload.upload_id):
+                finding = Finding(bucket, upload.key, None, 0, part.blob, "")
+                yield from self._blob(finding, part, partial(self._is_still_uploaded, upload, part))
+                yield
             yield
         yield
 

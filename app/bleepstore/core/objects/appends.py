@@ -7,7 +7,6 @@ upload. Each version or copy has a manifest that lists which of the upload's par
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
@@ -15,11 +14,12 @@ from typing import NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core.buckets import object_lock
-from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.feed.describe import op_id, replication_state
+from bleepstore.core.iterate import parts_of
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.copies import SourcePayload
 from bleepstore.core.objects.ingest import ReceivedBody
+from bleepstore.core.objects.multipart import new_part
 from bleepstore.core.objects.write import Stored
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
 from bleepstore.domain import digests
@@ -52,7 +52,6 @@ from bleepstore.metadata.base import OutcomeUnknown
 
 ATTEMPTS_MAX = 5  # attempts to publish a part while its upload is changing concurrently
 CONCURRENT_PARTS_MAX = 32  # part rows written at once when an object's parts are added to a new internal upload
-PARTS_PAGE = 1_000
 
 
 class Base(NamedTuple):
@@ -105,13 +104,8 @@ def append_object(
         algorithm=None if checksum is None else checksum.algorithm,
         data_key=data_key,
     )
-    try:
+    with ingest.discarding(store, received.content.blob):
         return _publish(store, bucket, version, received, condition, data_key, writer)
-    except OutcomeUnknown:
-        raise
-    except S3Error:
-        ingest.discard_blob(store, received.content.blob)
-        raise
 
 
 def _publish(
@@ -153,18 +147,8 @@ def _next(
 
     Raises: TooManyParts.
     """
-    assert received.content.blob is not None, "a part is never inline"
     now_ms = store.now_ms()
-    number = _free_number(store, base)
-    part = Part(
-        number=number,
-        size_bytes=received.size_bytes,
-        etag=received.md5_hex if is_md5(version.encryption) else secrets.token_hex(16),
-        modified_ms=now_ms,
-        blob=received.content.blob,
-        checksum=received.checksum,
-        seal=received.seal,
-    )
+    part = new_part(received, _free_number(store, base), version.encryption, now_ms)
     runs = _extended(base.runs, part)
     return Append(
         bucket=version.bucket,
@@ -175,7 +159,7 @@ def _next(
         part=part,
         manifest=Manifest(base.upload_id, runs),
         size_bytes=total_size_bytes(runs),
-        etag=digests.multipart_etag([*_etags(store, base), part.etag]),
+        etag=digests.multipart_etag([row.etag for row in _rows(store, base.upload_id, base.runs)] + [part.etag]),
         checksum=_grown_checksum(version, received),
         encryption=None if version.encryption is None else version.encryption._replace(seal=None),
         condition=condition,
@@ -191,19 +175,11 @@ def _free_number(store: Store, base: Base) -> int:
     to the same upload. Their numbers are skipped, so this version's part numbers may have gaps.
     """
     number = base.runs[-1].first_number + base.runs[-1].count if base.runs else 1
-    while number <= PART_NUMBER_MAX and (
-        page := store.metadata.parts(base.upload_id, number, PART_NUMBER_MAX, PARTS_PAGE)
-    ):
-        number = page[-1].number + 1
+    for taken in parts_of(store.metadata, base.upload_id, number):
+        number = taken.number + 1
     if number > PART_NUMBER_MAX:
         raise TooManyParts
     return number
-
-
-def _etags(store: Store, base: Base) -> Iterator[str]:
-    for run in base.runs:
-        for row in _rows(store, base.upload_id, run):
-            yield row.etag
 
 
 def _extended(runs: tuple[PartRun, ...], part: Part) -> tuple[PartRun, ...]:
@@ -283,8 +259,7 @@ def _abort(store: Store, version: Version, upload_id: str) -> None:
 def _parts_of(store: Store, version: Version, data_key: bytes | None) -> Iterator[Part]:
     content, encryption = version.content, version.encryption
     if content.manifest is not None:
-        for run in content.manifest.runs:
-            yield from _rows(store, content.manifest.upload_id, run)
+        yield from _rows(store, content.manifest.upload_id, content.manifest.runs)
     elif content.blob is not None:
         seal = None if encryption is None else encryption.seal
         yield Part(1, version.size_bytes, version.etag, version.modified_ms, content.blob, version.checksum, seal)
@@ -299,14 +274,14 @@ def _parts_of(store: Store, version: Version, data_key: bytes | None) -> Iterato
         yield Part(1, copy.size_bytes, version.etag, version.modified_ms, copy.content.blob, copy.checksum, copy.seal)
 
 
-def _rows(store: Store, upload_id: str, run: PartRun) -> Iterator[Part]:
-    first, last = run.first_number, run.first_number + run.count - 1
-    while first <= last:
-        page = store.metadata.parts(upload_id, first, last, PARTS_PAGE)
-        if not page:
+def _rows(store: Store, upload_id: str, runs: tuple[PartRun, ...]) -> Iterator[Part]:
+    for run in runs:
+        reached, last = 0, run.first_number + run.count - 1
+        for part in parts_of(store.metadata, upload_id, run.first_number, last):
+            reached = part.number
+            yield part
+        if reached < last:
             raise ConditionalRequestConflict  # the object was deleted and swept
-        yield from page
-        first = page[-1].number + 1
 
 
 def _empty() -> InvalidRequest:

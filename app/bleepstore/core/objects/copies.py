@@ -61,20 +61,19 @@ def copy_object(
         raise InvalidRequest(
             f"The specified copy source is larger than the maximum allowable size for a copy source: {COPY_MAX_BYTES}"
         )
-    if store.placement is not None:
-        storage = store.storage_for(new.bucket, new.attributes.storage_class)
-        if not _is_on(store, storage, source.content):
-            return _stream(store, storage, new, source, condition, algorithm, source_key)
+    storage = store.storage_for(new.bucket, new.attributes.storage_class)
     encryption = None if new.data_key is None else new.data_key.encryption
     manifest = source.content.manifest
-    if manifest is not None and manifest.parts_count >= PART_NUMBER_MAX:
+    if (
+        (store.placement is not None and not _is_on(store, storage, source.content))
+        or (encryption is None) != (source.encryption is None)
+        or _must_be_md5(encryption, source)
         # An object that is small enough to copy can reach the maximum number of parts only through appends. Merge the
         # parts into one blob, so that the copy can be appended to again.
-        storage = store.storage_for(new.bucket, new.attributes.storage_class)
-        return _stream(store, storage, new, source, condition, algorithm, source_key)
-    if (encryption is None) != (source.encryption is None) or _must_be_md5(encryption, source):
-        storage = store.storage_for(new.bucket, new.attributes.storage_class)
-        return _stream(store, storage, new, source, condition, algorithm, source_key)
+        or (manifest is not None and manifest.parts_count >= PART_NUMBER_MAX)
+    ):
+        data_key = None if new.data_key is None else new.data_key.key
+        return publish_received(store, new, rewrite(store, storage, source, source_key, data_key, algorithm), condition)
     verify_inline(store, source)
     checksum = source.checksum
     if algorithm is not None and (checksum is None or checksum.algorithm != algorithm):
@@ -118,20 +117,6 @@ def _is_on(store: Store, storage: ObjectStorage, content: Content) -> bool:
     return True
 
 
-def _stream(
-    store: Store,
-    storage: ObjectStorage,
-    new: NewObject,
-    source: Version,
-    condition: Condition | None,
-    algorithm: str | None,
-    source_key: bytes | None,
-) -> Stored:
-    """Write the source's bytes to `storage`, and commit them as a new object that shares no data with the source."""
-    data_key = None if new.data_key is None else new.data_key.key
-    return publish_received(store, new, rewrite(store, storage, source, source_key, data_key, algorithm), condition)
-
-
 def rewrite(
     store: Store,
     storage: ObjectStorage,
@@ -170,12 +155,9 @@ def rewrite(
 
 def _compute(store: Store, version: Version, algorithm: str, data_key: bytes | None) -> Checksum:
     digests = Digests((algorithm,), sha256=False)
-    payload = SourcePayload(store, version, 0, version.size_bytes, data_key)
-    try:
+    with closing(SourcePayload(store, version, 0, version.size_bytes, data_key)) as payload:
         while chunk := payload.receive(CHUNK_MAX_BYTES):
             runtime.offload(digests.update, chunk)
-    finally:
-        payload.close()
     return Checksum(algorithm, digests.checksum(algorithm))
 
 

@@ -9,16 +9,18 @@ See invariants I8 and I10 in app/DESIGN.md.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
 from bleepstore.core.helper_threads import Helper, Helpers
 from bleepstore.core.store import Store
 from bleepstore.domain.digests import DEFAULT_ALGORITHM, Digests
 from bleepstore.domain.encryption import Seal
-from bleepstore.domain.errors import EntityTooLarge
+from bleepstore.domain.errors import EntityTooLarge, S3Error
 from bleepstore.domain.payload import Payload, verify
 from bleepstore.domain.types import BlobRef, Checksum, Content
+from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.runtime import Yielder
 from bleepstore.storage.base import BlobWriter, ObjectStorage
 
@@ -106,6 +108,18 @@ def discard_blob(store: Store, blob: BlobRef | None) -> None:
     if blob is not None:
         storage = store.storage.holder(blob)
         storage.threads.offload(storage.delete, blob)
+
+
+@contextmanager
+def discarding(store: Store, blob: BlobRef | None) -> Iterator[None]:
+    """Delete a received blob if the block raises an error that proves that nothing was committed (I9)."""
+    try:
+        yield
+    except OutcomeUnknown:
+        raise
+    except S3Error:
+        discard_blob(store, blob)
+        raise
 
 
 def too_large(size_bytes: int, max_bytes: int) -> EntityTooLarge:

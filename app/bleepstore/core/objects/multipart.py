@@ -15,7 +15,7 @@ from bleepstore.core.objects.read import part_rows
 from bleepstore.core.objects.write import NewObject, Stored
 from bleepstore.core.store import PART_MAX_BYTES, PART_MIN_BYTES, Store
 from bleepstore.domain import digests, multipart
-from bleepstore.domain.encryption import SSE_KMS
+from bleepstore.domain.encryption import SSE_KMS, Encryption
 from bleepstore.domain.errors import (
     BadDigest,
     ConditionalRequestConflict,
@@ -25,7 +25,6 @@ from bleepstore.domain.errors import (
     InvalidPartOrder,
     InvalidRequest,
     NoSuchUpload,
-    S3Error,
 )
 from bleepstore.domain.names import new_upload_id, new_version_id
 from bleepstore.domain.object_lock import Configuration, lock_for_new_object
@@ -44,7 +43,6 @@ from bleepstore.domain.types import (
     UploadQuery,
     UploadState,
 )
-from bleepstore.metadata.base import OutcomeUnknown
 
 _IS_MD5 = re.compile(r"[0-9a-f]{32}").fullmatch
 # A policy can test the name by which the client referred to its master key, but UploadPart requests do not include that
@@ -173,33 +171,25 @@ def upload_part(
         algorithm=upload.checksum_algorithm,
         data_key=data_key,
     )
-    if received.content.blob is None:
-        raise InvalidRequest
-    part = Part(
-        number=number,
-        size_bytes=received.size_bytes,
-        etag=received.md5_hex if is_md5(upload.encryption) else secrets.token_hex(16),
-        modified_ms=store.now_ms(),
-        blob=received.content.blob,
-        checksum=received.checksum,
-        seal=received.seal,
-    )
-    try:
-        operation = op_id(
-            store,
-            upload.bucket,
-            size_bytes=part.size_bytes,
-            etag=part.etag,
-            upload_id=upload.upload_id,
-            part_number=number,
-        )
-        store.metadata.put_part(upload.bucket, upload.key, upload.upload_id, part, operation)
-    except OutcomeUnknown:
-        raise
-    except S3Error:
-        ingest.discard_blob(store, part.blob)
-        raise
+    part = new_part(received, number, upload.encryption, store.now_ms())
+    commit_part(store, upload, part)
     return part, received.declared
+
+
+def new_part(received: ingest.ReceivedBody, number: int, encryption: Encryption | None, now_ms: int) -> Part:
+    assert received.content.blob is not None, "a part is never inline"
+    etag = received.md5_hex if is_md5(encryption) else secrets.token_hex(16)
+    return Part(number, received.size_bytes, etag, now_ms, received.content.blob, received.checksum, received.seal)
+
+
+def commit_part(store: Store, upload: Upload, part: Part) -> None:
+    """Add a newly received part to an upload. If the metadata rejects the part, its blob is deleted."""
+    bucket, upload_id = upload.bucket, upload.upload_id
+    with ingest.discarding(store, part.blob):
+        operation = op_id(
+            store, bucket, size_bytes=part.size_bytes, etag=part.etag, upload_id=upload_id, part_number=part.number
+        )
+        store.metadata.put_part(bucket, upload.key, upload_id, part, operation)
 
 
 def complete_upload(
@@ -272,7 +262,7 @@ def _repeated_result(upload: Upload, listed: Sequence[ListedPart]) -> Stored:
     if done is None or not all(map(_IS_MD5, etags)) or digests.multipart_etag(etags) != done.etag:
         raise NoSuchUpload(UploadId=upload.upload_id)
     published = Published(done.version_id, 0, upload.created_ms, done.versioning)
-    return Stored(published, done.etag, sum(run.count * run.size_bytes for run in done.runs), done.checksum)
+    return Stored(published, done.etag, multipart.total_size_bytes(done.runs), done.checksum)
 
 
 def _listed_rows(store: Store, upload: Upload, listed: Sequence[ListedPart], part_min_bytes: int) -> list[Part]:

@@ -9,6 +9,7 @@ from bleepstore.core.bodies import close, close_iterator
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.integrity.readers import VerifyingReader, is_intact_at_once, is_quick
+from bleepstore.core.iterate import parts_of
 from bleepstore.core.objects.blobs import OpenBody, StoredBlob
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
@@ -238,12 +239,5 @@ def part_rows(store: Store, manifest: Manifest, numbers: Sequence[int]) -> list[
     if not numbers:
         return []
     wanted = set(numbers)
-    rows: list[Part] = []
-    first, last = numbers[0], numbers[-1]
-    while first <= last:
-        page = store.metadata.parts(manifest.upload_id, first, last, 1000)
-        rows.extend(row for row in page if row.number in wanted)
-        if len(page) < 1000:
-            break
-        first = page[-1].number + 1
-    return rows
+    rows = parts_of(store.metadata, manifest.upload_id, numbers[0], numbers[-1])
+    return [row for row in rows if row.number in wanted]

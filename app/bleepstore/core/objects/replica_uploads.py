@@ -6,7 +6,6 @@ import secrets
 from collections.abc import Sequence
 from contextlib import suppress
 
-from bleepstore.core.feed.describe import op_id
 from bleepstore.core.objects import multipart, replicas
 from bleepstore.core.objects.multipart import ExpectedObject, ListedPart
 from bleepstore.core.objects.replicas import Ciphertext, Origin
@@ -54,11 +53,7 @@ def upload_ciphertext(store: Store, upload: Upload, number: int, payload: Payloa
     blob, size_bytes = received.content.blob, received.size_bytes
     assert blob is not None, "a part is never inline"
     part = Part(number, size_bytes, secrets.token_hex(16), store.now_ms(), blob, checksum, ciphertext.seal)
-    with replicas.discarding(store, received):
-        operation = op_id(
-            store, upload.bucket, size_bytes=size_bytes, etag=part.etag, upload_id=upload.upload_id, part_number=number
-        )
-        store.metadata.put_part(upload.bucket, upload.key, upload.upload_id, part, operation)
+    multipart.commit_part(store, upload, part)
     return part
 
 

@@ -26,7 +26,6 @@ from bleepstore.domain.errors import (
     InvalidRequest,
     NoSuchVersion,
     PreconditionFailed,
-    S3Error,
     S3NotImplemented,
 )
 from bleepstore.domain.object_lock import Lock, LockChange, lock_for_new_object
@@ -49,7 +48,7 @@ from bleepstore.domain.types import (
     Versioning,
 )
 from bleepstore.domain.types.objects import Replacement
-from bleepstore.metadata.base import OutcomeUnknown, attempts_at
+from bleepstore.metadata.base import attempts_at
 
 SKIPPED_CHUNK_BYTES: Final = 1 << 18
 
@@ -105,7 +104,7 @@ def put_object(
     received = receive(store, new, payload, inline_max_bytes, data_key, ciphertext)
     encryption = None if new.data_key is None else new.data_key.encryption
     checksum = received.checksum if ciphertext is None else ciphertext.checksum
-    with discarding(store, received):
+    with ingest.discarding(store, received.content.blob):
         etag = _etag(origin.etag, received, payload) if is_md5(encryption) else origin.etag
         version = NewVersion(
             new.bucket, new.key, origin.version_id, new.owner_id, origin.modified_ms, received.size_bytes, etag,
@@ -157,18 +156,6 @@ def receive(
         ingest.discard_blob(store, received.content.blob)
         raise BadDigest("The body is not the ciphertext that the seal describes.")
     return received._replace(size_bytes=size_bytes, seal=ciphertext.seal)
-
-
-@contextmanager
-def discarding(store: Store, received: ReceivedBody) -> Iterator[None]:
-    """Delete a received blob if the block raises an error that proves that nothing was committed (I9)."""
-    try:
-        yield
-    except OutcomeUnknown:
-        raise
-    except S3Error:
-        ingest.discard_blob(store, received.content.blob)
-        raise
 
 
 def _etag(given: str, received: ReceivedBody, payload: Payload) -> str:

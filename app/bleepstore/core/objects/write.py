@@ -163,22 +163,12 @@ def delete_object(
     bypasses_governance: bool = False,
 ) -> Removed:
     """Delete an object, or one version of it. Raises: any error of `MetadataStore.remove`."""
-    date_ms, found = store.date_ms(), bucket_of(store, bucket)
-    removal = Removal(
-        bucket,
-        key,
-        version_id,
-        new_version_id(),
-        owner_id,
-        store.now_ms(),
-        bypasses_governance=bypasses_governance,
-        date_ms=date_ms,
-        replication=marker_state(found, key),
-    )
+    now_ms, date_ms, found = store.now_ms(), store.date_ms(), bucket_of(store, bucket)
+    target = DeleteTarget(key, version_id, condition, bypasses_governance)
     try:
-        return store.metadata.remove(removal, condition, removal_op_id(store, found, key, version_id))
+        return store.metadata.remove(*_removal(store, found, owner_id, target, now_ms, date_ms))
     except ObjectLocked:
-        raise locked_error(removal.created_ms, date_ms) from None
+        raise locked_error(now_ms, date_ms) from None
 
 
 class DeleteTarget(NamedTuple):
@@ -196,23 +186,24 @@ def delete_objects(
     """Delete many objects. Return a result or an error for each target, in the same order."""
     now_ms, date_ms, found = store.now_ms(), store.date_ms(), bucket_of(store, bucket)
     outcomes = store.metadata.remove_all(
-        [
-            (
-                Removal(
-                    bucket,
-                    each.key,
-                    each.version_id,
-                    new_version_id(),
-                    owner_id,
-                    now_ms,
-                    bypasses_governance=each.bypasses_governance,
-                    date_ms=date_ms,
-                    replication=marker_state(found, each.key),
-                ),
-                each.condition,
-                removal_op_id(store, found, each.key, each.version_id),
-            )
-            for each in paced(targets)
-        ]
+        [_removal(store, found, owner_id, each, now_ms, date_ms) for each in paced(targets)]
     )
     return [locked_error(now_ms, date_ms) if isinstance(each, ObjectLocked) else each for each in outcomes]
+
+
+def _removal(
+    store: Store, bucket: Bucket, owner_id: str, target: DeleteTarget, now_ms: int, date_ms: int
+) -> tuple[Removal, Condition | None, str]:
+    """Return the arguments for `MetadataStore.remove`."""
+    removal = Removal(
+        bucket.name,
+        target.key,
+        target.version_id,
+        new_version_id(),
+        owner_id,
+        now_ms,
+        bypasses_governance=target.bypasses_governance,
+        date_ms=date_ms,
+        replication=marker_state(bucket, target.key),
+    )
+    return removal, target.condition, removal_op_id(store, bucket, target.key, target.version_id)

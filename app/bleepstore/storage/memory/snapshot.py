@@ -113,10 +113,15 @@ class Snapshot:
         """
         if not self.exists():
             return
-        with as_s3_errors(), _damage_as_s3_error(self._path), open(self._path, "rb") as file:
-            if file.read(len(MAGIC)) != MAGIC:
-                raise ValueError
-            yield from _blobs(file)
+        try:
+            with as_s3_errors(), open(self._path, "rb") as file:
+                if file.read(len(MAGIC)) != MAGIC:
+                    raise ValueError
+                yield from _blobs(file)
+        except (ValueError, struct.error) as error:
+            raise ServiceUnavailable(
+                f"{self._path} is damaged, or is not a snapshot of objects; to start without its content, move it away"
+            ) from error
 
     def read_mark(self) -> bytes | None:
         """Return the ownership marker, which names the owner of the blobs.
@@ -236,13 +241,3 @@ def _crc(head: bytes, chunks: Chunks) -> int:
     for chunk in chunks:
         value = zlib.crc32(chunk, value)
     return value
-
-
-@contextlib.contextmanager
-def _damage_as_s3_error(path: str) -> Iterator[None]:
-    try:
-        yield
-    except (ValueError, struct.error) as error:
-        raise ServiceUnavailable(
-            f"{path} is damaged, or is not a snapshot of objects; to start without its content, move it away"
-        ) from error

@@ -17,7 +17,7 @@ import re
 import secrets
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 
 from bleepstore import runtime
@@ -139,10 +139,8 @@ class RemoteStorage(ObjectStorage):
         return next(body, b"") if body.left_bytes <= CHUNK_MAX_BYTES else body
 
     def delete(self, ref: BlobRef) -> None:
-        try:
+        with suppress(BlobMissing):
             self.calls.run("delete", self.upstream.delete, self._name(ref))
-        except BlobMissing:
-            pass
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
         for entry in self.list_files("blobs/"):
@@ -246,8 +244,7 @@ def _read_marker(upstream: Upstream, name: str) -> bytes:
 
     An interrupted download is not resumed, because the object may be replaced between two attempts.
     """
-    download = upstream.get(name, 0, None)
-    try:
+    with closing(upstream.get(name, 0, None)) as download:
         content = b""
         size_bytes = min(download.size_bytes, MARK_MAX_BYTES)
         while len(content) < size_bytes:
@@ -256,5 +253,3 @@ def _read_marker(upstream: Upstream, name: str) -> bytes:
                 raise UpstreamError(ENDS_EARLY)
             content += chunk
         return content
-    finally:
-        download.close()

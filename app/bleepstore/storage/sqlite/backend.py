@@ -16,7 +16,7 @@ import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self
 
 import apsw
 
@@ -122,9 +122,7 @@ class SqliteStorage(ObjectStorage):
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> SqliteWriter:
         self.require_space(size_hint or 0)
-        with self._database.reading() as connection:
-            deleted = rows(connection, "SELECT id FROM blobs WHERE ref = ? AND deleted_ms IS NOT NULL", (ref,))
-        for (blob_id,) in deleted:
+        for blob_id in self._values("SELECT id FROM blobs WHERE ref = ? AND deleted_ms IS NOT NULL", ref):
             self.remove(blob_id)
         return SqliteWriter(self, ref)
 
@@ -176,8 +174,7 @@ class SqliteStorage(ObjectStorage):
                 return
 
     def clean_up(self) -> int:
-        with self._database.reading() as connection:
-            owners = [row[0] for row in rows(connection, "SELECT DISTINCT owner FROM blobs WHERE owner IS NOT NULL")]
+        owners = self._values("SELECT DISTINCT owner FROM blobs WHERE owner IS NOT NULL")
         with as_s3_errors():
             remove_dead(self._owners)
             dead = [owner for owner in owners if not os.path.isdir(os.path.join(self._owners, owner))]
@@ -285,9 +282,13 @@ class SqliteStorage(ObjectStorage):
             )
             return bool(connection.changes())
 
-    def _unfinished(self, owner: str) -> list[int]:
+    def _values(self, query: str, *parameters: str | int) -> list[Any]:
+        """Return the results of a query that selects one column."""
         with self._database.reading() as connection:
-            return [row[0] for row in rows(connection, "SELECT id FROM blobs WHERE owner = ?", (owner,))]
+            return [value for (value,) in rows(connection, query, parameters)]
+
+    def _unfinished(self, owner: str) -> list[int]:
+        return self._values("SELECT id FROM blobs WHERE owner = ?", owner)
 
     def _reap(self, limit: int) -> int:
         """Permanently remove up to `limit` blobs that have been marked as deleted for more than READERS_MAX_S seconds.
@@ -295,11 +296,8 @@ class SqliteStorage(ObjectStorage):
         Return the number of blobs removed.
         """
         before_ms = self._now_ms() - self._readers_max_ms
-        with self._database.reading() as connection:
-            found = rows(
-                connection, "SELECT id FROM blobs WHERE deleted_ms < ? ORDER BY deleted_ms LIMIT ?", (before_ms, limit)
-            )
-        for (blob_id,) in found:
+        found = self._values("SELECT id FROM blobs WHERE deleted_ms < ? ORDER BY deleted_ms LIMIT ?", before_ms, limit)
+        for blob_id in found:
             self.remove(blob_id)
         return len(found)
 
