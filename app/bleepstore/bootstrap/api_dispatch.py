@@ -5,7 +5,7 @@ The code of each API is imported on its first request.
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS
 from bleepstore.s3.routing.routed import Api, Incoming
@@ -21,7 +21,7 @@ def _is_for_iam(incoming: Incoming) -> bool:
         return False
     if incoming.method == "POST" and (incoming.headers.get("content-type") or "").startswith(_FORM):
         return True
-    return f"&{query}".find("&Action=") >= 0 and f"&{query}".find("&Version=") >= 0
+    return "&Action=" in f"&{query}" and "&Version=" in f"&{query}"
 
 
 def _is_for_minio_admin(incoming: Incoming) -> bool:
@@ -34,8 +34,7 @@ def _is_for_minio_admin(incoming: Incoming) -> bool:
     return "//s3/aws4_request" in (incoming.headers.get("authorization") or "")
 
 
-def _api(matches: Any, module: str) -> Api:
-    return Api(matches, LazyModule(module))
-
-
-APIS: Final = (_api(_is_for_iam, "bleepstore.iam.wire"), _api(_is_for_minio_admin, "bleepstore.admin.minio.api"))
+APIS: Final = (
+    Api(_is_for_iam, LazyModule("bleepstore.iam.wire")),
+    Api(_is_for_minio_admin, LazyModule("bleepstore.admin.minio.api")),
+)

@@ -5,7 +5,7 @@ Imports are inside the functions, so that a process loads only the features that
 
 from __future__ import annotations
 
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -225,7 +225,6 @@ def _identities(
 
     The getter builds the `Identities` object on its first call.
     """
-    from functools import cache
 
     if not metadata.keeps_identities:
         return None

@@ -1,10 +1,13 @@
 """Opens the store in a worker after the fork, and starts the worker's background tasks.
 
-`import bleepstore` loads this module. To keep that import fast, the module's own imports are inside its functions.
+`import bleepstore` loads this module. To keep that import fast, its costly imports are inside its functions.
 """
 
 from __future__ import annotations
 
+import os
+from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 if TYPE_CHECKING:
@@ -70,9 +73,7 @@ class Lifecycle:
         If a remote metadata server is unavailable, this method still succeeds, because an exception here would make
         Gunicorn stop the whole server.
         """
-        import os
         import socket
-        from functools import partial
 
         from bleepstore import runtime
         from bleepstore.core import tasks
@@ -138,7 +139,6 @@ def _open_storage(store: Store) -> bool:
     A backend opens only after checking, in the metadata store, that its directory or bucket belongs to this store. If
     that check cannot be made, the backend stays closed until a request needs it and tries again.
     """
-    import os
     from logging import getLogger
 
     from bleepstore.domain.errors import SlowDown
@@ -162,8 +162,6 @@ def _read_clock(store: Store) -> None:
     The shared clock is kept in the metadata store, and protects against a wall clock that is wrong or jumps. If the
     metadata store is unavailable or busy, do nothing: the background tasks will synchronise the worker later.
     """
-    from contextlib import suppress
-
     from bleepstore.core.clock.store_clock import StoreClock
     from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 
@@ -176,8 +174,6 @@ def _prepare_identities(store: Store) -> None:
 
     The key is loaded in the background, so that no request has to wait for it later.
     """
-    from contextlib import suppress
-
     from bleepstore import runtime
     from bleepstore.domain.errors import ServiceUnavailable, SlowDown
     from bleepstore.metadata import properties

@@ -2,29 +2,21 @@
 
 from __future__ import annotations
 
-import argparse
-from collections.abc import Callable
+from bleepstore.cli.invocation import Command, Commands
 
 
-def add_commands(group: argparse.ArgumentParser, add: Callable[..., argparse.ArgumentParser]) -> None:
-    """Add the subcommands to the parser `group`. The callback `add` creates the parser for one of them."""
-    to = group.add_subparsers(metavar="COMMAND", required=True)
-
-    def command(action: str, text: str, arguments: str = "") -> argparse.ArgumentParser:
-        parser = add(action, text=text, to=to, prefix="cluster ")
-        parser.usage = f"bleepstore cluster {action} [OPTION …] {arguments}".rstrip()
-        parser.set_defaults(action=action)
-        return parser
-
-    parser = command("status", "Show the nodes and the healing. The exit code is 0 if any one node can be stopped now.")
+def add_commands(group: Commands, run: Command) -> None:
+    parser = group.add(
+        "status", run, "Show the nodes and the healing. The exit code is 0 if any one node can be stopped now."
+    )
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
     parser.add_argument(
         "--wait", type=int, default=0, metavar="SECONDS", help="first wait up to this long until a node can be stopped"
     )
-    command("init", "Turn a stopped store with SQLite and the local backend into the first node of a cluster.")
-    parser = command("join", "Add a new node, which must be running with an empty data directory.", "HOST:PORT")
+    group.add("init", run, "Turn a stopped store with SQLite and the local backend into the first node of a cluster.")
+    parser = group.add("join", run, "Add a new node, which must be running with an empty data directory.", "HOST:PORT")
     parser.add_argument("node_address", metavar="HOST:PORT", help="the new node's cluster.advertise_addr")
-    parser = command("leave", "Move a node's blobs to the other nodes, and then remove it.", "NODE")
+    parser = group.add("leave", run, "Move a node's blobs to the other nodes, and then remove it.", "NODE")
     parser.add_argument("node", metavar="NODE", help="the node's id")
     parser.add_argument(
         "--reduce-redundancy",
@@ -32,15 +24,17 @@ def add_commands(group: argparse.ArgumentParser, add: Callable[..., argparse.Arg
         dest="reduces_redundancy",
         help="accept that the remaining nodes survive fewer failures",
     )
-    parser = command("replace", "Rebuild a node that has lost its data, or was restored from a snapshot.", "NODE")
+    parser = group.add(
+        "replace", run, "Rebuild a node that has lost its data, or was restored from a snapshot.", "NODE"
+    )
     parser.add_argument("node", metavar="NODE", help="the id of the node, which must be running again under this id")
     parser.add_argument(
         "--address", default="", dest="node_address", metavar="HOST:PORT", help="the node's address, if it has changed"
     )
-    command("move", "Continue at new addresses, after half of the nodes or more were started with new ones.")
-    parser = command("snapshot", "Make every node compact its Raft log. This is not a backup.")
+    group.add("move", run, "Continue at new addresses, after half of the nodes or more were started with new ones.")
+    parser = group.add("snapshot", run, "Make every node compact its Raft log. This is not a backup.")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
-    parser = command("recover", "Make the surviving node or disk the only voter, after most voters are lost.")
+    parser = group.add("recover", run, "Make the surviving node or disk the only voter, after most voters are lost.")
     parser.add_argument(
         "--accept-data-loss",
         action="store_true",

@@ -9,11 +9,11 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
-from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Invocation, with_command
+from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Commands, Invocation, with_command
 from bleepstore.config import ConfigError, all_settings, load_with_sources, minio, minio_data
 from bleepstore.config.kinds import Setting, nearest
 from bleepstore.config.sources import data_dir
@@ -39,8 +39,6 @@ SHORT_FLAGS = {
 
 
 _Parser = argparse.ArgumentParser
-_Add = Callable[..., _Parser]  # creates the parser of one command
-_Commands: TypeAlias = "argparse._SubParsersAction[_Parser]"
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -103,86 +101,6 @@ def server(invocation: Invocation) -> int:
     return run(with_directory_buckets(invocation.config), lambda: with_directory_buckets(reread()))
 
 
-def fsck(invocation: Invocation) -> int:
-    from bleepstore.cli import store
-
-    options = invocation.options
-    return store.fsck(
-        invocation.config,
-        verify_bytes=not options.quick,
-        adopts=options.adopt,
-        renews_checksums=options.renew_checksums,
-    )
-
-
-def sweep(invocation: Invocation) -> int:
-    from bleepstore.cli import store
-
-    return store.sweep(invocation.config, confirms_orphans=invocation.options.confirm_orphans)
-
-
-def scrub(invocation: Invocation) -> int:
-    from bleepstore.cli import scrub
-
-    return scrub.scrub(invocation)
-
-
-def disk(invocation: Invocation) -> int:
-    from bleepstore.cli import disk
-
-    return disk.COMMANDS[invocation.options.action](invocation)
-
-
-def tier(invocation: Invocation) -> int:
-    from bleepstore.cli import tier
-
-    return tier.run(invocation)
-
-
-def cluster(invocation: Invocation) -> int:
-    from bleepstore.cli import cluster
-
-    return cluster.run(invocation)
-
-
-def move_bucket(invocation: Invocation) -> int:
-    from bleepstore.cli import store
-
-    options = invocation.options
-    return store.move_bucket(invocation.config, options.bucket, options.backend, is_dry=options.dry_run)
-
-
-def move_prefix(invocation: Invocation) -> int:
-    from bleepstore.cli import store
-
-    options = invocation.options
-    return store.move_prefix(invocation.config, options.source, options.destination, overwrites=options.overwrite)
-
-
-def migrate(invocation: Invocation) -> int:
-    from bleepstore.cli.migrate import command
-
-    return command.migrate(invocation)
-
-
-def lifecycle_preview(invocation: Invocation) -> int:
-    from bleepstore.cli import lifecycle
-
-    return lifecycle.preview(invocation)
-
-
-def clock(invocation: Invocation) -> int:
-    from bleepstore.cli import clock
-
-    return clock.show(invocation.config, accepts=invocation.options.accept)
-
-
-def healthcheck(invocation: Invocation) -> int:
-    from bleepstore.cli import health
-
-    return health.healthcheck(invocation.config, is_live=invocation.options.live)
-
-
 def presign(invocation: Invocation) -> int:
     import time
 
@@ -239,117 +157,37 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
     would keep their parsers in memory.
     """
     settings, server_settings = _settings_parser(), _settings_parser(SHORT_FLAGS)
-    # A new setting could change the meaning of an abbreviated flag, hence allow_abbrev=False everywhere.
     parser = argparse.ArgumentParser("bleepstore", description="An S3-compatible object store.", allow_abbrev=False)
     parser.add_argument("--version", action="version", version=VERSION_LINE, help="print the version and exit")
-    commands = parser.add_subparsers(metavar="COMMAND", required=True)
-
-    def add(name: str, command: Command, text: str, to: _Commands = commands, prefix: str = "") -> _Parser:
-        # Write the usage line by hand. A generated one would list the flag of every setting and bury error messages.
-        usage = f"bleepstore {prefix}{name} [OPTION …]"
-        parent = server_settings if command in (serve, server) else settings
-        subparser = to.add_parser(name, help=text, description=text, parents=[parent], usage=usage, allow_abbrev=False)
-        subparser.set_defaults(command=command)
-        return subparser
-
+    commands = Commands(parser, settings)
+    add = partial(commands.add, settings=server_settings)
     add("serve", serve, "Run the server. Options without a command do the same.")
     _add_server(add("server", server, "Run the server with MinIO's command line: server DIR --address :9000."))
     if "serve" not in groups and "server" not in groups:
-        _add_storage_commands(commands, add, groups)
-        _add_data_commands(commands, add)
-        _add_tools(commands, add, groups)
+        from bleepstore.cli import options
+
+        options.add_store_commands(commands, groups)
+        options.add_healthcheck(commands)
+        options.add_presign(commands, presign)
+        _add_tools(commands, groups)
     return parser
 
 
-def _add_storage_commands(commands: _Commands, add: _Add, groups: Collection[str]) -> None:
-    from bleepstore.cli import options
-
-    options.fsck(
-        add(
-            "fsck", fsck, "Check that every object's data is intact and that no data is orphaned. Read-only by default."
-        )
-    )
-    options.sweep(
-        add("sweep", sweep, "Delete data that no object refers to. A running server does this automatically.")
-    )
-    add(
-        "scrub", scrub, "Verify the stored data, and repair it from other copies. Exits with 3 if data is lost."
-    ).add_argument("--json", action="store_true", help="print the result as JSON")
-    group = commands.add_parser("disk", help="Inspect and change the disks of the erasure backend.", allow_abbrev=False)
-    if "disk" in groups:
-        from bleepstore.cli import disk_options
-
-        disk_options.add_commands(group, partial(add, command=disk))
-    group = commands.add_parser("tier", help="Inspect, flush and rebuild the tiered backend.", allow_abbrev=False)
-    if "tier" in groups:
-        from bleepstore.cli import tier_options
-
-        tier_options.add_commands(group, partial(add, command=tier))
-    group = commands.add_parser("cluster", help="Inspect and change a cluster. Run on a node.", allow_abbrev=False)
-    if "cluster" in groups:
-        from bleepstore.cli import cluster_options
-
-        cluster_options.add_commands(group, partial(add, command=cluster))
-
-
-def _add_data_commands(commands: _Commands, add: _Add) -> None:
-    from bleepstore.cli import export_import, identity_key, options
-    from bleepstore.cli.backup import command as backup
-    from bleepstore.cli.migrate.options import add_options
-
-    options.move_bucket(
-        add("move-bucket", move_bucket, "Move a bucket's data to another backend while the bucket is in use.")
-    )
-    options.move_prefix(
-        add("mv", move_prefix, "Rename all objects under a prefix while the bucket is in use. No data is copied.")
-    )
-    rules = commands.add_parser("lifecycle", help="Inspect lifecycle rules.", allow_abbrev=False)
-    options.lifecycle_preview(
-        add(
-            "preview",
-            lifecycle_preview,
-            "List what a bucket's lifecycle rules will delete, and when. Changes nothing.",
-            rules.add_subparsers(metavar="COMMAND", required=True),
-            "lifecycle ",
-        )
-    )
-    options.clock(
-        add("clock", clock, "Compare the store's date, which governs object locks and expiry, with the wall clocks.")
-    )
-    backup.add_commands(add)
-    export_import.add_commands(add)
-    identity_key.add_command(add)
-    add_options(add("migrate", migrate, "Copy a running MinIO or another S3 service into a running BleepStore."))
-
-
-def _add_tools(commands: _Commands, add: _Add, groups: Collection[str]) -> None:
-    from bleepstore.cli import options
-
-    options.healthcheck(
-        add("healthcheck", healthcheck, "Check whether the configured server is ready. The exit code is 0 if it is.")
-    )
-    options.presign(
-        add("presign", presign, "Print a presigned URL, which lets anyone make the given request without credentials.")
-    )
-    group = commands.add_parser("config", help="Inspect the configuration.", allow_abbrev=False)
-    inner = group.add_subparsers(metavar="COMMAND", required=True)
-    add("check", config_check, "Check whether the server would start.", inner, "config ").add_argument(
+def _add_tools(commands: Commands, groups: Collection[str]) -> None:
+    group = commands.group("config", "Inspect the configuration.")
+    group.add("check", config_check, "Check whether the server would start.").add_argument(
         "--offline", action="store_true", help="check only the settings, not this machine or the stored data"
     )
-    add("show", config_show, "Print every setting and its source, with secrets masked.", inner, "config ")
-    group = commands.add_parser(
-        "admin", help="Administer a running server: users, keys, buckets, …", allow_abbrev=False
-    )
+    group.add("show", config_show, "Print every setting and its source, with secrets masked.")
+    group = commands.group("admin", "Administer a running server: users, keys, buckets, …")
     if "admin" in groups:
         from bleepstore.cli.admin import command as admin
 
-        admin.add_commands(group, add)
-    shells = commands.add_parser("completion", help="Print a shell completion script.", allow_abbrev=False)
+        admin.add_commands(group)
+    shells = commands.add_parser("completion", help="Print a shell completion script.")
     shells.add_argument("shell", choices=("bash", "zsh", "tcsh"), help="the shell to generate the script for")
     shells.set_defaults(prints=_completion)
-    commands.add_parser("version", help="Print the version.", allow_abbrev=False).set_defaults(
-        prints=lambda _: VERSION_LINE
-    )
+    commands.add_parser("version", help="Print the version.").set_defaults(prints=lambda _: VERSION_LINE)
 
 
 def _add_server(parser: _Parser) -> None:
@@ -385,9 +223,7 @@ def _settings_parser(explained: Collection[str] = (), usage: str | None = None) 
     """Return a parser with a flag for every setting. Its help shows only the settings in `explained`."""
     parser = argparse.ArgumentParser(usage=usage, add_help=False, allow_abbrev=False)
     parser.add_argument("--config", metavar="FILE", help="configuration file (YAML or TOML)")
-    parser.add_argument(
-        "--data-dir", dest="data_dir", metavar="DIR", help="data directory, for DIR/metadata.db and DIR/objects"
-    )
+    parser.add_argument("--data-dir", metavar="DIR", help="data directory, for DIR/metadata.db and DIR/objects")
     parser.add_argument(
         "--help-settings", action=_ExplainSettings, nargs=0, help="list all settings with their flags, and exit"
     )

@@ -7,19 +7,28 @@ import sys
 import tempfile
 from collections.abc import Callable
 from contextlib import ExitStack, closing
-from typing import TYPE_CHECKING
 
+from bleepstore import registry
+from bleepstore.backup.export.exporter import Exporter
+from bleepstore.backup.export.file_reader import ImportRefused, open_checked
+from bleepstore.backup.export.import_checks import blobs_in
+from bleepstore.backup.export.importer import Importer, Report, abandon, bucket_being_filled
+from bleepstore.backup.workers import BackupReport
+from bleepstore.cli import export_target
+from bleepstore.cli.exclusive import exclusive_use
+from bleepstore.cli.export_blobs import BlobFinder, report_missing
+from bleepstore.cli.failures import print_error
+from bleepstore.cli.invocation import Invocation
 from bleepstore.cli.progress import Display
+from bleepstore.cli.store import opened
 from bleepstore.config.kinds import ConfigError
-
-if TYPE_CHECKING:
-    import argparse
-
-    from bleepstore.backup.export.importer import Report
-    from bleepstore.cli.invocation import Invocation
-    from bleepstore.core.store import Store
-
-    Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
+from bleepstore.core.feed import status
+from bleepstore.core.import_state import require_finished
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import S3Error
+from bleepstore.events.queue import dead_letters
+from bleepstore.metadata import properties
+from bleepstore.server.locks import DataLocked
 
 ABANDONED = (
     "import: given up. The blobs of objects that were not imported are now orphans. This store's server will delete "
@@ -27,45 +36,7 @@ ABANDONED = (
 )
 
 
-def add_commands(add: Add) -> None:
-    parser = add("export", export, "Write all metadata to a file that any metadata engine can load.")
-    parser.usage = "bleepstore export [OPTION …] FILE"
-    parser.add_argument(
-        "file", metavar="FILE", help="file or pipe to write to, or - for standard output; an existing file is replaced"
-    )
-    parser.add_argument(
-        "--with-secrets",
-        action="store_true",
-        dest="has_secrets",
-        help="include users' secret keys and stored targets, encrypted as they are in the store",
-    )
-    parser.set_defaults(is_anonymous=True)
-    parser = add("import", import_, "Load metadata from a file written by `bleepstore export`. Stop all servers first.")
-    parser.usage = "bleepstore import [OPTION …] FILE"
-    source = parser.add_mutually_exclusive_group(required=True)
-    source.add_argument(
-        "file", metavar="FILE", nargs="?", help="file or pipe to read, optionally gzipped, or - for standard input"
-    )
-    source.add_argument(
-        "--abandon", action="store_true", help="abandon an unfinished import, keeping the data already loaded"
-    )
-    parser.add_argument(
-        "--replace",
-        action="store_true",
-        help="replace existing buckets and users with those in the file instead of skipping them",
-    )
-    parser.set_defaults(is_anonymous=True)
-
-
 def export(invocation: Invocation) -> int:
-    from bleepstore.backup.export.exporter import Exporter
-    from bleepstore.cli import export_target
-    from bleepstore.cli.failures import print_error
-    from bleepstore.cli.store import opened
-    from bleepstore.core.import_state import require_finished
-    from bleepstore.domain.errors import S3Error
-    from bleepstore.metadata import properties
-
     options, config = invocation.options, invocation.config
     is_stream = export_target.is_stream(options.file)
     path = os.path.realpath(options.file)  # keep a symbolic link, such as /dev/stdout, and replace its target
@@ -111,9 +82,6 @@ def export(invocation: Invocation) -> int:
 
 def _undelivered(store: Store) -> list[str]:
     """Describe the events that have not reached their targets."""
-    from bleepstore.core.feed import status
-    from bleepstore.events.queue import dead_letters
-
     metadata, found = store.metadata, []
     consumers = status.consumers(store) if metadata.lists_consumers and metadata.keeps_notes else []
     if names := [each.name for each in consumers if each.backlog]:
@@ -124,16 +92,6 @@ def _undelivered(store: Store) -> list[str]:
 
 
 def import_(invocation: Invocation) -> int:
-    from bleepstore import registry
-    from bleepstore.backup.export.file_reader import ImportRefused, open_checked
-    from bleepstore.backup.export.import_checks import blobs_in
-    from bleepstore.backup.export.importer import Importer, abandon, bucket_being_filled
-    from bleepstore.cli.exclusive import exclusive_use
-    from bleepstore.cli.export_blobs import BlobFinder, report_missing
-    from bleepstore.cli.failures import print_error
-    from bleepstore.domain.errors import S3Error
-    from bleepstore.server.locks import DataLocked
-
     options, config = invocation.options, invocation.config
     if config.metadata.engine == "memory":
         raise ConfigError("metadata.engine: memory keeps no data after the command, so nothing can be imported into it")
@@ -192,13 +150,4 @@ def _print(report: Report) -> None:
 
 
 def _progress_callback(display: Display, step: str) -> Callable[[float], object]:
-    from bleepstore.backup.workers import BackupReport
-
-    report = BackupReport()
-    report.begin(step)
-
-    def show(share: float) -> None:
-        report.share = share
-        display(report)
-
-    return show
+    return lambda share: display(BackupReport(step, share))

@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import http.client
 import sys
+from contextlib import closing
 from typing import TYPE_CHECKING
 
+from bleepstore.cli.endpoint import LOOPBACK_FOR_WILDCARD
 from bleepstore.util.tls_client import tls_context
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
 TIMEOUT_S = 4.0  # shorter than the usual timeout of a health check
-
-# A server that listens on all addresses is queried on the loopback address.
-_LOOPBACK_FOR_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104  # compared, not bound
 
 
 def healthcheck(config: Config, *, is_live: bool) -> int:
@@ -38,14 +37,11 @@ def healthcheck(config: Config, *, is_live: bool) -> int:
 
 
 def _get(config: Config, path: str, *, is_secure: bool) -> tuple[int, str]:
-    host = _LOOPBACK_FOR_WILDCARD.get(config.server.host, config.server.host)
-    connection = _connection(host, config.server.port, is_secure=is_secure)
-    try:
+    host = LOOPBACK_FOR_WILDCARD.get(config.server.host, config.server.host)
+    with closing(_connection(host, config.server.port, is_secure=is_secure)) as connection:
         connection.request("GET", path)
         response = connection.getresponse()
         return response.status, response.read(4_096).decode(errors="replace")
-    finally:
-        connection.close()
 
 
 def _connection(host: str, port: int, *, is_secure: bool) -> http.client.HTTPConnection:

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
-import argparse
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.bootstrap.store_factory import build_store
+from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import OK, Invocation
+from bleepstore.cli.terminal import printable_lines
 from bleepstore.config import ConfigError
-
-if TYPE_CHECKING:
-    from bleepstore.core.store import Store
+from bleepstore.core.iterate import bucket_names
+from bleepstore.core.store import Store
+from bleepstore.domain.config.names import REMOTE_TARGETS
+from bleepstore.domain.errors import S3Error
+from bleepstore.domain.identities import AccessKey
+from bleepstore.metadata import properties
+from bleepstore.server.locks import DataLock, DataLocked
 
 LOCK_WAIT_MS: Final = 10_000  # a server that is restarted again and again holds the lock during each attempt
-_HELP: Final = "Let the server start without the secret that encrypted the users' keys. Those keys stop working."
 _KEPT: Final = (
     "Objects, buckets, users and policies stay, and nothing is deleted. If you find the old secret, start once with it "
     "in auth.former_identity_key, and everything that you have not replaced works again."
@@ -26,19 +31,7 @@ _FOUND: Final = (
 )
 
 
-def add_command(add: Callable[..., argparse.ArgumentParser]) -> None:
-    add("reset-identity-key", reset, _HELP).add_argument(
-        "--dry-run", action="store_true", dest="dry_run", help="only show what would stop working"
-    )
-
-
 def reset(invocation: Invocation) -> int:
-    from bleepstore.bootstrap.store_factory import build_store
-    from bleepstore.cli.failures import print_error, reason_in
-    from bleepstore.cli.terminal import printable_lines
-    from bleepstore.domain.errors import S3Error
-    from bleepstore.server.locks import DataLock, DataLocked
-
     config, is_dry = invocation.config, invocation.options.dry_run
     if config.metadata.path and not os.path.exists(config.metadata.path):
         raise ConfigError(f"{config.metadata.path} does not exist; specify the data directory with --data-dir")
@@ -68,11 +61,6 @@ def reset(invocation: Invocation) -> int:
 
 
 def _losses(store: Store) -> Iterator[str]:
-    from bleepstore.core.iterate import bucket_names
-    from bleepstore.domain.config.names import REMOTE_TARGETS
-    from bleepstore.domain.identities import AccessKey
-    from bleepstore.metadata import properties
-
     yield "temporary credentials, and the console's logins and shared links"
     for key in store.identities().all(AccessKey):
         if not store.identities().key.can_unseal(key.sealed, key.name):

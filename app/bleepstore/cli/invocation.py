@@ -1,10 +1,11 @@
-"""Defines `Invocation`, which is passed to every command, and the commands' exit codes."""
+"""What all commands share: how they are added to the parser, the `Invocation` that they get, and their exit codes."""
 
 from __future__ import annotations
 
-import argparse
+from argparse import ArgumentParser, Namespace
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 from bleepstore.config import Config
 
@@ -19,13 +20,38 @@ class Invocation:
     The field `sources` records where the value of each setting came from.
     """
 
-    options: argparse.Namespace
+    options: Namespace
     config: Config
     sources: dict[str, str]
     reread: Callable[[], Config]  # reads the configuration again, with the same command line
 
 
 Command = Callable[[Invocation], int]
+
+
+class Commands:
+    """The subcommands of `parser`, which is called as `path`. Each gets the flags of the parser `settings`."""
+
+    def __init__(self, parser: ArgumentParser, settings: ArgumentParser, path: str = "bleepstore") -> None:
+        self.parser, self._settings, self._path = parser, settings, path
+        # A new setting could change the meaning of an abbreviated flag.
+        self.add_parser = partial(
+            parser.add_subparsers(metavar="COMMAND", required=True).add_parser, allow_abbrev=False
+        )
+
+    def add(
+        self, name: str, command: Command, text: str, arguments: str = "", settings: ArgumentParser | None = None
+    ) -> ArgumentParser:
+        """Add a command, which finds its name in `options.action`. `arguments` ends its usage line."""
+        # Write the usage line by hand. A generated one would list the flag of every setting and bury error messages.
+        usage = f"{self._path} {name} [OPTION …] {arguments}".rstrip()
+        parser = self.add_parser(name, help=text, description=text, parents=[settings or self._settings], usage=usage)
+        parser.set_defaults(command=command, action=name)
+        return parser
+
+    def group(self, name: str, text: str, description: str | None = None) -> Commands:
+        parser = self.add_parser(name, help=text, description=description)
+        return Commands(parser, self._settings, f"{self._path} {name}")
 
 
 def with_command(arguments: list[str]) -> list[str]:

@@ -1,79 +1,70 @@
-"""The options of the commands that have only a few. commands.py lists the commands."""
+"""The command lines of the commands other than the server."""
+
+# ruff: noqa: PLW0108 - the lambdas keep a command's module from being imported until the command runs
 
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from collections.abc import Collection
+from typing import TYPE_CHECKING
+
+from bleepstore.cli import cluster_options, disk_options, tier_options
+from bleepstore.cli.invocation import Command, Commands
+from bleepstore.cli.migrate import options as migrate_options
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.cli import clock, cluster, disk, export_import, health, identity_key, lifecycle, scrub, store, tier
+    from bleepstore.cli.backup import command as backup
+    from bleepstore.cli.migrate import command as migrate
+else:
+    backup = LazyModule("bleepstore.cli.backup.command")
+    clock = LazyModule("bleepstore.cli.clock")
+    cluster = LazyModule("bleepstore.cli.cluster")
+    disk = LazyModule("bleepstore.cli.disk")
+    export_import = LazyModule("bleepstore.cli.export_import")
+    health = LazyModule("bleepstore.cli.health")
+    identity_key = LazyModule("bleepstore.cli.identity_key")
+    lifecycle = LazyModule("bleepstore.cli.lifecycle")
+    migrate = LazyModule("bleepstore.cli.migrate.command")
+    scrub = LazyModule("bleepstore.cli.scrub")
+    store = LazyModule("bleepstore.cli.store")
+    tier = LazyModule("bleepstore.cli.tier")
 
 
-def fsck(parser: ArgumentParser) -> None:
-    parser.add_argument("--quick", action="store_true", help="check only that each blob exists and has the right size")
-    parser.add_argument(
-        "--adopt",
-        action="store_true",
-        help="first recover orphaned blobs as objects in the bucket lost-and-found",
-    )
-    parser.add_argument(
-        "--renew-checksums",
-        action="store_true",
-        help="first rewrite the checksums of a database that another program, such as sqlite3, has copied or "
-        "modified; the server must be stopped",
-    )
+def add_store_commands(commands: Commands, groups: Collection[str]) -> None:
+    _add_checks(commands)
+    group = commands.group("disk", "Inspect and change the disks of the erasure backend.")
+    if "disk" in groups:
+        disk_options.add_commands(group, lambda call: disk.COMMANDS[call.options.action](call))
+    group = commands.group("tier", "Inspect, flush and rebuild the tiered backend.")
+    if "tier" in groups:
+        tier_options.add_commands(group, lambda call: tier.run(call))
+    group = commands.group("cluster", "Inspect and change a cluster. Run on a node.")
+    if "cluster" in groups:
+        cluster_options.add_commands(group, lambda call: cluster.run(call))
+    _add_moves(commands)
+    _add_expiry(commands)
+    _add_backup(commands)
+    _add_export(commands)
+    text = "Let the server start without the secret that encrypted the users' keys. Those keys stop working."
+    parser = commands.add("reset-identity-key", lambda call: identity_key.reset(call), text)
+    parser.add_argument("--dry-run", action="store_true", help="only show what would stop working")
+    text = "Copy a running MinIO or another S3 service into a running BleepStore."
+    migrate_options.add_options(commands.add("migrate", lambda call: migrate.migrate(call), text, "SOURCE"))
 
 
-def sweep(parser: ArgumentParser) -> None:
-    parser.add_argument(
-        "--confirm-orphans",
-        action="store_true",
-        help="first resume deletes that were suspended because of too many orphans; those orphans are deleted "
-        "when their quarantine ends",
-    )
-
-
-def move_bucket(parser: ArgumentParser) -> None:
-    parser.usage = "bleepstore move-bucket [OPTION …] BUCKET BACKEND"
-    parser.add_argument("bucket", metavar="BUCKET")
-    parser.add_argument("backend", metavar="BACKEND", help="a name from storage.backends, or main for storage.backend")
-    parser.add_argument(
-        "--dry-run", action="store_true", dest="dry_run", help="show what would be moved, without moving it"
-    )
-
-
-def move_prefix(parser: ArgumentParser) -> None:
-    parser.usage = "bleepstore mv [OPTION …] s3://BUCKET/SOURCE/ s3://BUCKET/DESTINATION/"
-    parser.add_argument("source", metavar="SOURCE", help="the prefix to rename, as s3://BUCKET/PREFIX/")
-    parser.add_argument("destination", metavar="DESTINATION", help="the new prefix, in the same bucket")
-    parser.add_argument(
-        "--overwrite", action="store_true", help="replace existing objects at the destination instead of keeping both"
-    )
-
-
-def lifecycle_preview(parser: ArgumentParser) -> None:
-    parser.usage = "bleepstore lifecycle preview [OPTION …] BUCKET"
-    parser.add_argument("bucket", metavar="BUCKET")
-    parser.add_argument(
-        "--rules",
-        metavar="FILE",
-        help="preview these rules instead of the bucket's: XML, or JSON in the format of `aws s3api`",
-    )
-
-
-def clock(parser: ArgumentParser) -> None:
-    parser.add_argument(
-        "--accept",
-        action="store_true",
-        help="first set the store's date to this machine's clock; make sure that it is correct, because objects "
-        "that have expired by then are deleted",
-    )
-
-
-def healthcheck(parser: ArgumentParser) -> None:
+def add_healthcheck(commands: Commands) -> None:
+    text = "Check whether the configured server is ready. The exit code is 0 if it is."
+    parser = commands.add("healthcheck", lambda call: health.healthcheck(call.config, is_live=call.options.live), text)
     parser.add_argument("--live", action="store_true", help="only check whether the server is running")
     parser.set_defaults(is_anonymous=True, needs_no_data=True)
 
 
-def presign(parser: ArgumentParser) -> None:
+def add_presign(commands: Commands, run: Command) -> None:
+    text = "Print a presigned URL, which lets anyone make the given request without credentials."
+    parser = commands.add("presign", run, text, "METHOD BUCKET KEY")
     parser.set_defaults(needs_no_data=True)
-    parser.usage = "bleepstore presign [OPTION …] METHOD BUCKET KEY"
     parser.add_argument("method", metavar="METHOD", help="GET, PUT, HEAD, DELETE")
     parser.add_argument("bucket", metavar="BUCKET")
     parser.add_argument("key", metavar="KEY")
@@ -93,3 +84,154 @@ def presign(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--user", default="", metavar="NAME", help="user whose key signs the URL; default: the root user"
     )
+
+
+def _add_checks(commands: Commands) -> None:
+    text = "Check that every object's data is intact and that no data is orphaned. Read-only by default."
+    parser = commands.add("fsck", lambda call: store.fsck(call), text)
+    parser.add_argument("--quick", action="store_true", help="check only that each blob exists and has the right size")
+    parser.add_argument(
+        "--adopt",
+        action="store_true",
+        help="first recover orphaned blobs as objects in the bucket lost-and-found",
+    )
+    parser.add_argument(
+        "--renew-checksums",
+        action="store_true",
+        help="first rewrite the checksums of a database that another program, such as sqlite3, has copied or "
+        "modified; the server must be stopped",
+    )
+
+    text = "Delete data that no object refers to. A running server does this automatically."
+    parser = commands.add("sweep", lambda call: store.sweep(call), text)
+    parser.add_argument(
+        "--confirm-orphans",
+        action="store_true",
+        help="first resume deletes that were suspended because of too many orphans; those orphans are deleted "
+        "when their quarantine ends",
+    )
+
+    text = "Verify the stored data, and repair it from other copies. Exits with 3 if data is lost."
+    parser = commands.add("scrub", lambda call: scrub.scrub(call), text)
+    parser.add_argument("--json", action="store_true", help="print the result as JSON")
+
+
+def _add_moves(commands: Commands) -> None:
+    text = "Move a bucket's data to another backend while the bucket is in use."
+    parser = commands.add("move-bucket", lambda call: store.move_bucket(call), text, "BUCKET BACKEND")
+    parser.add_argument("bucket", metavar="BUCKET")
+    parser.add_argument("backend", metavar="BACKEND", help="a name from storage.backends, or main for storage.backend")
+    parser.add_argument("--dry-run", action="store_true", help="show what would be moved, without moving it")
+
+    text = "Rename all objects under a prefix while the bucket is in use. No data is copied."
+    parser = commands.add(
+        "mv", lambda call: store.move_prefix(call), text, "s3://BUCKET/SOURCE/ s3://BUCKET/DESTINATION/"
+    )
+    parser.add_argument("source", metavar="SOURCE", help="the prefix to rename, as s3://BUCKET/PREFIX/")
+    parser.add_argument("destination", metavar="DESTINATION", help="the new prefix, in the same bucket")
+    parser.add_argument(
+        "--overwrite", action="store_true", help="replace existing objects at the destination instead of keeping both"
+    )
+
+
+def _add_expiry(commands: Commands) -> None:
+    group = commands.group("lifecycle", "Inspect lifecycle rules.")
+    text = "List what a bucket's lifecycle rules will delete, and when. Changes nothing."
+    parser = group.add("preview", lambda call: lifecycle.preview(call), text, "BUCKET")
+    parser.add_argument("bucket", metavar="BUCKET")
+    parser.add_argument(
+        "--rules",
+        metavar="FILE",
+        help="preview these rules instead of the bucket's: XML, or JSON in the format of `aws s3api`",
+    )
+
+    text = "Compare the store's date, which governs object locks and expiry, with the wall clocks."
+    parser = commands.add("clock", lambda call: clock.show(call.config, accepts=call.options.accept), text)
+    parser.add_argument(
+        "--accept",
+        action="store_true",
+        help="first set the store's date to this machine's clock; make sure that it is correct, because objects "
+        "that have expired by then are deleted",
+    )
+
+
+def _add_backup(commands: Commands) -> None:
+    text = "Back up all data to a directory or an S3 bucket while the server runs."
+    parser = commands.add("backup", lambda call: backup.backup(call), text, "PLACE")
+    _add_repository_options(parser)
+    parser.add_argument(
+        "--list", action="store_true", dest="lists", help="list the snapshots in PLACE instead of backing up"
+    )
+    parser.add_argument(
+        "--keep", type=_positive, metavar="N", help="after the backup, remove all but the newest N snapshots"
+    )
+    parser.add_argument(
+        "--skip-damaged", action="store_true", dest="skips_damaged", help="skip objects that cannot be read"
+    )
+    parser.add_argument(
+        "--supersede",
+        action="store_true",
+        dest="supersedes",
+        help="back up even if this store is read-only, or older than the newest snapshot in PLACE",
+    )
+    text = "Restore a backup into an empty data directory, database or cluster."
+    parser = commands.add("restore", lambda call: backup.restore(call), text, "PLACE")
+    _add_repository_options(parser)
+    parser.add_argument("--snapshot", metavar="ID", help="snapshot to restore; default: the newest")
+    parser.add_argument("--verify", action="store_true", help="check that the backup is complete, without restoring it")
+    parser.add_argument(
+        "--skip-damaged",
+        action="store_true",
+        dest="skips_damaged",
+        help="restore the undamaged objects of a damaged backup",
+    )
+
+
+def _add_export(commands: Commands) -> None:
+    text = "Write all metadata to a file that any metadata engine can load."
+    parser = commands.add("export", lambda call: export_import.export(call), text, "FILE")
+    parser.add_argument(
+        "file", metavar="FILE", help="file or pipe to write to, or - for standard output; an existing file is replaced"
+    )
+    parser.add_argument(
+        "--with-secrets",
+        action="store_true",
+        dest="has_secrets",
+        help="include users' secret keys and stored targets, encrypted as they are in the store",
+    )
+    parser.set_defaults(is_anonymous=True)
+    text = "Load metadata from a file written by `bleepstore export`. Stop all servers first."
+    parser = commands.add("import", lambda call: export_import.import_(call), text, "FILE")
+    source = parser.add_mutually_exclusive_group(required=True)
+    source.add_argument(
+        "file", metavar="FILE", nargs="?", help="file or pipe to read, optionally gzipped, or - for standard input"
+    )
+    source.add_argument(
+        "--abandon", action="store_true", help="abandon an unfinished import, keeping the data already loaded"
+    )
+    parser.add_argument(
+        "--replace",
+        action="store_true",
+        help="replace existing buckets and users with those in the file instead of skipping them",
+    )
+    parser.set_defaults(is_anonymous=True)
+
+
+def _add_repository_options(parser: ArgumentParser) -> None:
+    parser.add_argument("repository", metavar="PLACE", help="the backup repository: a directory, or s3://bucket/prefix")
+    parser.add_argument(
+        "--endpoint-url", default="", metavar="URL", help="URL of an S3-compatible service other than AWS"
+    )
+    parser.add_argument(
+        "--metadata-only", action="store_true", help="skip object data, which must be protected by other means"
+    )
+    parser.add_argument("--scratch", metavar="DIR", help="directory for a temporary copy of the metadata")
+    # Neither command checks signatures, and the machine that restores a backup may have no keys configured yet.
+    parser.set_defaults(is_anonymous=True)
+
+
+def _positive(text: str) -> int:
+    number = int(text)
+    if number < 1:
+        raise ValueError
+    return number

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from bleepstore.bootstrap.store_factory import build_store, check_tiered
 from bleepstore.cli.failures import print_error, reason_in
+from bleepstore.cli.invocation import Invocation
 from bleepstore.cli.suspend import deferring_suspend
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths import METADATA_PATHS
@@ -47,24 +48,25 @@ class Progress:
             print(f"… {_counts(report)}", file=sys.stderr, flush=True)
 
 
-def fsck(config: Config, *, verify_bytes: bool, adopts: bool = False, renews_checksums: bool = False) -> int:
+def fsck(invocation: Invocation) -> int:
     """Check the store for inconsistencies. Return 0 if there are no problems, otherwise 1.
 
     Two optional steps run before the check:
 
-     * If `renews_checksums` is true, the database's page checksums are rewritten. This is needed after another program
+     * With --renew-checksums, the database's page checksums are rewritten. This is needed after another program
        has written to the database.
-     * If `adopts` is true, orphans (blobs that have no metadata) are recovered as objects in the lost-and-found bucket.
+     * With --adopt, orphans (blobs that have no metadata) are recovered as objects in the lost-and-found bucket.
     """
     from bleepstore.core.maintenance.fsck import fsck as run
 
-    if renews_checksums and not _renew_checksums(config):
+    config, options = invocation.config, invocation.options
+    if options.renew_checksums and not _renew_checksums(config):
         return 1
     with opened(config) as store:
-        if adopts and not _adopt(config, store):
+        if options.adopt and not _adopt(config, store):
             return 1
         try:
-            report = run(store, Progress(), verify_bytes=verify_bytes)
+            report = run(store, Progress(), verify_bytes=not options.quick)
         except S3Error as error:
             return print_error(error)
     for finding in report.findings:
@@ -112,19 +114,19 @@ def _adopt(config: Config, store: Store) -> bool:
     return True
 
 
-def sweep(config: Config, *, confirms_orphans: bool = False) -> int:
+def sweep(invocation: Invocation) -> int:
     """Run the sweep (garbage collection) once. Return 0 if it completed, or 1 if an error prevented part of it.
 
     As a precaution, the deletion of orphans (blobs that have no metadata) is suspended when too many appear at once. If
-    `confirms_orphans` is true, the operator has confirmed that they may be deleted, so the suspension is lifted first.
+    --confirm-orphans is given, the operator has confirmed that they may be deleted, so the suspension is lifted first.
     """
     from bleepstore.core.gc.quarantine import confirm
     from bleepstore.core.gc.sweep import Sweeper
 
-    with opened(config) as store:
+    with opened(invocation.config) as store:
         sweeper = Sweeper(store, f"command-{os.getpid()}")
         try:
-            if confirms_orphans:
+            if invocation.options.confirm_orphans:
                 print(f"sweep --confirm-orphans: confirmed {confirm(store)}")
             sweeper.run_once(Progress())
         except S3Error as error:
@@ -135,7 +137,7 @@ def sweep(config: Config, *, confirms_orphans: bool = False) -> int:
     return 0
 
 
-def move_bucket(config: Config, bucket: str, backend: str, *, is_dry: bool) -> int:
+def move_bucket(invocation: Invocation) -> int:
     """Move a bucket's blobs to another backend.
 
     Return 0 if all blobs were moved. Return 1 if any were left behind, because they are damaged or a backend is
@@ -143,7 +145,8 @@ def move_bucket(config: Config, bucket: str, backend: str, *, is_dry: bool) -> i
     """
     from bleepstore.core.maintenance.move_bucket import Mover
 
-    with opened(config) as store:
+    bucket, backend, is_dry = invocation.options.bucket, invocation.options.backend, invocation.options.dry_run
+    with opened(invocation.config) as store:
         _check_move(store, backend)
         mover = Mover(store, bucket, backend, is_dry=is_dry)
         try:
@@ -160,7 +163,7 @@ def move_bucket(config: Config, bucket: str, backend: str, *, is_dry: bool) -> i
     return 1 if mover.report.wrong else 0
 
 
-def move_prefix(config: Config, source: str, target: str, *, overwrites: bool) -> int:
+def move_prefix(invocation: Invocation) -> int:
     """Rename all objects under a prefix. Raises: ConfigError.
 
     Return 0 on success, or 1 if an object kept its old key or an error stopped the command.
@@ -168,13 +171,14 @@ def move_prefix(config: Config, source: str, target: str, *, overwrites: bool) -
     from bleepstore.bootstrap.store_factory import root
     from bleepstore.core.objects.rename_prefix import PrefixRenamer
 
+    config, source, target = invocation.config, invocation.options.source, invocation.options.destination
     (bucket, old), (other, new) = _location(source), _location(target)
     if bucket != other:
         raise ConfigError(f"{source} and {target} are in different buckets; mv renames objects within one")
     with opened(config) as store:
         renamer = None
         try:
-            renamer = PrefixRenamer(store, bucket, old, new, root(config).id, overwrites=overwrites)
+            renamer = PrefixRenamer(store, bucket, old, new, root(config).id, overwrites=invocation.options.overwrite)
             renamer.run(Progress())
         except S3Error as error:
             print_error(error, bucket)

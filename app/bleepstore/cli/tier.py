@@ -17,6 +17,7 @@ from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.store import opened
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.ownership.monitor import OwnershipMonitor
+from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import InternalError, S3Error, ServiceUnavailable
 from bleepstore.metadata.sqlite import commit_log
 from bleepstore.metadata.sqlite.migrate import migrate
@@ -28,7 +29,7 @@ from bleepstore.tiering.audit import audit_blobs, count_missing
 from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.cold import reason_of
 from bleepstore.tiering.compactor import Compactor
-from bleepstore.tiering.history import Gap, exact_time, route
+from bleepstore.tiering.history import Gap, route
 from bleepstore.tiering.log import Blob, CommitLog
 from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.status import read_status

@@ -3,36 +3,32 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable
 from datetime import datetime
 
+from bleepstore.cli.invocation import Command, Commands
 
-def add_commands(group: argparse.ArgumentParser, add: Callable[..., argparse.ArgumentParser]) -> None:
-    """Add the subcommands to the parser `group`. The callback `add` creates the parser for one of them."""
-    to = group.add_subparsers(metavar="COMMAND", required=True)
 
-    def command(action: str, text: str) -> argparse.ArgumentParser:
-        parser = add(action, text=text, to=to, prefix="tier ")
-        parser.set_defaults(action=action, is_anonymous=True)
-        return parser
-
-    parser = command("status", "Show how far the cold tier is behind. The exit code is 0 if all is well.")
+def add_commands(group: Commands, run: Command) -> None:
+    group.parser.set_defaults(is_anonymous=True)
+    parser = group.add("status", run, "Show how far the cold tier is behind. The exit code is 0 if all is well.")
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
-    parser = command("flush", "Wait until the cold tier has every write so far. Works with or without a server.")
+    parser = group.add("flush", run, "Wait until the cold tier has every write so far. Works with or without a server.")
     parser.add_argument(
         "--timeout", type=float, default=600, metavar="SECONDS", help="start no attempt after this time; default: 600"
     )
     parser.add_argument(
         "--checkpoint", action="store_true", help="then take a checkpoint, and do the cold tier's other maintenance"
     )
-    parser = command("rebuild", "Recreate the store in an empty data directory, from the cold tier alone.")
+    parser = group.add("rebuild", run, "Recreate the store in an empty data directory, from the cold tier alone.")
     parser.add_argument(
         "--time", type=_time_ms, metavar="TIME", help="rebuild an earlier state, such as 2026-03-01T14:30:00Z"
     )
     parser.add_argument(
         "--read-only", action="store_true", help="make a copy that leaves the cold tier to the server that uses it"
     )
-    parser = command("detach", "Copy all data to the local disk, and turn the store into one of the local backend.")
+    parser = group.add(
+        "detach", run, "Copy all data to the local disk, and turn the store into one of the local backend."
+    )
     parser.add_argument("--skip-damaged", action="store_true", help="give up the blobs that the cold tier lacks")
 
 

@@ -32,6 +32,11 @@ def iso_date(moment_ms: int) -> str:
     return iso_dates((moment_ms,))[0]
 
 
+def exact_time(moment_ms: int) -> str:
+    """Format a time as ISO 8601, with its milliseconds: "2026-02-22T12:00:00.123Z"."""
+    return f"{iso_date(moment_ms)[:-4]}{moment_ms % 1_000:03}Z"
+
+
 def iso_dates(moments_ms: Iterable[int]) -> list[str]:
     """Format many timestamps as ISO 8601 dates, with the same results as `iso_date()`.
 

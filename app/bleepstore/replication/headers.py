@@ -64,11 +64,6 @@ def of_lock(lock: Lock | None) -> Headers:
     return headers
 
 
-def exact_date(moment_ms: int) -> str:
-    """Format a time as RFC 3339, with its milliseconds."""
-    return f"{iso_date(moment_ms)[:19]}.{moment_ms % 1000:03d}Z"
-
-
 def _of_encryption(version: Version, rule: Rule) -> Headers:
     encryption = version.encryption
     if encryption is None:

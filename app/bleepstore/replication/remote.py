@@ -15,7 +15,7 @@ from bleepstore.auth.canonical import encode_path
 from bleepstore.core.store import Store
 from bleepstore.domain import digests, object_lock
 from bleepstore.domain.config.replication import Rule
-from bleepstore.domain.dates import parse_date
+from bleepstore.domain.dates import exact_time, parse_date
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import NoSuchUpload, S3Error
 from bleepstore.domain.object_lock import Lock
@@ -175,7 +175,7 @@ class BleepStoreBucket(RemoteBucket):
             send_marker(self._client, version.key, version.version_id, version.modified_ms)
             return ""
         query = [("versionId", version.version_id)]
-        time = "x-minio-source-mtime", headers.exact_date(version.modified_ms)
+        time = "x-minio-source-mtime", exact_time(version.modified_ms)
         first = REPLICA + headers.of_object(version, rule, version.lock)
         if version.content.manifest is not None and version.checksum is not None:
             first.append(("x-amz-checksum-algorithm", version.checksum.algorithm))
@@ -198,10 +198,10 @@ class BleepStoreBucket(RemoteBucket):
         return [(digests.header_name(checksum.algorithm), checksum.value)]
 
 
-def send_marker(client: Client, key: str, version_id: str, modified_ms: int) -> None:
+def send_marker(client: Client, key: str, version_id: str, modified_ms: int, conditions: Pairs = ()) -> None:
     """Store the replica of a delete marker."""
-    marker = [("x-minio-source-mtime", headers.exact_date(modified_ms)), ("x-minio-source-deletemarker", "true")]
-    client.request("DELETE", key, [("versionId", version_id)], [*REPLICA, *marker])
+    marker = [("x-minio-source-mtime", exact_time(modified_ms)), ("x-minio-source-deletemarker", "true")]
+    client.request("DELETE", key, [("versionId", version_id)], [*REPLICA, *marker, *conditions])
 
 
 def completion(parts: dict[int, Response], algorithm: str | None) -> bytes:

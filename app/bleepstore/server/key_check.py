@@ -7,7 +7,7 @@ of stored users. `server.state_file` is rehearsed in the same process.
 from __future__ import annotations
 
 import os
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.bootstrap.store_factory import build_store, check_master_keys, check_state_file
@@ -52,15 +52,13 @@ def _check(config: Config, has_new_keys: bool) -> str:
     store = build_store(config)
     try:
         store.metadata.open()
-        try:
+        with closing(store.metadata):
             if store.metadata.keeps_identities:
                 store.identities().key.require_decryptable()
             if has_new_keys:
                 # Keep the check short: the master cannot replace workers while it waits for the result.
                 check_master_keys(config, store, may_read_all=False)
             check_state_file(config, store)
-        finally:
-            store.metadata.close()
     except (IdentityKeyUnknown, ConfigError) as error:
         return str(error)
     except MetadataUnavailable as error:

@@ -11,6 +11,7 @@ import os
 import sys
 import time
 from collections.abc import Iterator, Mapping
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap.store_factory import (
@@ -70,7 +71,7 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
             rebuild_if_missing(tier.cold, config.metadata.path, _print)
     _migrate(store.metadata, master_pid)
     store.metadata.open()
-    try:
+    with closing(store.metadata):
         require_finished(store.metadata)
         check_tiered(config, store)
         if store.metadata.is_remote:
@@ -96,14 +97,10 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
         main = store.storage.members()[MAIN]
         if main.cleans_at_start and MAIN not in unavailable:
             main.open()
-            try:
+            with closing(main):
                 main.clean_up()
-            finally:
-                main.close()
         if config.server.default_buckets and store.metadata.shared:
             ensure_default_buckets(config, store)
-    finally:
-        store.metadata.close()
 
 
 def backend_warnings(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[str]:

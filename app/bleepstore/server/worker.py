@@ -12,6 +12,7 @@ import logging
 import os
 import sys
 import traceback
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from itertools import zip_longest
@@ -96,7 +97,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         runtime.enable_gevent()
         self._lock = self._share_data()
         super().load_wsgi()
-        _open(self.wsgi)
+        if (lifecycle := getattr(self.wsgi, "lifecycle", None)) is not None:
+            lifecycle.open()
         gc.collect()
         gc.freeze()
         gc.set_threshold(YOUNG_OBJECTS_MAX, *gc.get_threshold()[1:])
@@ -268,13 +270,6 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         _exit(1)
 
 
-def _open(application: Any) -> None:
-    """Open the application's metadata engine and storage backends, if it has any. Call this after the fork."""
-    lifecycle = getattr(application, "lifecycle", None)
-    if lifecycle is not None:
-        lifecycle.open()
-
-
 def _lifecycle_of(application: object) -> Lifecycle | None:
     """Return the application's `lifecycle` attribute, or None for a plain WSGI application that has none.
 
@@ -296,10 +291,8 @@ def _exit(status: int) -> NoReturn:
     This is safe because the server is crash-only: it never relies on a clean shutdown.
     """
     for stream in (sys.stdout, sys.stderr):
-        try:
+        with suppress(OSError, ValueError):
             stream.flush()
-        except (OSError, ValueError):
-            pass
     os._exit(status)
 
 

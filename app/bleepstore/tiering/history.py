@@ -17,9 +17,9 @@ import re
 import struct
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
+from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.tiering.log import Commit
 
@@ -69,11 +69,6 @@ def parse_name(name: str) -> LogFile | None:
         return None
     last, first, last_ms, first_ms, size_bytes = map(int, found.group(2, 3, 4, 5, 6))
     return LogFile(found[1], last, first, last_ms, first_ms, size_bytes, found[7], found[8])
-
-
-def exact_time(moment_ms: int) -> str:
-    """Format a time so that `tier rebuild --time` selects exactly its state."""
-    return f"{datetime.fromtimestamp(moment_ms // 1_000, UTC):%Y-%m-%dT%H:%M:%S}.{moment_ms % 1_000:03}Z"
 
 
 def encode(commits: Iterable[Commit]) -> bytes:

@@ -13,11 +13,12 @@ import apsw
 
 from bleepstore.backup.blob_copy import Damaged
 from bleepstore.backup.restore import restored_notes
+from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable
 from bleepstore.metadata.sqlite import checksums, snapshot
 from bleepstore.metadata.system_property import Transfer
 from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier, reason_of, rereading
-from bleepstore.tiering.history import CHECKPOINT, SEGMENT, Gap, LogFile, Replay, exact_time, route
+from bleepstore.tiering.history import CHECKPOINT, SEGMENT, Gap, LogFile, Replay, route
 from bleepstore.tiering.log import Commit
 from bleepstore.tiering.ownership import READ_ONLY, read_marker, takeover_token
 from bleepstore.tiering.timelines import followed

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 from typing import Final
@@ -27,29 +26,19 @@ from bleepstore.cli.admin.common import (
 )
 from bleepstore.cli.admin.events import add_events
 from bleepstore.cli.admin.replication import add_replication
-from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
+from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.cli.terminal import printable_lines
 from bleepstore.config.display import Shown
 
 _BUCKET_COLUMNS: Final = ("name", "owner", "objects", "size_bytes", "max_bytes", "versioning", "created")
 
 
-def add_commands(commands: argparse.ArgumentParser, add: Callable[..., argparse.ArgumentParser]) -> None:
-    """Add the subcommands of `bleepstore admin` to the argument parser `commands`.
-
-    The callback `add` creates the parser for one subcommand.
-    """
-    to = commands.add_subparsers(metavar="COMMAND", required=True)
-
+def add_commands(commands: Commands) -> None:
     def group(name: str = "", text: str = "") -> Add:
-        inner, prefix = to, "admin "
-        if name:
-            parser = to.add_parser(name, help=text, description=text, allow_abbrev=False)
-            inner, prefix = parser.add_subparsers(metavar="COMMAND", required=True), f"admin {name} "
+        inner = commands.group(name, text, description=text) if name else commands
 
         def add_to_group(name: str, action: Action, text: str, arguments: str = "") -> argparse.ArgumentParser:
-            parser = add(name, partial(_run, action), text, inner, prefix)
-            parser.usage = f"bleepstore {prefix}{name} [OPTION …] {arguments}".rstrip()
+            parser = inner.add(name, partial(_run, action), text, arguments)
             _add_options(parser)
             return parser
 
@@ -77,7 +66,6 @@ def _add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--cert-file",
         default="",
-        dest="cert_file",
         metavar="FILE",
         help="the certificate of the server or of its CA, if the system does not trust that CA",
     )

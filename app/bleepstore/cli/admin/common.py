@@ -50,9 +50,7 @@ def add_quota(add: Add, kind: str, what: str, argument: str = "NAME") -> None:
     parser.add_argument(
         "--max-size", type=_size, dest="max_bytes", metavar="SIZE", help="maximum size, such as 10GiB, or none"
     )
-    parser.add_argument(
-        "--max-objects", type=_count, dest="max_objects", metavar="N", help="maximum number of objects, or none"
-    )
+    parser.add_argument("--max-objects", type=_count, metavar="N", help="maximum number of objects, or none")
 
 
 def _quota(kind: str, client: AdminClient, options: Options) -> None:

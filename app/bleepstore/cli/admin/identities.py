@@ -85,16 +85,13 @@ def add_keys(add: Add) -> None:
         "create", _create_key, "Create an access key and print its secret key, which is shown only once.", "USER"
     )
     parser.add_argument("user", metavar="USER", help="the user who owns the key")
-    parser.add_argument("--access-key", dest="access_key", metavar="ID", help="the access key ID; default: random")
+    parser.add_argument("--access-key", metavar="ID", help="the access key ID; default: random")
     _add_key_options(parser)
     named(add("show", partial(show, "credentials"), "Show an access key, without its secret.", "KEY"), "KEY")
     parser = named(add("change", _change_key, "Change an access key.", "KEY"), "KEY")
     _add_key_options(parser)
     parser.add_argument(
-        "--no-policy",
-        action="store_true",
-        dest="no_policy",
-        help="remove the key's policy and any policies that it inherited",
+        "--no-policy", action="store_true", help="remove the key's policy and any policies that it inherited"
     )
     named(add("remove", partial(remove, "credentials"), "Remove an access key.", "KEY"), "KEY")
     add_enable_disable(add, "credentials", "an access key", "KEY")
@@ -111,10 +108,7 @@ def _add_key_options(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--label", metavar="TEXT", help="a human-readable name for the key")
     parser.add_argument(
-        "--secret-stdin",
-        action="store_true",
-        dest="secret_stdin",
-        help="read the secret key from the first line of standard input",
+        "--secret-stdin", action="store_true", help="read the secret key from the first line of standard input"
     )
 
 

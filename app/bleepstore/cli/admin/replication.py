@@ -22,13 +22,10 @@ def add_replication(add: Add) -> None:
     parser.add_argument(
         "--target-key",
         required=True,
-        dest="target_key",
         metavar="ACCESS_KEY",
         help="the access key for the remote bucket; its secret key is read from standard input",
     )
-    parser.add_argument(
-        "--target-region", dest="target_region", metavar="REGION", help="default: the region that the service names"
-    )
+    parser.add_argument("--target-region", metavar="REGION", help="default: the region that the service names")
     parser.add_argument("--replaces", metavar="ARN", help="the target whose service has moved to this URL")
     named(add("targets", _list_targets, "List a bucket's remote targets.", "BUCKET"), "BUCKET")
     parser = named(add("remove-target", _remove_target, "Remove a remote target.", "BUCKET ARN"), "BUCKET")

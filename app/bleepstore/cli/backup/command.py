@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import logging
 import os
 import sys
@@ -9,77 +10,38 @@ import tempfile
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
+from bleepstore import registry
+from bleepstore.backup import format as backup_format
+from bleepstore.backup.create import Backup
+from bleepstore.backup.format import Manifest
+from bleepstore.backup.prune import Pruned, prune
+from bleepstore.backup.repository import BackupError, RepositoryError
+from bleepstore.backup.restore import Restore, SnapshotReader, find
+from bleepstore.backup.workers import BackupReport
+from bleepstore.cli.backup import engines
+from bleepstore.cli.backup.repo_factory import (
+    locked_for_reading,
+    open_repository,
+    reject_data_directory,
+    reject_own_bucket,
+    require_room,
+    scratch,
+)
+from bleepstore.cli.exclusive import exclusive_use
+from bleepstore.cli.failures import print_error
+from bleepstore.cli.invocation import Invocation
 from bleepstore.cli.progress import Display
+from bleepstore.cli.store import opened
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
+from bleepstore.domain.errors import S3Error
+from bleepstore.server.locks import DataLocked
+from bleepstore.server.recovery import run_recovery
 from bleepstore.util.sizes import decimal_size
-
-if TYPE_CHECKING:
-    import argparse
-
-    from bleepstore.backup.format import Manifest
-    from bleepstore.backup.prune import Pruned
-    from bleepstore.backup.workers import BackupReport
-    from bleepstore.cli.invocation import Invocation
-    from bleepstore.config import Config
-
-    Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
 
 NICE = 10  # lowers the CPU priority, so that a server on this machine takes precedence
 RESTORE_STATE_FILE = "restore.json"  # see backup/restore_marker.py
-
-
-def add_commands(add: Add) -> None:
-    parser = add("backup", backup, "Back up all data to a directory or an S3 bucket while the server runs.")
-    parser.usage = "bleepstore backup [OPTION …] PLACE"
-    _add_repository_options(parser)
-    parser.add_argument(
-        "--list", action="store_true", dest="lists", help="list the snapshots in PLACE instead of backing up"
-    )
-    parser.add_argument(
-        "--keep", type=_positive, metavar="N", help="after the backup, remove all but the newest N snapshots"
-    )
-    parser.add_argument(
-        "--skip-damaged", action="store_true", dest="skips_damaged", help="skip objects that cannot be read"
-    )
-    parser.add_argument(
-        "--supersede",
-        action="store_true",
-        dest="supersedes",
-        help="back up even if this store is read-only, or older than the newest snapshot in PLACE",
-    )
-    parser = add("restore", restore, "Restore a backup into an empty data directory, database or cluster.")
-    parser.usage = "bleepstore restore [OPTION …] PLACE"
-    _add_repository_options(parser)
-    parser.add_argument("--snapshot", metavar="ID", help="snapshot to restore; default: the newest")
-    parser.add_argument("--verify", action="store_true", help="check that the backup is complete, without restoring it")
-    parser.add_argument(
-        "--skip-damaged",
-        action="store_true",
-        dest="skips_damaged",
-        help="restore the undamaged objects of a damaged backup",
-    )
-
-
-def _add_repository_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("repository", metavar="PLACE", help="the backup repository: a directory, or s3://bucket/prefix")
-    parser.add_argument(
-        "--endpoint-url",
-        default="",
-        dest="endpoint_url",
-        metavar="URL",
-        help="URL of an S3-compatible service other than AWS",
-    )
-    parser.add_argument(
-        "--metadata-only",
-        action="store_true",
-        dest="metadata_only",
-        help="skip object data, which must be protected by other means",
-    )
-    parser.add_argument("--scratch", metavar="DIR", help="directory for a temporary copy of the metadata")
-    # Neither command checks signatures, and the machine that restores a backup may have no keys configured yet.
-    parser.set_defaults(is_anonymous=True)
 
 
 def backup(invocation: Invocation) -> int:
@@ -88,9 +50,7 @@ def backup(invocation: Invocation) -> int:
     With --list, return 0 if there are snapshots and 1 if there are none.
     """
     options, config = invocation.options, invocation.config
-    if options.lists:
-        return _run_and_report(lambda: _list(options))
-    return _run_and_report(lambda: _back_up(options, config))
+    return _run_and_report(lambda: _list(options) if options.lists else _back_up(options, config))
 
 
 def restore(invocation: Invocation) -> int:
@@ -106,13 +66,6 @@ def restore(invocation: Invocation) -> int:
 
 
 def _back_up(options: argparse.Namespace, config: Config) -> int:
-    from bleepstore.backup.create import Backup
-    from bleepstore.backup.prune import prune
-    from bleepstore.backup.repository import RepositoryError
-    from bleepstore.cli.backup import engines
-    from bleepstore.cli.backup.repo_factory import open_repository, reject_data_directory, reject_own_bucket, scratch
-    from bleepstore.cli.store import opened
-
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
         reject_data_directory(options.repository, config)
@@ -156,10 +109,6 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
 
 
 def _list(options: argparse.Namespace) -> int:
-    from bleepstore.backup import format as backup_format
-    from bleepstore.backup.repository import BackupError
-    from bleepstore.cli.backup.repo_factory import open_repository
-
     with open_repository(options.repository, options.endpoint_url, makes=False) as target:
         snapshots = backup_format.complete(backup_format.snapshot_files(target))
         for snapshot in snapshots:
@@ -173,11 +122,6 @@ def _list(options: argparse.Namespace) -> int:
 
 
 def _verify(options: argparse.Namespace, config: Config) -> int:
-    from bleepstore import registry
-    from bleepstore.backup.restore import SnapshotReader, find
-    from bleepstore.cli.backup import engines
-    from bleepstore.cli.backup.repo_factory import locked_for_reading, open_repository, require_room
-
     with ExitStack() as stack:
         display = stack.enter_context(Display())
         target = stack.enter_context(open_repository(options.repository, options.endpoint_url, makes=False))
@@ -200,14 +144,6 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
 
 
 def _restore(options: argparse.Namespace, config: Config) -> int:
-    from bleepstore import registry
-    from bleepstore.backup.restore import Restore, find
-    from bleepstore.backup.workers import BackupReport
-    from bleepstore.cli.backup import engines
-    from bleepstore.cli.backup.repo_factory import locked_for_reading, open_repository
-    from bleepstore.cli.exclusive import exclusive_use
-    from bleepstore.server.recovery import run_recovery
-
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     directory = config.data_dir or "."
     if config.metadata.engine == "memory":
@@ -262,11 +198,6 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
 
 def _run_and_report(work: Callable[[], int]) -> int:
     """Return the result of `work`. If it fails, print the reason and return 1."""
-    from bleepstore.backup.repository import BackupError
-    from bleepstore.cli.failures import print_error
-    from bleepstore.domain.errors import S3Error
-    from bleepstore.server.locks import DataLocked
-
     try:
         return work()
     except (BackupError, DataLocked, OSError, S3Error) as error:
@@ -278,8 +209,6 @@ def _require_no_metadata(config: Config) -> None:
 
     This runs first, so that the restore does not fail after hours of copying.
     """
-    from bleepstore.backup.repository import BackupError
-
     path = config.metadata.path
     if path and os.path.lexists(path):
         raise BackupError(
@@ -289,7 +218,6 @@ def _require_no_metadata(config: Config) -> None:
 
 
 def _require_own_cold_tier(config: Config, manifest: Manifest, *, writes: bool) -> None:
-    from bleepstore.backup.repository import BackupError
     from bleepstore.tiering.backend import TieredStorage
     from bleepstore.tiering.ownership import read_marker
 
@@ -329,10 +257,3 @@ def _removed(pruned: Pruned) -> str:
 def _show(problems: list[str]) -> None:
     for problem in problems:
         print(problem if problem.isprintable() else ascii(problem), file=sys.stderr)
-
-
-def _positive(text: str) -> int:
-    number = int(text)
-    if number < 1:
-        raise ValueError
-    return number

@@ -6,7 +6,7 @@ import os
 import secrets
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.backup.repo_lock import RepositoryLock
@@ -49,10 +49,8 @@ def open_repository(repository: str, endpoint_url: str, *, makes: bool) -> Itera
         from bleepstore.cli.backup.repo_folder import DirectoryRepository
 
         target = DirectoryRepository(repository, makes=makes)
-    try:
+    with closing(target):
         yield target
-    finally:
-        target.close()
 
 
 @contextmanager

@@ -74,12 +74,8 @@ class DirectoryRepository(Repository):
         return self._chunks(name, file)
 
     def _chunks(self, name: str, file: int) -> Iterator[bytes]:
-        with open(file, "rb", buffering=0) as opened:
-            while True:
-                with self._translating_errors(name):
-                    chunk = opened.read(READ_BYTES)
-                if not chunk:
-                    return
+        with open(file, "rb", buffering=0) as opened, self._translating_errors(name):
+            while chunk := opened.read(READ_BYTES):
                 yield chunk
 
     def list(self, prefix: str) -> Iterator[Entry]:

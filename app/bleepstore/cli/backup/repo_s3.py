@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, suppress
 from typing import Final, NoReturn
 
 from bleepstore.backup import format as backup_format
@@ -55,15 +55,9 @@ class S3Repository(Repository):
         return self._chunks(name, body)
 
     def _chunks(self, name: str, body: RemoteBody) -> Iterator[bytes]:
-        try:
-            while True:
-                with self._translating_errors(name):
-                    chunk = next(body, b"")
-                if not chunk:
-                    return
+        with closing(body), self._translating_errors(name):
+            while chunk := next(body, b""):
                 yield chunk
-        finally:
-            body.close()
 
     def list(self, prefix: str) -> Iterator[Entry]:
         cursor: str | None = None
@@ -78,11 +72,8 @@ class S3Repository(Repository):
         raise RepositoryError(f"{self.location}: the listing of {prefix} has no end")
 
     def delete(self, name: str) -> None:
-        with self._translating_errors(name):
-            try:
-                self._calls.run("delete", self._upstream.delete, self._prefix + name)
-            except BlobMissing:
-                pass
+        with self._translating_errors(name), suppress(BlobMissing):
+            self._calls.run("delete", self._upstream.delete, self._prefix + name)
 
     def sync(self) -> None:
         """Do nothing: a file is durable as soon as the service has confirmed it."""

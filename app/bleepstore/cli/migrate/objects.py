@@ -30,8 +30,8 @@ from bleepstore.cli.migrate.versions import (
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.names import is_seed_id
 from bleepstore.domain.types import NULL_VERSION
-from bleepstore.replication.headers import ENCRYPTION, exact_date
-from bleepstore.replication.remote import REPLICA
+from bleepstore.replication.headers import ENCRYPTION
+from bleepstore.replication.remote import REPLICA, send_marker
 from bleepstore.s3_client.errors import Rejected, Unavailable
 
 RELISTS_MAX: Final = 5  # of a key that changes while it is copied
@@ -263,13 +263,7 @@ class Mirror:
 
         if version.is_marker:
             before_commit("")
-            marker = [
-                ("x-minio-source-mtime", exact_date(version.modified_ms)),
-                ("x-minio-source-deletemarker", "true"),
-            ]
-            self._here.client.request(
-                "DELETE", version.key, [("versionId", version.id)], [*REPLICA, *marker, *conditions]
-            )
+            send_marker(self._here.client, version.key, version.id, version.modified_ms, conditions)
         else:
             with self._report.transferring() as advance:
                 transfer = Transfer(self._source, self._here, self._journal, version, advance)

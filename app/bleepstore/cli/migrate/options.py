@@ -10,7 +10,6 @@ JOBS_MAX: Final = 256
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    parser.usage = "bleepstore migrate [OPTION …] SOURCE"
     parser.set_defaults(needs_no_data=True)
     add = parser.add_argument
     add(

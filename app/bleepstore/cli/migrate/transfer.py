@@ -21,8 +21,9 @@ from bleepstore.cli.migrate.service import Service, patiently
 from bleepstore.cli.migrate.versions import ACCEPT_GZIP, METADATA, Listed, read_properties, read_stored
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES
 from bleepstore.domain import digests
+from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import S3Error
-from bleepstore.replication.headers import ENCRYPTION, Headers, exact_date
+from bleepstore.replication.headers import ENCRYPTION, Headers
 from bleepstore.replication.remote import PARTS_AT_ONCE, REPLICA, REPLICATING, completion
 from bleepstore.s3_client.client import Download, Pairs, Response, Stream
 from bleepstore.s3_client.errors import Rejected
@@ -72,7 +73,7 @@ class Transfer:
         version = self._version
         query, first = [("versionId", version.id)], [*REPLICA, *self.headers.items(), *self.properties.as_headers()]
         etag = self._etag[0] if self._etag else md5(version.content.encode()).hexdigest()
-        last = [("x-minio-source-mtime", exact_date(version.modified_ms)), ("x-minio-source-etag", etag), *conditions]
+        last = [("x-minio-source-mtime", exact_time(version.modified_ms)), ("x-minio-source-etag", etag), *conditions]
         if self._is_multipart:
             return self._store_parts(query, first, last, partial(before_commit, etag))
         digest = self._digest(0, version.size_bytes) if self.reads_twice else bytes.fromhex(etag)

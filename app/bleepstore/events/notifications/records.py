@@ -7,9 +7,7 @@ from __future__ import annotations
 
 import json
 import re
-import time
 from collections.abc import Callable, Collection
-from functools import lru_cache
 from typing import Any, Final
 from urllib.parse import quote_plus
 
@@ -17,7 +15,7 @@ from bleepstore.core.feed.descriptions import attributes_crc
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import LIFECYCLE
 from bleepstore.domain.config.notifications import covers
-from bleepstore.domain.dates import iso_date
+from bleepstore.domain.dates import exact_time, iso_date
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.events import MIRROR_MARK, Event, EventRule
 from bleepstore.domain.names import HOST_ID, capitalised
@@ -74,7 +72,7 @@ def message(store: Store, event: Event, name: str, rule: EventRule) -> Message:
 
 def test_event(bucket: str, request_id: str, now_ms: int) -> Message:
     body = {
-        "Service": "Amazon S3", "Event": "s3:TestEvent", "Time": _iso_time(now_ms), "Bucket": bucket,
+        "Service": "Amazon S3", "Event": "s3:TestEvent", "Time": exact_time(now_ms), "Bucket": bucket,
         "RequestId": request_id, "HostId": HOST_ID,
     }  # fmt: skip
     return Message(f"test-{request_id}", encoded(body), bucket, "s3:TestEvent")
@@ -135,7 +133,7 @@ def _aws_record(store: Store, event: Event, name: str, key: str, rule_id: str) -
     elif name == "ObjectRestore:Completed" and (version := _version(store, event)) and version.attributes.restored:
         record["glacierEventData"] = {
             "restoreEventData": {
-                "lifecycleRestorationExpiryTime": _iso_time(version.attributes.restored.until_ms),
+                "lifecycleRestorationExpiryTime": exact_time(version.attributes.restored.until_ms),
                 "lifecycleRestoreStorageClass": version.storage_class,
             }
         }
@@ -156,7 +154,7 @@ def _record(store: Store, event: Event, name: str, key: str, rule_id: str) -> Re
         "eventVersion": "2.1",
         "eventSource": "aws:s3",
         "awsRegion": store.region or "us-east-1",
-        "eventTime": _iso_time(event.committed_ms),
+        "eventTime": exact_time(event.committed_ms),
         "eventName": name,
         "userIdentity": {"principalId": (event.principal or "Anonymous") if is_request else SERVER},
         "requestParameters": {"sourceIPAddress": event.source_ip if is_request else SERVER},
@@ -186,12 +184,3 @@ def _version(store: Store, event: Event) -> Version | None:
     if version.version_id == NULL_VERSION and event.attributes_crc not in (None, attributes_crc(version.attributes)):
         return None
     return version if event.etag in ("", version.etag) else None
-
-
-def _iso_time(moment_ms: int) -> str:
-    return f"{_iso_second(moment_ms // 1_000)}.{moment_ms % 1_000:03d}Z"
-
-
-@lru_cache(maxsize=16)
-def _iso_second(moment_s: int) -> str:
-    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(moment_s))

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from bleepstore.domain.dates import iso_date
+from bleepstore.domain.dates import exact_time
 from bleepstore.metadata import properties
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ class Envelope:
         return {
             "id": self.id,
             "type": self.type,
-            "timestamp": timestamp(first.committed_ms),
+            "timestamp": exact_time(first.committed_ms),
             "source": source,
             "request_id": first.request_id or None,
             "position": first.position,
@@ -116,11 +116,6 @@ def source_of(store: Store) -> str:
 
 def encode(document: Mapping[str, Any]) -> bytes:
     return json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode()
-
-
-def timestamp(moment_ms: int) -> str:
-    """Format a time as ISO 8601 with milliseconds."""
-    return f"{iso_date(moment_ms)[:-4]}{moment_ms % 1_000:03}Z"
 
 
 def _continues(group: Envelope, change: Event, size_bytes: int) -> bool:
