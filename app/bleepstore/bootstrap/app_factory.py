@@ -204,13 +204,13 @@ def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
     )
     metrics.register(collector)
     if config.storage.backend == "erasure":
-        from bleepstore.cluster.metrics import ClusterCollector
+        from bleepstore.cluster.metrics import cluster_collector
 
-        metrics.register(ClusterCollector(config, metadata))
+        metrics.register(cluster_collector(config, metadata))
     if store.tiered is not None:
-        from bleepstore.tiering.status import TierCollector
+        from bleepstore.tiering.status import tier_gauges
 
-        metrics.register(TierCollector(store))
+        metrics.register(scraped.ScrapeCollector(tier=partial(tier_gauges, store)))
 
 
 def _health_checks(config: Config, store: Store) -> HealthChecks:

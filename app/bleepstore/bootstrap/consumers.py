@@ -14,10 +14,9 @@ from bleepstore.core.feed.history import History
 from bleepstore.core.feed.subscriptions import HISTORY
 from bleepstore.core.feed.supervisor import Factory, Supervisor
 from bleepstore.events.queue import CONSUMER as QUEUE, backlog
+from bleepstore.observe.metrics.store_collector import ScrapeCollector
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from prometheus_client import Metric
 
     from bleepstore.config import Config
@@ -34,7 +33,7 @@ def run(config: Config, store: Store, metrics: Metrics | None) -> None:
     }
     observer = observe(store, metrics)
     if metrics is not None:
-        metrics.register(_ReplicationCollector(store))
+        metrics.register(ScrapeCollector(replication=lambda: _replication_metrics(store)))
     if config.queue.enabled:
         from bleepstore.bootstrap.event_queue import publisher
 
@@ -56,12 +55,9 @@ def _replication(store: Store, argument: str) -> Consumer:
     return ReplicationConsumer(store, argument)
 
 
-class _ReplicationCollector:
-    def __init__(self, store: Store) -> None:
-        self._store = store
+def _replication_metrics(store: Store) -> list[Metric]:
+    if not any(name.startswith("replicate:") for name in store.feed.known):
+        return []
+    from bleepstore.replication import status
 
-    def collect(self) -> Iterator[Metric]:
-        if any(name.startswith("replicate:") for name in self._store.feed.known):
-            from bleepstore.replication import status
-
-            yield from status.collect(self._store)
+    return status.collect(store)

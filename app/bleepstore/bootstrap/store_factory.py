@@ -225,7 +225,6 @@ def _identities(
 
     The getter builds the `Identities` object on its first call.
     """
-
     if not metadata.keeps_identities:
         return None
 

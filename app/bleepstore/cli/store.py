@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, TypeAlias
 
-from bleepstore.bootstrap.store_factory import build_store, check_tiered
+from bleepstore.bootstrap.store_factory import build_store, check_tiered, root
 from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import Invocation
 from bleepstore.cli.suspend import deferring_suspend
@@ -63,9 +63,9 @@ def fsck(invocation: Invocation) -> int:
     if options.renew_checksums and not _renew_checksums(config):
         return 1
     with opened(config) as store:
-        if options.adopt and not _adopt(config, store):
-            return 1
         try:
+            if options.adopt:
+                _adopt(config, store)
             report = run(store, Progress(), verify_bytes=not options.quick)
         except S3Error as error:
             return print_error(error)
@@ -99,19 +99,13 @@ def _renew_checksums(config: Config) -> bool:
     return True
 
 
-def _adopt(config: Config, store: Store) -> bool:
-    """Turn orphans (blobs that have no metadata) into objects, and return whether that succeeded."""
-    from bleepstore.bootstrap.store_factory import root
+def _adopt(config: Config, store: Store) -> None:
+    """Turn orphans (blobs that have no metadata) into objects. Raises: S3Error."""
     from bleepstore.core.maintenance.lost_and_found import adopt_orphans
 
-    try:
-        report = adopt_orphans(store, root(config).id, Progress())
-    except S3Error as error:
-        print_error(error)
-        return False
+    report = adopt_orphans(store, root(config).id, Progress())
     where = f" in the bucket {report.bucket}" if report.bucket else ""
     print(f"fsck --adopt: {_counts(report)}{where}")
-    return True
 
 
 def sweep(invocation: Invocation) -> int:
@@ -168,7 +162,6 @@ def move_prefix(invocation: Invocation) -> int:
 
     Return 0 on success, or 1 if an object kept its old key or an error stopped the command.
     """
-    from bleepstore.bootstrap.store_factory import root
     from bleepstore.core.objects.rename_prefix import PrefixRenamer
 
     config, source, target = invocation.config, invocation.options.source, invocation.options.destination
@@ -217,7 +210,6 @@ def opened(config: Config) -> Iterator[Store]:
 
     Raises: ConfigError if there is no store or it cannot be opened.
     """
-
     if config.metadata.engine == "memory":
         raise ConfigError(
             "metadata.engine: memory keeps its data inside the server process, where no command can read it"

@@ -7,7 +7,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from bleepstore.healing.metrics import pool_metrics
-from bleepstore.observe.metrics.store_collector import Samples, collect_or_skip, gauge
+from bleepstore.observe.metrics.store_collector import Samples, ScrapeCollector, gauge
 from bleepstore.storage.erasure.pool import Pool
 
 if TYPE_CHECKING:
@@ -18,21 +18,14 @@ if TYPE_CHECKING:
     from bleepstore.metadata.base import MetadataStore
 
 
-class ClusterCollector:
-    """Asks all nodes, voters and disks at each scrape. Runs in a thread."""
+def cluster_collector(config: Config, metadata: MetadataStore) -> ScrapeCollector:
+    """Return a collector that asks all nodes, voters and disks at each scrape. It runs in a thread."""
+    pool = cache(lambda: Pool.from_config(config))  # built after the fork
 
-    def __init__(self, config: Config, metadata: MetadataStore) -> None:
-        self._config = config
-        self._metadata = metadata
-        self._pool = cache(lambda: Pool.from_config(config))  # built after the fork
-
-    def collect(self) -> Iterator[Metric]:
-        yield from collect_or_skip("erasure", lambda: list(self._read()))
-
-    def _read(self) -> Iterator[Metric]:
+    def read() -> Iterator[Metric]:
         from bleepstore.cluster.status import cluster_status  # a worker that is never scraped does not need it
 
-        status = cluster_status(self._config, self._pool(), self._metadata)
+        status = cluster_status(config, pool(), metadata)
         yield from pool_metrics(status.pool)
         if status.spare is not None:
             text = "Further disks, or nodes in a cluster, whose loss leaves every object readable"
@@ -41,6 +34,8 @@ class ClusterCollector:
             yield from _of_nodes(status.nodes)
         if status.nodes.has_raft:
             yield from _of_quorum(status.nodes)
+
+    return ScrapeCollector(erasure=lambda: list(read()))
 
 
 def _of_nodes(nodes: Nodes) -> Iterator[Metric]:

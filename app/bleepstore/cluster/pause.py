@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster import hello
 from bleepstore.cluster.state import Refusal
-from bleepstore.cluster.status import current_nodes
+from bleepstore.cluster.status import nodes_of
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.runtime.may_hang import in_parallel
-from bleepstore.storage.erasure.pool import Pool
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -56,11 +55,10 @@ def _addresses(config: Config) -> list[str]:
         if not config.cluster.secret:
             raise ServiceUnavailable("This command needs the metadata on the disks, so the server must be running.")
         return [config.cluster.advertise_addr]
-    with closing(Pool.from_config(config)) as pool:
-        try:
-            reports = current_nodes(config, pool).reports
-        except Refusal as refusal:
-            raise ServiceUnavailable(f"This command needs a running cluster: {refusal}.") from None
+    try:
+        reports = nodes_of(config).reports
+    except Refusal as refusal:
+        raise ServiceUnavailable(f"This command needs a running cluster: {refusal}.") from None
     if absent := [each.node.id for each in reports if not each.has_data]:
         raise ServiceUnavailable(f"This command needs all nodes of the cluster. Start {', '.join(absent)}.")
     return [each.node.address for each in reports]

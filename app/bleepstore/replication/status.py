@@ -19,7 +19,7 @@ from bleepstore.domain.events import Event
 from bleepstore.domain.names import shown
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.base import CHANGES_PAGE_MAX
-from bleepstore.observe.metrics.store_collector import collect_or_skip, gauge
+from bleepstore.observe.metrics.store_collector import gauge
 from bleepstore.replication.config import configuration
 from bleepstore.replication.destination import SUBJECTS
 
@@ -86,10 +86,6 @@ def resync(store: Store, bucket: Bucket, name: str = "") -> dict[str, Scan]:
 
 def collect(store: Store) -> list[Metric]:
     """Return the metrics of all destinations. They come from the metadata, so every worker reports the same."""
-    return collect_or_skip("replication", lambda: _metrics(store))
-
-
-def _metrics(store: Store) -> list[Metric]:
     from prometheus_client.metrics_core import CounterMetricFamily
 
     labels = ("bucket", "destination")

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore.core.store import Store
 from bleepstore.domain.types import Health
-from bleepstore.observe.metrics.store_collector import collect_or_skip, gauge
+from bleepstore.observe.metrics.store_collector import gauge
 from bleepstore.tiering.history import parse_name
 from bleepstore.tiering.tier import Tier
 
@@ -72,16 +71,9 @@ def health(store: Store) -> Health:
     return Health(not problems, f"{', '.join(problems)}: see `bleepstore tier status`" if problems else "")
 
 
-class TierCollector:
-    def __init__(self, store: Store) -> None:
-        self._tier = Tier.of(store)
-
-    def collect(self) -> Iterator[Metric]:
-        yield from collect_or_skip("tier", self._read)
-
-    def _read(self) -> list[Metric]:
-        status = read_status(self._tier)
-        return [
-            *(gauge(f"tier_{name}", text, {(): getattr(status, name)}) for name, text in _GAUGES.items()),
-            gauge("tier_problems", "Problems that `bleepstore tier status` reports", {(): len(status.problems)}),
-        ]
+def tier_gauges(store: Store) -> list[Metric]:
+    status = read_status(Tier.of(store))
+    return [
+        *(gauge(f"tier_{name}", text, {(): getattr(status, name)}) for name, text in _GAUGES.items()),
+        gauge("tier_problems", "Problems that `bleepstore tier status` reports", {(): len(status.problems)}),
+    ]

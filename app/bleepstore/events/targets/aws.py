@@ -61,9 +61,6 @@ class _AwsTarget(Driver[Any]):
             self._service, self._session.region_name or "us-east-1", config=config, **self._options
         )
 
-    def _disconnect(self, connection: Any) -> None:
-        connection.close()
-
     def _translate(self, error: Exception) -> Exception:
         match error:
             case exceptions.ClientError():

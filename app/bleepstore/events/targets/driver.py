@@ -6,7 +6,7 @@ import time
 from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Final, Generic, TypeVar
+from typing import Final, Generic, Protocol, TypeVar
 
 from bleepstore.events.targets.base import Message, Refused, Target, TargetError, Unreachable
 
@@ -18,7 +18,12 @@ FAILED: Final = "the target reports an error"
 REFUSED: Final = "the target refuses the message"
 UNREACHABLE: Final = "the target cannot be reached"
 
-C = TypeVar("C")
+
+class _Closable(Protocol):
+    def close(self) -> object: ...
+
+
+C = TypeVar("C", bound=_Closable)
 T = TypeVar("T")
 
 
@@ -83,8 +88,8 @@ class Driver(Target, Generic[C]):
     def _probe(self, connection: C) -> None:
         """Verify that the connection still works."""
 
-    @abstractmethod
-    def _disconnect(self, connection: C) -> None: ...
+    def _disconnect(self, connection: C) -> None:
+        connection.close()
 
     def _translate(self, error: Exception) -> Exception:
         """Convert an exception of the client library into a TargetError or an OSError. Return others unchanged."""

@@ -118,9 +118,6 @@ class NatsTarget(Driver[_Link]):
     def _probe(self, connection: _Link) -> None:
         connection.run(self._flush(connection.client), self._timeout_s)
 
-    def _disconnect(self, connection: _Link) -> None:
-        connection.close()
-
     def _translate(self, error: Exception) -> Exception:
         if isinstance(error, TimeoutError) or not isinstance(error, errors.Error):
             return error

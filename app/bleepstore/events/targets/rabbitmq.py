@@ -186,9 +186,6 @@ class RabbitMqTarget(Driver[_Link]):
         else:
             connection.call("queue_declare", self._routing_key, passive=True)
 
-    def _disconnect(self, connection: _Link) -> None:
-        connection.close()
-
     def _translate(self, error: Exception) -> Exception:
         errors = pika.exceptions
         match error:

@@ -108,9 +108,6 @@ class RedisTarget(Driver[redis.Redis]):
         if connection.type(self._key) not in (b"none", _KEY_TYPES[self._format]):
             raise Unreachable(FAILED, f"the key {self._key} is not a {_KEY_TYPES[self._format].decode()}")
 
-    def _disconnect(self, connection: redis.Redis) -> None:
-        connection.close()
-
     def _translate(self, error: Exception) -> Exception:
         # The error of a pipeline starts by quoting the command, and therefore the message.
         detail = str(error).rpartition("of pipeline caused error: ")[2]

@@ -7,21 +7,13 @@ from typing import TYPE_CHECKING
 from bleepstore.core.store import Store
 from bleepstore.domain.batch import ENDING, RUNNABLE, UNPREPARED, JobStatus
 from bleepstore.jobs.batch import progress, records
-from bleepstore.observe.metrics.store_collector import Samples, collect_or_skip, gauge
+from bleepstore.observe.metrics.store_collector import Samples, gauge
 
 if TYPE_CHECKING:
     from prometheus_client.metrics_core import Metric
 
 
-class JobCollector:
-    def __init__(self, store: Store) -> None:
-        self._store = store
-
-    def collect(self) -> list[Metric]:
-        return collect_or_skip("batch", lambda: _gauges(self._store))
-
-
-def _gauges(store: Store) -> list[Metric]:
+def job_gauges(store: Store) -> list[Metric]:
     started, jobs = progress.read_all(store.metadata), list(records.unfinished(store.metadata))
     statuses = (*UNPREPARED, JobStatus.SUSPENDED, *RUNNABLE, *ENDING)
     by_status: Samples = {(status.value,): sum(job.status is status for job in jobs) for status in statuses}

@@ -6,29 +6,21 @@ absent therefore shows as an overdue report too.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from bleepstore.core.store import Store
 from bleepstore.jobs.reports import status
-from bleepstore.observe.metrics.store_collector import Samples, collect_or_skip, gauge
+from bleepstore.observe.metrics.store_collector import Samples, gauge
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
 
 
-class ReportCollector:
-    def __init__(self, store: Store) -> None:
-        self._store = store
-
-    def collect(self) -> Iterator[Metric]:
-        yield from collect_or_skip("reports", self._gauges)
-
-    def _gauges(self) -> list[Metric]:
-        summaries, date_ms = status.summaries(self._store).items(), self._store.date_ms()
-        failed: Samples = {(kind.value,): each.failed for kind, each in summaries}
-        late: Samples = {(kind.value,): max(date_ms - (each.due_ms or date_ms), 0) / 1_000 for kind, each in summaries}
-        return [
-            gauge("reports_failed", "Enabled reports whose last run failed", failed, "kind"),
-            gauge("reports_overdue_seconds", "How long the most overdue report has been due", late, "kind"),
-        ]
+def report_gauges(store: Store) -> list[Metric]:
+    summaries, date_ms = status.summaries(store).items(), store.date_ms()
+    failed: Samples = {(kind.value,): each.failed for kind, each in summaries}
+    late: Samples = {(kind.value,): max(date_ms - (each.due_ms or date_ms), 0) / 1_000 for kind, each in summaries}
+    return [
+        gauge("reports_failed", "Enabled reports whose last run failed", failed, "kind"),
+        gauge("reports_overdue_seconds", "How long the most overdue report has been due", late, "kind"),
+    ]

@@ -23,7 +23,7 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.payload import BytesPayload
 from bleepstore.domain.types import Attributes, NewBucket, ReplicationChange, VersionChange
 from bleepstore.jobs.reports import analytics, configurations, inventory, run
-from bleepstore.jobs.reports.metrics import ReportCollector
+from bleepstore.jobs.reports.metrics import report_gauges
 from bleepstore.jobs.reports.runner import ReportRunner
 from bleepstore.jobs.reports.status import Status, Statuses
 from bleepstore.metadata.base import MetadataStore
@@ -90,7 +90,7 @@ class World:
 
     def gauges(self) -> list[float]:
         """Return the number of failed inventories, and the seconds by which one is overdue."""
-        return [metric.samples[0].value for metric in ReportCollector(self.store).collect()]
+        return [metric.samples[0].value for metric in report_gauges(self.store)]
 
     def export(self) -> list[list[str]]:
         return list(csv.reader(self.read("source/all.csv").decode().splitlines()))
