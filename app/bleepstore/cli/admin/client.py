@@ -98,7 +98,9 @@ class AdminClient:
             text = response.read(RESPONSE_MAX_BYTES).decode(errors="replace")
         except (OSError, http.client.HTTPException) as error:
             self._connection.close()  # reset the connection, so that it accepts another request
-            raise AdminError(f"no response from {self._url}: {error or type(error).__name__}{self._hint}") from None
+            raise AdminError(
+                f"no response from {self._url}: {str(error) or type(error).__name__}{self._hint}"
+            ) from None
         if response.status >= 300:
             raise AdminError(self._reason(response.status, text), response.status)
         return text
