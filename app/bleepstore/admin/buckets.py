@@ -14,7 +14,6 @@ from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.fields import Fields
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud as buckets, quotas
-from bleepstore.domain.quotas import Quota
 from bleepstore.domain.types import Bucket, BucketQuery, BucketUsage
 
 bp = flask.Blueprint("buckets", __name__)
@@ -42,7 +41,7 @@ def get_bucket(bucket: str) -> dict[str, Any]:
 @bp.get("/buckets/<bucket>/quota")
 @allowed("admin:GetBucketQuota")
 def get_bucket_quota(bucket: str) -> dict[str, Any]:
-    return _quota(quotas.bucket_quota(call().store, bucket))
+    return quotas.bucket_quota(call().store, bucket)._asdict()
 
 
 @bp.put("/buckets/<bucket>/quota")
@@ -50,13 +49,13 @@ def get_bucket_quota(bucket: str) -> dict[str, Any]:
 def set_bucket_quota(bucket: str) -> dict[str, Any]:
     fields = _limits()
     quotas.set_bucket_quota(call().store, bucket, fields.number("max_bytes"), fields.number("max_objects"))
-    return _quota(quotas.bucket_quota(call().store, bucket))
+    return quotas.bucket_quota(call().store, bucket)._asdict()
 
 
 @bp.get("/users/<name>/quota")
 @allowed("admin:GetUser")
 def get_user_quota(name: str) -> dict[str, Any]:
-    return _quota(quotas.user_quota(call().store, name))
+    return quotas.user_quota(call().store, name)._asdict()
 
 
 @bp.put("/users/<name>/quota")
@@ -64,7 +63,7 @@ def get_user_quota(name: str) -> dict[str, Any]:
 def set_user_quota(name: str) -> dict[str, Any]:
     fields = _limits()
     quotas.set_user_quota(call().store, name, fields.number("max_bytes"), fields.number("max_objects"))
-    return _quota(quotas.user_quota(call().store, name))
+    return quotas.user_quota(call().store, name)._asdict()
 
 
 def _limits() -> Fields:
@@ -101,7 +100,3 @@ def _described(bucket: Bucket, usage: dict[str, BucketUsage]) -> dict[str, Any]:
         "max_bytes": used.max_bytes,
         "max_objects": used.max_objects,
     }
-
-
-def _quota(quota: Quota) -> dict[str, int | None]:
-    return quota._asdict()

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping
-from typing import Any
+from typing import Any, TypeVar
 
 from bleepstore.config.kinds import nearest
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import shown
 from bleepstore.util.text_files import decoded
+
+T = TypeVar("T")
 
 
 class Fields:
@@ -49,12 +51,10 @@ class Fields:
         return value
 
     def text(self, name: str) -> str | None:
-        value: str | None = self._of(name, str, "a string")
-        return value
+        return self._of(name, str, "a string")
 
     def flag(self, name: str) -> bool | None:
-        value: bool | None = self._of(name, bool, "true or false")
-        return value
+        return self._of(name, bool, "true or false")
 
     def number(self, name: str) -> int | None:
         """Return a non-negative integer, or None if the field is absent. Raises: ValidationError."""
@@ -70,8 +70,7 @@ class Fields:
         return tuple(dict.fromkeys(values))
 
     def mapping(self, name: str) -> dict[str, Any] | None:
-        value: dict[str, Any] | None = self._of(name, dict, "an object")
-        return value
+        return self._of(name, dict, "an object")
 
     def document(self, name: str) -> str | None:
         """Return a policy as a string, whether it was sent as a JSON object or as a string. Raises: ValidationError."""
@@ -90,7 +89,7 @@ class Fields:
             raise ValidationError(f"{name} has to be a date like 2026-12-31T23:59:59Z.")
         return None if moment_s is None else moment_s * 1000
 
-    def _of(self, name: str, kind: type, what: str) -> Any:
+    def _of(self, name: str, kind: type[T], what: str) -> T | None:
         value = self._values.get(name)
         if value is not None and not isinstance(value, kind):
             raise ValidationError(f"{name} has to be {what}.")

@@ -21,7 +21,6 @@ from bleepstore.core.integrity import damage
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.observe.metrics.process_collector import read_process, start_time_s
-from bleepstore.observe.metrics.registry import Metrics
 from bleepstore.observe.metrics.store_collector import disks_of, read_disk
 from bleepstore.observe.metrics.worker_files import live_workers
 from bleepstore.version import __version__
@@ -67,7 +66,9 @@ def get_config() -> dict[str, Any]:
 def get_metrics() -> Any:
     """Return the metrics as JSON, or in a Prometheus text format if the Accept header requests one."""
     accept = flask.request.headers.get("Accept", "")
-    metrics = _metrics()
+    metrics = call().server.metrics
+    if metrics is None:
+        raise NotFound("This server collects no metrics: observability.metrics is off.")
     if "text/plain" in accept or "openmetrics" in accept:
         body, content_type = runtime.offload_scan(metrics.render, accept if "openmetrics" in accept else "")
         return flask.Response(body, content_type=content_type)
@@ -178,13 +179,6 @@ def _background() -> dict[str, dict[str, Any]] | None:
 
 def _samples(metrics: Iterable[Metric]) -> Iterable[Any]:
     return (sample for metric in metrics for sample in metric.samples)
-
-
-def _metrics() -> Metrics:
-    metrics = call().server.metrics
-    if metrics is None:
-        raise NotFound("This server collects no metrics: observability.metrics is off.")
-    return metrics
 
 
 def _described(metric: Metric) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from bleepstore.admin.call import date
 from bleepstore.core.identities import records
-from bleepstore.domain.identities import ARN_PREFIX, ROOT, AccessKey, Group, ManagedPolicy, User
+from bleepstore.domain.identities import AccessKey, Group, ManagedPolicy, User
 
 # A caller needs one of these actions to attach or detach policies. The first is the older name.
 ATTACHES: Final = ("admin:AttachUserOrGroupPolicy", "admin:UpdatePolicyAssociation")
@@ -18,7 +18,7 @@ def user(of: User) -> dict[str, Any]:
     return {
         "name": of.name,
         "id": of.id,
-        "arn": f"{ARN_PREFIX}root" if of.name == ROOT else of.arn,
+        "arn": of.arn,
         "source": CONFIGURATION if of.is_fixed else STORE,
         "enabled": of.is_enabled,
         "created": date(of.created_ms),

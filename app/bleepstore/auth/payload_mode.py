@@ -66,8 +66,4 @@ def read_mode(value: str) -> PayloadMode:
         return PayloadMode(value.lower())
     if value.startswith("STREAMING-AWS4-ECDSA-P256-SHA256-PAYLOAD"):
         raise S3NotImplemented("AWS4-ECDSA-P256-SHA256 is not supported. Please use AWS4-HMAC-SHA256.", Header=HEADER)
-    raise InvalidArgument(
-        f"{HEADER} must be {', '.join(_NAMED)}, or a valid sha256 value.",
-        ArgumentName=HEADER,
-        ArgumentValue=value[:128],
-    )
+    raise InvalidArgument.about(HEADER, value[:128], f"{HEADER} must be {', '.join(_NAMED)}, or a valid sha256 value.")

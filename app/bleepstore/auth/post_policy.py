@@ -48,7 +48,7 @@ def check(policy: str, fields: Mapping[str, str], now_s: float) -> LengthRange:
     if not isinstance(conditions, list):
         raise _invalid("Policy missing conditions list.")
     lengths = LengthRange()
-    named = set()
+    named = set(_UNNAMED)
     # Content-Type may be a list, in which each type must have the prefix.
     # Source: "Matching exact and prefix" in "POST policy".
     types = [each.strip() for each in fields.get("content-type", "").split(",")]
@@ -62,14 +62,10 @@ def check(policy: str, fields: Mapping[str, str], now_s: float) -> LengthRange:
             holds = fields.get(name, "") == wanted if operator == "eq" else beginnings.get(name, "").startswith(wanted)
             if not holds:
                 raise _not_allowed(f"Policy Condition failed: {json.dumps([operator, '$' + name, wanted])}")
-    extra = [name for name in fields if name not in named and _must_be_named(name)]
+    extra = [name for name in fields if name not in named and not name.startswith(_IGNORED_PREFIX)]
     if extra:
         raise _not_allowed(f"Extra input fields: {shown(', '.join(extra), 200)}")
     return lengths
-
-
-def _must_be_named(name: str) -> bool:
-    return name not in _UNNAMED and not name.startswith(_IGNORED_PREFIX)
 
 
 def _read(policy: str) -> dict[str, Any]:

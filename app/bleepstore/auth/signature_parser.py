@@ -195,11 +195,11 @@ def form_claim(fields: Mapping[str, str], region: str) -> tuple[Scope, str]:
         raise signature_v2()
     for name in ("x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"):
         if not fields.get(name):
-            raise InvalidArgument(
+            raise InvalidArgument.about(
+                name,
+                "",
                 f"Bucket POST must contain a field named '{name}'.  If it is specified, please check the order of the "
                 "fields.",
-                ArgumentName=name,
-                ArgumentValue="",
             )
     algorithm, timestamp = fields["x-amz-algorithm"], fields["x-amz-date"]
     if algorithm == ECDSA:

@@ -60,9 +60,8 @@ from bleepstore.domain.principals import ANONYMOUS, Principal
 
 SIGNING_KEYS_MAX = 16_384  # signing keys to cache, at about 400 bytes each; more than the maximum number of users
 
-ReportStage = Callable[
-    [str, float], object
-]  # takes a stage (parse, key, canonical, compare) and its duration in seconds
+# Takes a stage (parse, key, canonical, compare) and its duration in seconds.
+ReportStage = Callable[[str, float], object]
 
 
 # Takes an access key and a session token. Raises: InvalidToken, ExpiredToken.

@@ -111,7 +111,7 @@ def _condition(get: GetHeader, prefix: str) -> Condition | None:
     unwanted = () if none_match is None else tuple(tag.removeprefix("W/") for tag in parse_etags(none_match))
     if "" in unwanted:
         name = _header_name(prefix, "If-None-Match")
-        raise InvalidArgument("The header names no ETag.", ArgumentName=name, ArgumentValue=none_match or "")
+        raise InvalidArgument.about(name, none_match or "", "The header names no ETag.")
     since_s = None if unmodified is None else _date(_header_name(prefix, "If-Unmodified-Since"), unmodified)
     return Condition(
         if_none_match_any=unwanted == ANY,
@@ -185,13 +185,11 @@ def _unquoted(item: str) -> str:
 def _size(text: str) -> int:
     if text.isascii() and text.isdigit() and len(text) <= _SIZE_DIGITS_MAX:
         return int(text)
-    raise InvalidArgument(
-        "The size to compare with is not a number.", ArgumentName="x-amz-if-match-size", ArgumentValue=text
-    )
+    raise InvalidArgument.about("x-amz-if-match-size", text, "The size to compare with is not a number.")
 
 
 def _date(name: str, text: str) -> int:
     moment_s = parse_date(text)
     if moment_s is None:
-        raise InvalidArgument("The date to compare with is not a date.", ArgumentName=name, ArgumentValue=text)
+        raise InvalidArgument.about(name, text, "The date to compare with is not a date.")
     return moment_s

@@ -117,7 +117,7 @@ def check_key(key: str) -> None:
     Raises: InvalidArgument if it is empty, InvalidURI if it is not UTF-8, KeyTooLongError if it exceeds 1,024 bytes.
     """
     if not key:
-        raise InvalidArgument("The key must not be empty.", ArgumentName="Key", ArgumentValue="")
+        raise InvalidArgument.about("Key", "", "The key must not be empty.")
     try:
         size_bytes = len(key) if key.isascii() else len(key.encode())
     except UnicodeEncodeError:

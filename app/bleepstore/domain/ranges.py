@@ -60,11 +60,11 @@ def parse_copy_source_range(header: str, size_bytes: int) -> ByteRange:
     """
     first, last = _bounds(header) or (None, None)
     if first is None or last is None or last < first:
-        raise InvalidArgument(
+        raise InvalidArgument.about(
+            "x-amz-copy-source-range",
+            header,
             "The x-amz-copy-source-range value must be of the form bytes=first-last where first and last are the "
             "zero-based offsets of the first and last bytes to copy",
-            ArgumentName="x-amz-copy-source-range",
-            ArgumentValue=header,
         )
     if last >= size_bytes:
         raise _unsatisfiable(header, size_bytes)

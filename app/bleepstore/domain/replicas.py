@@ -35,10 +35,10 @@ def check_origin(version_id: str, modified_ms: int, now_ms: int) -> None:
             f"A replica's time must be between 1970 and {iso_date(latest_ms)}. Check the clocks of both servers."
         )
     if has_version_time(version_id) and int(version_id[:VERSION_TIME_DIGITS]) // 1_000 > latest_ms:
-        raise InvalidArgument(
+        raise InvalidArgument.about(
+            "versionId",
+            version_id,
             "The version id begins with a time in the future. Check the clocks of both servers.",
-            ArgumentName="versionId",
-            ArgumentValue=version_id,
         )
 
 

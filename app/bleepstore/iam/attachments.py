@@ -23,29 +23,22 @@ def _for_each(view: Callable[[type[PolicyTarget], Call], str | None]) -> tuple[V
 
 
 def _attach(of: type[PolicyTarget], call: Call) -> None:
-    identity, arn = _with_policy(of, call)
-    attachments.attach_policy(
-        call.identities, call.by, of, identity.name, targets.need_policy(call.identities, arn).name
-    )
+    attachments.attach_policy(call.identities, call.by, of, *_with_policy(of, call, "PolicyArn", POLICY_KEY))
 
 
 def _detach(of: type[PolicyTarget], call: Call) -> None:
-    identity, arn = _with_policy(of, call)
-    attachments.detach_policy(
-        call.identities, call.by, of, identity.name, targets.need_policy(call.identities, arn).name
-    )
+    attachments.detach_policy(call.identities, call.by, of, *_with_policy(of, call, "PolicyArn", POLICY_KEY))
 
 
-def _with_policy(of: type[PolicyTarget], call: Call) -> tuple[PolicyTarget, str]:
-    """Return the identity named in the call, and the ARN of the policy to attach or detach."""
+def _with_policy(of: type[PolicyTarget], call: Call, parameter: str, key: str) -> tuple[str, str]:
+    """Authorise the call with the policy's ARN as the condition `key`. Return the identity's and the policy's name."""
     call.need(targets.PARAMETERS[of])
-    arn = call.need("PolicyArn")
-    return targets.target(call, of, {POLICY_KEY: (arn,)}), arn
+    arn = call.need(parameter)
+    return targets.target(call, of, {key: (arn,)}).name, targets.need_policy(call.identities, arn).name
 
 
 def _list_attached(of: type[PolicyTarget], call: Call) -> str:
-    call.need(targets.PARAMETERS[of])
-    names, prefix = responses.after(call, targets.target(call, of).policies), call.get("PathPrefix", "/")
+    names, prefix = responses.after(call, _named(of, call).policies), call.get("PathPrefix", "/")
     found = (name for name in names if _path_of(call, name).startswith(prefix))
     return responses.page(call, "AttachedPolicies", found, lambda name: responses.attached(name, call.identities))
 
@@ -86,12 +79,7 @@ def _named(of: type[PolicyTarget], call: Call) -> PolicyTarget:
 
 
 def _put_boundary(of: type[User | Role], call: Call) -> None:
-    call.need(targets.PARAMETERS[of])
-    arn = call.need("PermissionsBoundary")
-    identity = targets.target(call, of, {BOUNDARY_KEY: (arn,)})
-    attachments.set_boundary(
-        call.identities, call.by, of, identity.name, targets.need_policy(call.identities, arn).name
-    )
+    attachments.set_boundary(call.identities, call.by, of, *_with_policy(of, call, "PermissionsBoundary", BOUNDARY_KEY))
 
 
 def _delete_boundary(of: type[User | Role], call: Call) -> None:
@@ -105,11 +93,7 @@ put_user_policy, put_group_policy, put_role_policy = _for_each(_put)
 get_user_policy, get_group_policy, get_role_policy = _for_each(_get)
 delete_user_policy, delete_group_policy, delete_role_policy = _for_each(_delete)
 list_user_policies, list_group_policies, list_role_policies = _for_each(_list)
-put_user_permissions_boundary, put_role_permissions_boundary = (
-    partial(_put_boundary, User),
-    partial(_put_boundary, Role),
-)
-delete_user_permissions_boundary, delete_role_permissions_boundary = (
-    partial(_delete_boundary, User),
-    partial(_delete_boundary, Role),
-)
+put_user_permissions_boundary = partial(_put_boundary, User)
+put_role_permissions_boundary = partial(_put_boundary, Role)
+delete_user_permissions_boundary = partial(_delete_boundary, User)
+delete_role_permissions_boundary = partial(_delete_boundary, Role)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from itertools import islice
 from typing import Final, TypeVar
 from urllib.parse import quote
 
@@ -37,12 +38,8 @@ def page(
 def first(call: Call, items: Iterable[T]) -> tuple[list[T], bool]:
     """Return the first MaxItems items, and whether there are more. Raises: ValidationError."""
     most = call.number("MaxItems", ITEMS_DEFAULT, 1, ITEMS_MAX)
-    found: list[T] = []
-    for item in items:
-        if len(found) == most:
-            return found, True
-        found.append(item)
-    return found, False
+    found = list(islice(items, most + 1))
+    return found[:most], len(found) > most
 
 
 def rest(marker: str) -> str:

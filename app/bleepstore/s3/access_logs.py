@@ -10,6 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Iterable
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
@@ -75,37 +76,18 @@ def describe(
     return None if spool is None else RequestLog(spool, bucket, raw_target, headers, request, protocols)
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class RequestLog:
     """Writes the access log record of one request."""
 
-    __slots__ = (
-        "_bucket",
-        "_first_byte_s",
-        "_headers",
-        "_is_stored",
-        "_protocols",
-        "_raw_target",
-        "_request",
-        "_spool",
-    )
-
-    def __init__(
-        self,
-        spool: Spool,
-        bucket: Bucket,
-        raw_target: str,
-        headers: Headers,
-        request: S3Request | None,
-        protocols: Protocols,
-    ) -> None:
-        self._spool = spool
-        self._bucket = bucket
-        self._raw_target = raw_target
-        self._headers = headers
-        self._request = request
-        self._protocols = protocols
-        self._first_byte_s: float | None = None
-        self._is_stored = False
+    _spool: Spool
+    _bucket: Bucket
+    _raw_target: str
+    _headers: Headers
+    _request: S3Request | None
+    _protocols: Protocols
+    _first_byte_s: float | None = None
+    _is_stored: bool = False
 
     def begin(self, outcome: HandledOutcome, whole_bytes: int | None) -> None:
         if self._first_byte_s is not None:

@@ -13,7 +13,7 @@ from bleepstore.s3.outcome import CachedResponse
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers
 from bleepstore.s3.response import BlobResponse, SentBody, start_line
-from bleepstore.s3.routing.routed import Incoming, Routed, TemplateRouter
+from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.s3.routing.service_paths import SERVICE_PATHS, SERVICE_PREFIX
 
 # The frequent data operations. Bucket configuration, web pages and health probes take the WSGI path.
@@ -35,6 +35,8 @@ class FastPath:
 
     def __init__(self, pipeline: Pipeline) -> None:
         self._pipeline = pipeline
+        self.prove = pipeline.prove
+        self.alike = pipeline.alike
 
     def route(self, method: str, raw_target: str, headers: Headers) -> Routed | None:
         """Parse and route a request. Return None if it is invalid or is not an S3 request.
@@ -52,23 +54,6 @@ class FastPath:
     def takes(self, routed: Routed) -> bool:
         """Return whether this request may bypass WSGI and Flask. If not, the server must pass it to the WSGI app."""
         return routed.rule.operation in HOT_OPERATIONS
-
-    def prove(self, routed: Routed, headers: Headers) -> Routed | None:
-        """Return a copy of `routed` that includes the request's parsed signature. The signature is not verified here.
-
-        The server can cache the result and skip parsing when a byte-identical request arrives. It still verifies the
-        signature of every request. Return None if this request is unsuitable for such reuse.
-        """
-        return self._pipeline.prove(routed, headers)
-
-    def alike(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
-        """Return a `TemplateRouter` that uses this request as a template to route similar requests quickly.
-
-        The router handles later GET or HEAD requests that have nearly the same headers as this one.
-
-        Return None if this request's signature is not in the Authorization header.
-        """
-        return self._pipeline.alike(routed, headers)
 
     def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | BlobResponse | None:
         """Return the response to a plain read. If the result is None, the caller must call `respond`."""

@@ -143,7 +143,7 @@ class Pipeline:
         """Return a copy of the routed request that includes its parsed signature.
 
         The HTTP server can keep the result, and skip parsing when a byte-identical request arrives. Return None if the
-        parsed request cannot be reused in this way.
+        parsed request cannot be reused in this way. The signature is not verified here, but for every request.
         """
         if not routed.query.is_plain:
             return None

@@ -37,7 +37,7 @@ def _put(request: S3Request) -> S3Response:
     new = xml.read_configuration(kind, read_all(request.payload, CONFIGURATION_MAX_BYTES))
     id_ = _id(request)
     if new.id != id_:
-        raise InvalidArgument("The document's Id differs from the id in the URL.", ArgumentName="id", ArgumentValue=id_)
+        raise InvalidArgument.about("id", id_, "The document's Id differs from the id in the URL.")
     request.late_fields = new.fields
     reauthorise(request)
     if new.destination is not None:
@@ -54,7 +54,7 @@ def _delete(request: S3Request) -> S3Response:
 def _id(request: S3Request) -> str:
     id_ = request.query.get("id")
     if not id_:
-        raise InvalidArgument("This operation needs the id parameter.", ArgumentName="id", ArgumentValue="")
+        raise InvalidArgument.about("id", "", "This operation needs the id parameter.")
     return id_
 
 
@@ -62,8 +62,8 @@ def _id_in(token: str) -> str:
     try:
         return b64decode(token, b"-_", validate=True).decode("ascii")
     except ValueError:
-        raise InvalidArgument(
-            "The continuation token provided is incorrect", ArgumentName="continuation-token", ArgumentValue=token
+        raise InvalidArgument.about(
+            "continuation-token", token, "The continuation token provided is incorrect"
         ) from None
 
 

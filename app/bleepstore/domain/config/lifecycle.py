@@ -274,9 +274,9 @@ def check(configuration: Configuration) -> None:
         raise InvalidRequest(f"A lifecycle configuration can have {RULES_MAX} rules at most.")
     for rule in configuration.rules:
         if len(rule.id) > ID_MAX:
-            raise _invalid(f"ID length should not exceed allowed limit of {ID_MAX}", "ID", rule.id)
+            raise InvalidArgument.about("ID", rule.id, f"ID length should not exceed allowed limit of {ID_MAX}")
         if rule.id in ids:
-            raise _invalid("Rule ID must be unique. Found same ID for more than one rule", "ID", rule.id)
+            raise InvalidArgument.about("ID", rule.id, "Rule ID must be unique. Found same ID for more than one rule")
         ids.add(rule.id)
         _check_filter(rule)
         _check_numbers(rule)
@@ -309,16 +309,16 @@ def _check_numbers(rule: Rule) -> None:
         *(("'NewerNoncurrentVersions'", each) for each in _kept(rule)),
     ):
         if number is not None and number < 1:
-            raise _invalid(f"{name} must be a positive integer", "Days", str(number))
+            raise InvalidArgument.about("Days", str(number), f"{name} must be a positive integer")
     if any((kept or 0) > NEWER_NONCURRENT_MAX for kept in _kept(rule)):
-        raise _invalid(
-            f"'NewerNoncurrentVersions' must be {NEWER_NONCURRENT_MAX} at most", "NewerNoncurrentVersions", rule.id
+        raise InvalidArgument.about(
+            "NewerNoncurrentVersions", rule.id, f"'NewerNoncurrentVersions' must be {NEWER_NONCURRENT_MAX} at most"
         )
     if rule.has_old_form and any(_kept(rule)):
         raise InvalidRequest("NewerNoncurrentVersions needs a rule with a Filter.")
     for date_ms in (rule.expiration_date_ms, *(each.date_ms for each in rule.transitions)):
         if date_ms is not None and date_ms % DAY_MS:
-            raise _invalid("'Date' must be at midnight GMT", "Date", str(date_ms))
+            raise InvalidArgument.about("Date", str(date_ms), "'Date' must be at midnight GMT")
 
 
 def _kept(rule: Rule) -> Sequence[int | None]:
@@ -340,14 +340,12 @@ def _check_order(rule: Rule) -> None:
         ),
     ):  # fmt: skip
         if end is not None and any((each.days or 0) >= end for each in moves):
-            raise _invalid(f"{name} must be greater than that of a transition", "Days", str(end))
+            raise InvalidArgument.about("Days", str(end), f"{name} must be greater than that of a transition")
     end = rule.expiration_date_ms
     if end is not None and any((each.date_ms or 0) >= end for each in rule.transitions):
-        raise _invalid("'Date' in the Expiration action must be later than that of a transition", "Date", str(end))
-
-
-def _invalid(message: str, name: str, value: str) -> InvalidArgument:
-    return InvalidArgument(message, ArgumentName=name, ArgumentValue=value)
+        raise InvalidArgument.about(
+            "Date", str(end), "'Date' in the Expiration action must be later than that of a transition"
+        )
 
 
 # -- Serialisation -------------------------------------------------------------------------------------------------

@@ -102,7 +102,7 @@ def destination_of(element: str, arn: str) -> Destination:
     if len(arn) <= ARN_MAX:
         found = _AWS_ARNS[element].fullmatch(arn) or (_MINIO_ARN.fullmatch(arn) if element == QUEUE else None)
     if found is None:
-        raise InvalidArgument("The ARN could not be parsed", ArgumentName=element, ArgumentValue=arn[:ARN_MAX])
+        raise InvalidArgument.about(element, arn[:ARN_MAX], "The ARN could not be parsed")
     return Destination(**found.groupdict())
 
 
@@ -113,7 +113,7 @@ def new_rule(element: str, arn: str, rule_id: str, events: Sequence[str], filter
     """
     is_minio = bool(destination_of(element, arn).kind)
     if len(rule_id) > ID_MAX:
-        raise InvalidArgument(f"ID length exceeded allowed limit of {ID_MAX}", ArgumentName="Id", ArgumentValue=rule_id)
+        raise InvalidArgument.about("Id", rule_id, f"ID length exceeded allowed limit of {ID_MAX}")
     names = event_names(events, MINIO_EVENTS if is_minio else AWS_EVENTS)
     values: dict[str, str] = {}
     for name, value in filters:
@@ -147,7 +147,7 @@ def event_names(events: Sequence[str], known: Collection[str]) -> tuple[str, ...
     for event in events or ("",):
         if event not in known:
             message = "The event is not supported for notifications"
-            raise InvalidArgument(message, ArgumentName="Event", ArgumentValue=event)
+            raise InvalidArgument.about("Event", event, message)
     if READ_EVENTS.issuperset(events):
         raise S3NotImplemented("Reads cause no events on this server. Use access logs to record them.")
     return tuple(event.removeprefix("s3:") for event in dict.fromkeys(events))
@@ -168,11 +168,11 @@ def check_rules(rules: Sequence[Rule]) -> None:
     """Check that the rules of one configuration fit together. Raises: InvalidArgument."""
     if len(rules) > RULES_MAX:
         message = f"A bucket can have at most {RULES_MAX} notification configurations."
-        raise InvalidArgument(message, ArgumentName="NotificationConfiguration", ArgumentValue=str(len(rules)))
+        raise InvalidArgument.about("NotificationConfiguration", str(len(rules)), message)
     ids = [rule.id for rule in rules if rule.id]
     if repeated := next((each for each in ids if ids.count(each) > 1), None):
         message = "Same ID used for multiple configurations. IDs must be unique."
-        raise InvalidArgument(message, ArgumentName="Id", ArgumentValue=repeated)
+        raise InvalidArgument.about("Id", repeated, message)
     # MinIO lets its rules overlap.
     for one, other in combinations([rule for rule in rules if not rule.is_minio], 2):
         if _share_keys(one, other) and (shared := _shared_event(one, other) or _shared_event(other, one)):
@@ -182,7 +182,7 @@ def check_rules(rules: Sequence[Rule]) -> None:
                 if one.filters or other.filters
                 else "Configurations overlap. Configurations on the same bucket cannot share a common event type."
             )
-            raise InvalidArgument(message, ArgumentName="Event", ArgumentValue=f"s3:{shared}")
+            raise InvalidArgument.about("Event", f"s3:{shared}", message)
 
 
 def covers(events: Collection[str], event: str) -> bool:
@@ -201,4 +201,4 @@ def _shared_event(one: Rule, other: Rule) -> str | None:
 
 
 def _invalid_filter(message: str, part: str, value: str) -> InvalidArgument:
-    return InvalidArgument(message, ArgumentName=f"FilterRule.{part}", ArgumentValue=value)
+    return InvalidArgument.about(f"FilterRule.{part}", value, message)

@@ -83,9 +83,7 @@ def check(configuration: Configuration) -> None:
         return
     suffix = configuration.index_suffix
     if not suffix or "/" in suffix:
-        raise InvalidArgument(
-            "The IndexDocument Suffix is not well formed", ArgumentName="IndexDocument", ArgumentValue=suffix
-        )
+        raise InvalidArgument.about("IndexDocument", suffix, "The IndexDocument Suffix is not well formed")
     rules = configuration.rules
     if len(rules) > RULES_MAX:
         raise InvalidRequest(

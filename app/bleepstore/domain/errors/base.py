@@ -59,6 +59,11 @@ class IncompleteBody(S3Error):
 class InvalidArgument(S3Error):
     code, status, default = "InvalidArgument", 400, "Invalid Argument"
 
+    @classmethod
+    def about(cls, name: str, value: str, message: str) -> InvalidArgument:
+        """Return an error that names the invalid header, parameter or element, and quotes its value."""
+        return cls(message, ArgumentName=name, ArgumentValue=value)
+
 
 class InvalidDigest(S3Error):
     code, status, default = "InvalidDigest", 400, "The Content-MD5 you specified is not valid."

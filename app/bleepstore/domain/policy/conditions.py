@@ -151,7 +151,7 @@ def read_condition(
     check = None if is_accepted else _CHECKS.get(_NEGATED.get(plain, plain))
     patterns = tuple(Pattern(text, with_variables=with_variables) for text in wanted)
     for pattern in patterns:
-        if check is not None and not pattern.has_variables and not check(pattern.text):
+        if check is not None and not pattern.has_variables and check(pattern.text) is None:
             raise Malformed(f"Invalid value for the condition {plain}: {shown(pattern.text)}")
     return Condition(plain, _read_key(key, takes_any_key), patterns, quantifier, if_exists=if_exists)
 
@@ -304,26 +304,15 @@ _NARROWING_OPERATORS = frozenset(
 _OPERATORS = {name.lower(): name for name in (*_TESTS, *_NEGATED)}
 
 
-def _is_flag(text: str) -> bool:
-    return text.lower() in ("true", "false")
+def _read_flag(text: str) -> bool | None:
+    return {"true": True, "false": False}.get(text.lower())
 
 
-def _is_number(text: str) -> bool:
-    return read_number(text) is not None
-
-
-def _is_moment(text: str) -> bool:
-    return read_moment(text) is not None
-
-
-def _is_network(text: str) -> bool:
-    return read_network(text) is not None
-
-
-_CHECKS: dict[str, Callable[[str], bool]] = {
-    "Bool": _is_flag,
-    "Null": _is_flag,
-    "IpAddress": _is_network,
-    **{f"Numeric{name}": _is_number for name in _NUMBERS},
-    **{f"Date{name}": _is_moment for name in _NUMBERS},
+# Each of these returns None for a value that its operator cannot use.
+_CHECKS: dict[str, Callable[[str], object]] = {
+    "Bool": _read_flag,
+    "Null": _read_flag,
+    "IpAddress": read_network,
+    **{f"Numeric{name}": read_number for name in _NUMBERS},
+    **{f"Date{name}": read_moment for name in _NUMBERS},
 }

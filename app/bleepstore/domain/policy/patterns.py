@@ -92,16 +92,8 @@ class Pattern:
 
 
 def _segments(text: str) -> tuple[str | Variable, ...]:
-    segments: list[str | Variable] = []
-    at = 0
-    for found in _VARIABLE.finditer(text):
-        if found.start() > at:
-            segments.append(text[at : found.start()])
-        segments.append(_variable(found.group(1)))
-        at = found.end()
-    if at < len(text) or not segments:
-        segments.append(text[at:])
-    return tuple(segments)
+    parts = _VARIABLE.split(text)  # literal text and variables alternate
+    return tuple(_variable(part) if at % 2 else part for at, part in enumerate(parts) if part)
 
 
 def _variable(inner: str) -> Variable:

@@ -31,9 +31,7 @@ def with_annotations(
     """
     directive = request.headers.get(DIRECTIVE, request.headers.get(_MINIO_DIRECTIVE, "COPY"))
     if directive.upper() not in ("COPY", "EXCLUDE"):
-        raise InvalidArgument(
-            f"Unknown {DIRECTIVE.removeprefix('x-amz-')}.", ArgumentName=DIRECTIVE, ArgumentValue=directive
-        )
+        raise InvalidArgument.about(DIRECTIVE, directive, f"Unknown {DIRECTIVE.removeprefix('x-amz-')}.")
     if directive.upper() == "EXCLUDE" or not core.has_any(request.store, source):
         return new
     data_key = new.data_key

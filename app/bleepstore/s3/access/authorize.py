@@ -81,7 +81,7 @@ def look_up_target(request: S3Request) -> Lookup | None:
     needs, target = request.rule.needs, request.target
     version_id = request.version_id
     if target.key is not None and version_id is not None and not is_version_id(version_id):
-        raise InvalidArgument("Invalid version id specified", ArgumentName="versionId", ArgumentValue=version_id)
+        raise InvalidArgument.about("versionId", version_id, "Invalid version id specified")
     if needs is Needs.NOTHING or target.bucket is None:
         return None
     if needs is Needs.BUCKET or target.key is None:
@@ -165,7 +165,7 @@ def _denial(request: S3Request, action: str, bucket: Bucket | None) -> S3Error:
         return AccessDenied()
     is_absent = request.rule.needs in _NEEDS_VERSION and request.version is None
     if is_absent and access.may_list(request.principal, bucket, request.key, PolicyContext(request)):
-        return _absent(request)
+        return not_found(request)
     return AccessDenied()
 
 
@@ -326,10 +326,10 @@ def _grants_only_to_owners(canned: str | None, granted: list[tuple[str, str]], o
 
 def _require_version(request: S3Request) -> None:
     if request.rule.needs in _NEEDS_VERSION and request.version is None:
-        raise _absent(request)
+        raise not_found(request)
 
 
-def _absent(request: S3Request) -> S3Error:
+def not_found(request: S3Request) -> S3Error:
     if request.version_id is not None:
         return NoSuchVersion(Key=request.key, VersionId=request.version_id)
     return NoSuchKey(Key=request.key)
@@ -355,17 +355,13 @@ def require_source(request: S3Request, found: Lookup, key: str, version_id: str 
     if request.enforces_access and access.REQUEST_PAYMENT_DOCUMENT in found.bucket.documents:
         _require_payment(request, found.bucket)
     version = found.version
-    if version is None or (version.is_delete_marker and version_id is None):
+    if version is None or version.is_delete_marker:
         if request.enforces_access and not access.may_list(
             request.principal, found.bucket, key, PolicyContext(request)
         ):
             raise AccessDenied
-        raise (NoSuchKey if version_id is None else NoSuchVersion)(Key=key)
-    if version.is_delete_marker:
-        if request.enforces_access and not access.may_list(
-            request.principal, found.bucket, key, PolicyContext(request)
-        ):
-            raise AccessDenied
+        if version is None or version_id is None:
+            raise (NoSuchKey if version_id is None else NoSuchVersion)(Key=key)
         raise InvalidRequest(
             "The source of a copy request may not specifically refer to a delete marker by version id."
         )

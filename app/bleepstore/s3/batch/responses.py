@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from bleepstore.domain.batch import Counts, Job
 from bleepstore.domain.dates import iso_date
-from bleepstore.domain.types import Tags
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.xml.control import NAMESPACE
 from bleepstore.s3.xml.text import HEAD, boolean, element, optional
@@ -30,11 +29,6 @@ def described(job: Job, counts: Counts, arn: str) -> str:
 
 def listed(job: Job, counts: Counts) -> str:
     return f"<member>{_summary(job, counts)}{element('Operation', job.operation)}</member>"
-
-
-def tag_list(tags: Tags) -> str:
-    members = "".join(f"<member>{element('Key', key)}{element('Value', value)}</member>" for key, value in tags)
-    return f"<Tags>{members}</Tags>"
 
 
 def _summary(job: Job, counts: Counts) -> str:

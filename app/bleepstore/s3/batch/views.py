@@ -33,7 +33,7 @@ from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Rule
 from bleepstore.s3.routing.target import CONTROL_PREFIX, query_items
-from bleepstore.s3.xml.text import element, optional
+from bleepstore.s3.xml.text import element, optional, tag_elements
 from bleepstore.s3.xml.tree import Element, parse
 
 REQUEST_MAX_BYTES: Final = 32 << 10
@@ -164,7 +164,7 @@ def update_job_priority(request: S3Request) -> S3Response:
 
 @bp.get(f"{_JOBS}/<id>/tagging", action="s3:GetJobTagging")
 def get_job_tagging(request: S3Request) -> S3Response:
-    return responses.result(request, responses.tag_list(_job(request).tags))
+    return responses.result(request, "<Tags>", tag_elements(_job(request).tags, "member"), "</Tags>")
 
 
 @bp.put(f"{_JOBS}/<id>/tagging", action="s3:PutJobTagging")

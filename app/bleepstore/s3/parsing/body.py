@@ -134,9 +134,7 @@ class RequestPayload:
                 return None
             raise MissingContentLength
         if not (text.isascii() and text.isdigit()) or len(text) > LENGTH_DIGITS_MAX:
-            raise InvalidArgument(
-                f"{DECODED_LENGTH} must be a number of bytes.", ArgumentName=DECODED_LENGTH, ArgumentValue=text[:128]
-            )
+            raise InvalidArgument.about(DECODED_LENGTH, text[:128], f"{DECODED_LENGTH} must be a number of bytes.")
         return int(text)
 
     @property
@@ -306,7 +304,9 @@ def _too_long(max_bytes: int) -> MaxMessageLengthExceeded:
     return MaxMessageLengthExceeded(MaxMessageLengthBytes=str(max_bytes))
 
 
-def _read_md5(text: str) -> bytes:
+def _content_md5(headers: Headers) -> bytes | None:
+    if (text := headers.get("content-md5")) is None:
+        return None
     try:
         digest = binascii.a2b_base64(text, strict_mode=True)
     except (binascii.Error, ValueError):
@@ -314,11 +314,6 @@ def _read_md5(text: str) -> bytes:
     if len(digest) != 16:
         raise InvalidDigest
     return digest
-
-
-def _content_md5(headers: Headers) -> bytes | None:
-    text = headers.get("content-md5")
-    return None if text is None else _read_md5(text)
 
 
 def _read_checksum(headers: Headers, mode: PayloadMode) -> tuple[str | None, str | None]:

@@ -44,13 +44,11 @@ def read(headers: Headers) -> CopySource:
     if not (bucket and slash and key):
         raise _bad_source(raw)
     if separator and not is_version_id(version_id):
-        raise InvalidArgument("Invalid version id specified", ArgumentName=HEADER, ArgumentValue=version_id)
+        raise InvalidArgument.about(HEADER, version_id, "Invalid version id specified")
     return CopySource(bucket, key, version_id if separator else None)
 
 
 def _bad_source(raw: str) -> InvalidArgument:
-    return InvalidArgument(
-        "Copy Source must mention the source bucket and key: sourcebucket/sourcekey",
-        ArgumentName=HEADER,
-        ArgumentValue=raw,
+    return InvalidArgument.about(
+        HEADER, raw, "Copy Source must mention the source bucket and key: sourcebucket/sourcekey"
     )

@@ -139,11 +139,11 @@ def _asked(request: S3Request) -> EncryptionSpec | None:
     kind, customer_key = headers.get(PREFIX), _customer_key(request, CUSTOMER)
     if customer_key is not None:
         if kind is not None:
-            raise InvalidArgument(
+            raise InvalidArgument.about(
+                PREFIX,
+                kind,
                 "Server Side Encryption with Customer provided key is incompatible "
                 "with the encryption method specified",
-                ArgumentName=PREFIX,
-                ArgumentValue=kind,
             )
         return EncryptionSpec(SSE_C, customer_key=customer_key)
     key_id, context = headers.get(KEY_ID) or "", headers.get(CONTEXT) or ""
@@ -153,14 +153,12 @@ def _asked(request: S3Request) -> EncryptionSpec | None:
         return EncryptionSpec(SSE_KMS, key_id, context)
     if key_id or context:
         name = KEY_ID if key_id else CONTEXT
-        raise InvalidArgument(f"{name} needs {PREFIX}: {SSE_KMS}.", ArgumentName=name, ArgumentValue=key_id or context)
+        raise InvalidArgument.about(name, key_id or context, f"{name} needs {PREFIX}: {SSE_KMS}.")
     if kind in (None, SSE_S3):
         return None if kind is None else _sse_s3(request)
     if kind in ("aws:kms:dsse", "aws:fsx", "aws:backup"):
         raise S3NotImplemented(f"Encryption by {kind} is not implemented.", Header=PREFIX)
-    raise InvalidArgument(
-        "The encryption method specified is not supported", ArgumentName=PREFIX, ArgumentValue=kind or ""
-    )
+    raise InvalidArgument.about(PREFIX, kind or "", "The encryption method specified is not supported")
 
 
 def _sse_s3(request: S3Request) -> EncryptionSpec:
@@ -199,9 +197,7 @@ def _customer_key(request: S3Request, prefix: str) -> bytes | None:
     except binascii.Error:
         found = digest = b""
     if len(found) != KEY_BYTES:
-        raise InvalidArgument(
-            "The secret key was invalid for the specified algorithm.", ArgumentName=f"{prefix}key", ArgumentValue="null"
-        )
+        raise InvalidArgument.about(f"{prefix}key", "null", "The secret key was invalid for the specified algorithm.")
     if hashlib.md5(found, usedforsecurity=False).digest() != digest:
         raise _invalid(
             headers, f"{prefix}key-md5", "The calculated MD5 hash of the key did not match the hash that was provided."
@@ -218,4 +214,4 @@ def _is_local(address: str) -> bool:
 
 
 def _invalid(headers: Headers, name: str, message: str) -> InvalidArgument:
-    return InvalidArgument(message, ArgumentName=name, ArgumentValue=headers.get(name) or "")
+    return InvalidArgument.about(name, headers.get(name) or "", message)

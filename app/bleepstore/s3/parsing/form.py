@@ -88,9 +88,7 @@ class _Reader:
     def _receive(self) -> None:
         received = self._payload.receive(FIELDS_MAX_BYTES)
         if not received:
-            raise InvalidArgument(
-                "POST requires exactly one file upload per request.", ArgumentName="file", ArgumentValue="0"
-            )
+            raise InvalidArgument.about("file", "0", "POST requires exactly one file upload per request.")
         self._received_bytes += len(received)
         # The last chunk received may include the start of the file, so allow one chunk more than the limit here.
         # `_store_field` applies the exact limit.

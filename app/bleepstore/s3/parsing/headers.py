@@ -68,7 +68,7 @@ ATTRIBUTE_HEADERS = (
     "x-amz-storage-class",
     "x-amz-website-redirect-location",
 )
-_OVERRIDES = {
+RESPONSE_OVERRIDES = {
     "response-cache-control": "Cache-Control",
     "response-content-disposition": "Content-Disposition",
     "response-content-encoding": "Content-Encoding",
@@ -117,7 +117,7 @@ def _user_metadata(headers: Headers) -> tuple[tuple[str, str], ...]:
     size_bytes = 0
     for name, value in metadata:
         if not name:
-            raise _invalid("x-amz-meta-", value, "User metadata needs a name.")
+            raise InvalidArgument.about("x-amz-meta-", value, "User metadata needs a name.")
         _require_sendable("x-amz-meta-" + name, value)
         # Headers are decoded as latin-1, so the length in characters equals the length in bytes.
         size_bytes += len(name) + len(value)
@@ -132,7 +132,9 @@ def _website_redirect(headers: Headers) -> str | None:
     if location is None:
         return None
     if not location.startswith(("/", "http://", "https://")) or len(location) > WEBSITE_REDIRECT_MAX:
-        raise _invalid(name, location, "The website redirect location must begin with '/', 'http://' or 'https://'.")
+        raise InvalidArgument.about(
+            name, location, "The website redirect location must begin with '/', 'http://' or 'https://'."
+        )
     return location
 
 
@@ -145,11 +147,7 @@ def _sendable(headers: Headers, name: str) -> str | None:
 
 def _require_sendable(name: str, value: str) -> None:
     if _UNSENDABLE.search(value):
-        raise _invalid(name, value, "The value contains characters that are not allowed in a header.")
-
-
-def _invalid(name: str, value: str, message: str) -> InvalidArgument:
-    return InvalidArgument(message, ArgumentName=name, ArgumentValue=value)
+        raise InvalidArgument.about(name, value, "The value contains characters that are not allowed in a header.")
 
 
 def is_form(content_type: str | None) -> bool:
@@ -226,7 +224,7 @@ def acl_from_headers(headers: Headers, owner_id: str, bucket_owner_id: str, user
     if canned is not None:
         named = acl.canned(canned, owner_id, bucket_owner_id)
         if named is None:
-            raise _invalid("x-amz-acl", canned, "The canned ACL you provided is not valid")
+            raise InvalidArgument.about("x-amz-acl", canned, "The canned ACL you provided is not valid")
         return named
     if not granted:
         return None
@@ -234,7 +232,7 @@ def acl_from_headers(headers: Headers, owner_id: str, bucket_owner_id: str, user
     for suffix, value in granted:
         permission = _GRANT_HEADERS.get(suffix)
         if permission is None:
-            raise _invalid("x-amz-grant-" + suffix, value, "There is no such permission to grant.")
+            raise InvalidArgument.about("x-amz-grant-" + suffix, value, "There is no such permission to grant.")
         grants += (Grant(*_grantee(text, "x-amz-grant-" + suffix, users), permission) for text in value.split(","))
     if len(grants) > GRANTS_MAX:
         raise InvalidRequest(f"An ACL cannot hold more than {GRANTS_MAX} grants.")
@@ -247,15 +245,15 @@ def _grantee(text: str, header: str, users: KnownUsers) -> tuple[GranteeType, st
     kind, value = kind.strip().lower(), value.strip().strip('"')
     if equals and kind == "id":
         if not users.exists(value):
-            raise _invalid(header, value, "Invalid id")
+            raise InvalidArgument.about(header, value, "Invalid id")
         return GranteeType.CANONICAL_USER, value
     if equals and kind == "uri":
         if value not in acl.GROUPS:
-            raise _invalid(header, value, "Invalid group uri")
+            raise InvalidArgument.about(header, value, "Invalid group uri")
         return GranteeType.GROUP, value
     if equals and kind == "emailaddress":
         raise UnresolvableGrantByEmailAddress(EmailAddress=value)
-    raise _invalid(header, text, "Argument format not recognized")
+    raise InvalidArgument.about(header, text, "Argument format not recognized")
 
 
 def response_overrides(query: Query, *, is_signed: bool) -> list[tuple[str, str]]:
@@ -267,7 +265,7 @@ def response_overrides(query: Query, *, is_signed: bool) -> list[tuple[str, str]
     overrides: list[tuple[str, str]] = []
     if query.is_plain:
         return overrides
-    for name, header in _OVERRIDES.items():
+    for name, header in RESPONSE_OVERRIDES.items():
         value = query.get(name)
         if value is None:
             continue

@@ -25,11 +25,11 @@ def lock_in_headers(headers: Headers) -> Lock | None:
         raise S3NotImplemented("Event holds are not implemented.", Header=unsupported)
     mode, until, hold = headers.get(MODE), headers.get(UNTIL), headers.get(HOLD)
     if (mode is None) != (until is None):
-        raise _invalid(MODE if mode is None else UNTIL, "", f"{UNTIL} and {MODE} must both be supplied")
+        raise InvalidArgument.about(MODE if mode is None else UNTIL, "", f"{UNTIL} and {MODE} must both be supplied")
     if mode is not None and mode not in MODES:
-        raise _invalid(MODE, mode, "Unknown wormMode directive.")
+        raise InvalidArgument.about(MODE, mode, "Unknown wormMode directive.")
     if hold not in (None, "ON", "OFF"):
-        raise _invalid(HOLD, hold or "", "Legal Hold must be either of 'ON' or 'OFF'")
+        raise InvalidArgument.about(HOLD, hold or "", "Legal Hold must be either of 'ON' or 'OFF'")
     if mode is None and hold is None:
         return None
     return Lock(mode, None if until is None else until_ms(until), None if hold is None else hold == "ON")
@@ -42,9 +42,5 @@ def until_ms(text: str) -> int:
     """
     moment_s = parse_date(text)
     if moment_s is None:
-        raise _invalid(UNTIL, text, "The retain until date must be provided in ISO 8601 format")
+        raise InvalidArgument.about(UNTIL, text, "The retain until date must be provided in ISO 8601 format")
     return moment_s * 1_000 + 999
-
-
-def _invalid(name: str, value: str, message: str) -> InvalidArgument:
-    return InvalidArgument(message, ArgumentName=name, ArgumentValue=value)

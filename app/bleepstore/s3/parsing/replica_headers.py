@@ -71,6 +71,4 @@ def plain_checksum(headers: Headers) -> Checksum | None:
 
 
 def invalid(headers: Headers, name: str, expected: str) -> InvalidArgument:
-    return InvalidArgument(
-        f"A replica's header {name} must be {expected}.", ArgumentName=name, ArgumentValue=headers.get(name) or ""
-    )
+    return InvalidArgument.about(name, headers.get(name) or "", f"A replica's header {name} must be {expected}.")

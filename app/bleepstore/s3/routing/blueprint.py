@@ -67,6 +67,20 @@ class S3Blueprint:
 
         return register
 
+    def on_version(
+        self, method: str, subresource: str, *, action: str, version_action: str = "", parameters: Sequence[str] = ()
+    ) -> Callable[[View], View]:
+        """Like `operation`, for a sub-resource of the version that the key and the optional `versionId` select."""
+        return self.operation(
+            method,
+            "/<bucket>/<key:key>",
+            action=action,
+            subresource=subresource,
+            version_action=version_action,
+            needs=Needs.VERSION,
+            parameters=("versionId", *parameters),
+        )
+
     def get(self, path: str, **options: object) -> Callable[[View], View]:
         return self.operation("GET", path, **options)  # type: ignore[arg-type]
 

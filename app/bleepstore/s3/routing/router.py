@@ -94,18 +94,14 @@ def _subresource(method: str, level: Level, query: Query) -> str:
     known = BUCKET_SUBRESOURCES if level is Level.BUCKET else OBJECT_SUBRESOURCES
     named = [name for name in query if name in known]
     if len(named) > 1:
-        raise InvalidArgument(
-            "Conflicting query string parameters: " + ", ".join(sorted(named)),
-            ArgumentName="ResourceType",
-            ArgumentValue=named[1],
+        raise InvalidArgument.about(
+            "ResourceType", named[1], "Conflicting query string parameters: " + ", ".join(sorted(named))
         )
     if level is Level.OBJECT and (method != "GET" or "uploadId" in query):
         multipart = _multipart(method, query)
         if multipart:
             if named:
-                raise InvalidArgument(
-                    "Conflicting query string parameters.", ArgumentName="ResourceType", ArgumentValue=named[0]
-                )
+                raise InvalidArgument.about("ResourceType", named[0], "Conflicting query string parameters.")
             return multipart
     return named[0] if named else ""
 
@@ -119,7 +115,7 @@ def _multipart(method: str, query: Query) -> str:
     has_upload, has_part = "uploadId" in query, "partNumber" in query
     if method == "PUT" and has_upload != has_part:
         missing = "partNumber" if has_upload else "uploadId"
-        raise InvalidArgument(f"This operation needs the {missing} parameter.", ArgumentName=missing, ArgumentValue="")
+        raise InvalidArgument.about(missing, "", f"This operation needs the {missing} parameter.")
     return "uploadId" if has_upload else ""
 
 
@@ -155,8 +151,6 @@ def _reject_unknown_parameters(rule: Rule, query: Query) -> None:
             continue
         if is_presigned and name.lower() in _COPIED_BY_SIGNERS:
             continue
-        raise InvalidArgument(
-            f"This operation does not take the query parameter '{shown(name)}'.",
-            ArgumentName=name,
-            ArgumentValue=query.get(name) or "",
+        raise InvalidArgument.about(
+            name, query.get(name) or "", f"This operation does not take the query parameter '{shown(name)}'."
         )

@@ -9,9 +9,10 @@ from urllib.parse import quote
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.domain.config.lifecycle import DOCUMENT as LIFECYCLE_DOCUMENT
 from bleepstore.domain.dates import http_date
-from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, NoSuchKey, NoSuchVersion
+from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, NoSuchKey
 from bleepstore.domain.types import Tags, Upload, Version, Versioning
-from bleepstore.s3.request import Query, S3Request
+from bleepstore.s3.access.authorize import not_found
+from bleepstore.s3.request import Headers, Query, S3Request
 
 DELETE_MARKER = "x-amz-delete-marker"
 VERSION_ID = "x-amz-version-id"
@@ -33,9 +34,7 @@ def require_object(request: S3Request) -> Version:
     """
     version, named = request.version, request.version_id
     if version is None:
-        if named is not None:
-            raise NoSuchVersion(Key=request.key, VersionId=named)
-        raise NoSuchKey(Key=request.key)
+        raise not_found(request)
     if not version.is_delete_marker:
         return version
     headers = ((DELETE_MARKER, "true"), (VERSION_ID, version.version_id))
@@ -72,7 +71,9 @@ def abort_headers(request: S3Request, upload: Upload) -> dict[str, str]:
     return {"x-amz-abort-date": http_date(verdict.due_ms), "x-amz-abort-rule-id": quote(verdict.rule_id)}
 
 
-def limit_parameter(query: Query, name: str, maximum: int, *, minimum: int = 0, largest: int = _INTEGER_MAX) -> int:
+def limit_parameter(
+    query: Query | Headers, name: str, maximum: int, *, minimum: int = 0, largest: int = _INTEGER_MAX
+) -> int:
     """Return the page size that the query parameter `name` requests, or `maximum` if the parameter is absent or empty.
 
     A client may send any integer from `minimum` to `largest`, but the result is capped at `maximum`. For example,
@@ -84,12 +85,13 @@ def limit_parameter(query: Query, name: str, maximum: int, *, minimum: int = 0, 
     if not text:
         return maximum
     if not _NUMBER.fullmatch(text) or not minimum <= int(text) <= largest:
-        raise InvalidArgument(
-            f"Argument {name} must be an integer between {minimum} and {largest}",
-            ArgumentName=name,
-            ArgumentValue=text,
-        )
+        raise InvalidArgument.about(name, text, f"Argument {name} must be an integer between {minimum} and {largest}")
     return min(int(text), maximum)
+
+
+def marker_parameter(query: Query | Headers, name: str) -> int:
+    """Return the part number after which a page begins, which is 0 by default. Raises: InvalidArgument."""
+    return limit_parameter(query, name, _INTEGER_MAX) if query.get(name) else 0
 
 
 def encodes_urls(query: Query) -> bool:
@@ -98,9 +100,7 @@ def encodes_urls(query: Query) -> bool:
     if encoding is None:
         return False
     if encoding != "url":
-        raise InvalidArgument(
-            "Invalid Encoding Method specified in Request", ArgumentName="encoding-type", ArgumentValue=encoding
-        )
+        raise InvalidArgument.about("encoding-type", encoding, "Invalid Encoding Method specified in Request")
     return True
 
 
@@ -129,9 +129,5 @@ def decode_token(kind: str, token: str) -> str:
         text = ""
     prefix, colon, after = text.partition(":")
     if not colon or prefix != kind:
-        raise InvalidArgument(
-            "The continuation token provided is incorrect",
-            ArgumentName="continuation-token",
-            ArgumentValue=token,
-        )
+        raise InvalidArgument.about("continuation-token", token, "The continuation token provided is incorrect")
     return after

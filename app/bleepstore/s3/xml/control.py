@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from bleepstore.domain.errors import NoSuchBucket, S3Error
-from bleepstore.domain.tags import BUCKET_TAGS_MAX, validate_tags
+from bleepstore.domain.tags import BUCKET_TAGS_MAX
 from bleepstore.domain.types import Tags
-from bleepstore.s3.xml.text import HEAD, element, escape
+from bleepstore.s3.xml.read import read_tags
+from bleepstore.s3.xml.text import HEAD, element, escape, tag_elements
 from bleepstore.s3.xml.tree import parse
 
 NAMESPACE = "http://awss3control.amazonaws.com/doc/2018-08-20/"
@@ -14,16 +15,13 @@ TAGS_MAX_BYTES = 256 << 10
 
 def read_tag_resource(document: bytes) -> Tags:
     """Read and validate TagResourceRequest. Raises: MalformedXML, BadRequest (too many tags), InvalidTag."""
-    tags = parse(document, "TagResourceRequest", TAGS_MAX_BYTES).require("Tags")
-    pairs = tuple((tag.require("Key").text, tag.require("Value").text) for tag in tags.all("Tag"))
-    return validate_tags(pairs, BUCKET_TAGS_MAX)
+    return read_tags(parse(document, "TagResourceRequest", TAGS_MAX_BYTES).require("Tags"), BUCKET_TAGS_MAX)
 
 
 def list_tags_for_resource_result(tags: Tags) -> bytes:
     """Render the tags, sorted by key."""
-    shown = "".join(f"<Tag>{element('Key', key)}{element('Value', value)}</Tag>" for key, value in sorted(tags))
     root = "ListTagsForResourceResult"
-    return f'{HEAD}<{root} xmlns="{NAMESPACE}"><Tags>{shown}</Tags></{root}>'.encode()
+    return f'{HEAD}<{root} xmlns="{NAMESPACE}"><Tags>{tag_elements(sorted(tags))}</Tags></{root}>'.encode()
 
 
 def error(error: S3Error, *, request_id: str, host_id: str) -> bytes:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from bleepstore.domain.config.cors import Rule
 from bleepstore.domain.errors import MalformedXML
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import document, element, optional
+from bleepstore.s3.xml.text import document, element, given, nested, optional
 from bleepstore.s3.xml.tree import Element, parse
 
 _RULE_ELEMENTS = frozenset({"ID", "AllowedHeader", "AllowedMethod", "AllowedOrigin", "ExposeHeader", "MaxAgeSeconds"})
@@ -51,20 +51,18 @@ def _max_age_s(text: str | None) -> int | None:
 
 
 def cors_configuration(rules: Sequence[Rule]) -> bytes:
-    return document("CORSConfiguration", *(f"<CORSRule>{_elements(rule)}</CORSRule>" for rule in rules))
+    return document("CORSConfiguration", *map(_shown, rules))
 
 
-def _elements(rule: Rule) -> str:
-    max_age = "" if rule.max_age_s is None else element("MaxAgeSeconds", str(rule.max_age_s))
-    return "".join(
-        (
-            optional("ID", rule.id),
-            _all("AllowedHeader", rule.allowed_headers),
-            _all("AllowedMethod", rule.methods),
-            _all("AllowedOrigin", rule.origins),
-            _all("ExposeHeader", rule.exposed_headers),
-            max_age,
-        )
+def _shown(rule: Rule) -> str:
+    return nested(
+        "CORSRule",
+        optional("ID", rule.id),
+        _all("AllowedHeader", rule.allowed_headers),
+        _all("AllowedMethod", rule.methods),
+        _all("AllowedOrigin", rule.origins),
+        _all("ExposeHeader", rule.exposed_headers),
+        given("MaxAgeSeconds", rule.max_age_s),
     )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bleepstore.domain.acl import Acl, Grant, GranteeType
 from bleepstore.domain.types import Tags, Versioning
-from bleepstore.s3.xml.text import Directory, document, element, optional, person
+from bleepstore.s3.xml.text import Directory, document, element, optional, person, tag_elements
 
 _SCHEMA_INSTANCE = "http://www.w3.org/2001/XMLSchema-instance"
 
@@ -34,8 +34,7 @@ def grant_element(grant: Grant, directory: Directory) -> str:
 
 def tagging(tags: Tags) -> bytes:
     """Render the tags, sorted by key (specs/tagging.md)."""
-    shown = "".join(f"<Tag>{element('Key', key)}{element('Value', value)}</Tag>" for key, value in sorted(tags))
-    return document("Tagging", f"<TagSet>{shown}</TagSet>")
+    return document("Tagging", f"<TagSet>{tag_elements(sorted(tags))}</TagSet>")
 
 
 def location_constraint(region: str) -> bytes:

@@ -9,7 +9,7 @@ import secrets
 from bleepstore.domain.config.lifecycle import ALL_CLASSES, Configuration, Filter, Rule, Transition
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.errors import MalformedXML, S3NotImplemented
-from bleepstore.s3.xml.text import document, element
+from bleepstore.s3.xml.text import boolean, document, element, given, nested, tag_elements
 from bleepstore.s3.xml.tree import Element, parse
 
 LIFECYCLE_MAX_BYTES = 2 << 20  # enough for 1,000 rules with long prefixes and ten tags each
@@ -228,52 +228,34 @@ def lifecycle_configuration(configuration: Configuration) -> bytes:
 
 def _rendered(rule: Rule) -> str:
     where = element("Prefix", rule.filter.prefix or "") if rule.has_old_form else _rendered_filter(rule.filter)
-    expiration = (
-        _given("Days", rule.expiration_days)
-        + _given_date(rule.expiration_date_ms)
-        + _given("ExpiredObjectDeleteMarker", rule.deletes_lone_markers)
-    )
-    noncurrent = _given("NoncurrentDays", rule.noncurrent_days) + _given(
-        "NewerNoncurrentVersions", rule.newer_noncurrent
-    )
-    moves = "".join(
-        f"<Transition>{_given('Days', each.days)}{_given_date(each.date_ms)}"
-        f"{element('StorageClass', each.storage_class)}</Transition>"
-        for each in rule.transitions
-    ) + "".join(
-        f"<NoncurrentVersionTransition>{_given('NoncurrentDays', each.days)}"
-        f"{_given('NewerNoncurrentVersions', each.newer_noncurrent)}"
-        f"{element('StorageClass', each.storage_class)}</NoncurrentVersionTransition>"
-        for each in rule.noncurrent_transitions
-    )
-    return _within(
+    lone = "" if rule.deletes_lone_markers is None else boolean("ExpiredObjectDeleteMarker", rule.deletes_lone_markers)
+    noncurrent = given("NoncurrentDays", rule.noncurrent_days) + given("NewerNoncurrentVersions", rule.newer_noncurrent)
+    return nested(
         "Rule",
-        element("ID", rule.id)
-        + where
-        + element("Status", "Enabled" if rule.is_enabled else "Disabled")
-        + moves
-        + _within("Expiration", expiration)
-        + _within("NoncurrentVersionExpiration", noncurrent)
-        + _within("AbortIncompleteMultipartUpload", _given("DaysAfterInitiation", rule.abort_days)),
+        element("ID", rule.id),
+        where,
+        element("Status", "Enabled" if rule.is_enabled else "Disabled"),
+        *(nested("Transition", _move("Days", each)) for each in rule.transitions),
+        *(nested("NoncurrentVersionTransition", _move("NoncurrentDays", each)) for each in rule.noncurrent_transitions),
+        nested("Expiration", given("Days", rule.expiration_days), _given_date(rule.expiration_date_ms), lone),
+        nested("NoncurrentVersionExpiration", noncurrent),
+        nested("AbortIncompleteMultipartUpload", given("DaysAfterInitiation", rule.abort_days)),
     )
+
+
+def _move(days_name: str, move: Transition) -> str:
+    when = given(days_name, move.days) + _given_date(move.date_ms)
+    return when + given("NewerNoncurrentVersions", move.newer_noncurrent) + element("StorageClass", move.storage_class)
 
 
 def _rendered_filter(filter_: Filter) -> str:
     conditions = (
-        ("" if filter_.prefix is None else element("Prefix", filter_.prefix))
-        + "".join(f"<Tag>{element('Key', key)}{element('Value', value)}</Tag>" for key, value in filter_.tags)
-        + _given("ObjectSizeGreaterThan", filter_.larger_than_bytes)
-        + _given("ObjectSizeLessThan", filter_.smaller_than_bytes)
+        given("Prefix", filter_.prefix)
+        + tag_elements(filter_.tags)
+        + given("ObjectSizeGreaterThan", filter_.larger_than_bytes)
+        + given("ObjectSizeLessThan", filter_.smaller_than_bytes)
     )
-    return f"<Filter>{_within('And', conditions) if filter_.is_combined else conditions}</Filter>"
-
-
-def _within(name: str, content: str) -> str:
-    return f"<{name}>{content}</{name}>" if content else ""
-
-
-def _given(name: str, value: int | None) -> str:
-    return "" if value is None else f"<{name}>{str(value).lower()}</{name}>"
+    return f"<Filter>{nested('And', conditions) if filter_.is_combined else conditions}</Filter>"
 
 
 def _given_date(date_ms: int | None) -> str:

@@ -7,7 +7,7 @@ key markers are then URL-encoded. Tokens and ids never are.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from functools import lru_cache
+from functools import cache, lru_cache
 from itertools import islice, repeat
 
 from bleepstore.domain.dates import iso_date, iso_dates
@@ -324,11 +324,4 @@ def _people(name: str, directory: Directory) -> Callable[[str], str]:
 
     The function caches its result for each user id.
     """
-    shown: dict[str, str] = {}
-
-    def rendered(user_id: str) -> str:
-        if user_id not in shown:
-            shown[user_id] = person(name, user_id, directory)
-        return shown[user_id]
-
-    return rendered
+    return cache(lambda user_id: person(name, user_id, directory))

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from bleepstore.domain.config.notifications import FUNCTION, QUEUE, TOPIC, Rule, check_rules, new_rule, without_repeats
 from bleepstore.domain.errors import MalformedXML, S3NotImplemented
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import document, element
+from bleepstore.s3.xml.text import document, element, nested
 from bleepstore.s3.xml.tree import Element, parse
 
 ELEMENTS_MAX = 10_000  # enough for the most rules, each with every event
@@ -60,13 +60,10 @@ def _shown(rule: Rule) -> str:
     filters = "".join(
         f"<FilterRule>{element('Name', name)}{element('Value', value)}</FilterRule>" for name, value in rule.filters
     )
-    return "".join(
-        (
-            f"<{rule.element}Configuration>",
-            element("Id", rule.id),
-            element(rule.element, rule.arn),
-            *(element("Event", f"s3:{event}") for event in rule.events),
-            f"<Filter><S3Key>{filters}</S3Key></Filter>" if filters else "",
-            f"</{rule.element}Configuration>",
-        )
+    return nested(
+        f"{rule.element}Configuration",
+        element("Id", rule.id),
+        element(rule.element, rule.arn),
+        *(element("Event", f"s3:{event}") for event in rule.events),
+        nested("Filter", nested("S3Key", filters)),
     )

@@ -90,15 +90,17 @@ def read_create_bucket(document: bytes) -> BucketConfiguration:
     if root.child("Location") is not None or root.child("Bucket") is not None:
         raise S3NotImplemented("Directory buckets are not implemented.")
     tags = root.child("Tags")
-    return BucketConfiguration(root.word("LocationConstraint"), () if tags is None else _tags(tags, BUCKET_TAGS_MAX))
+    return BucketConfiguration(
+        root.word("LocationConstraint"), () if tags is None else read_tags(tags, BUCKET_TAGS_MAX)
+    )
 
 
 def read_tagging(document: bytes, max_count: int) -> Tags:
     """Read and validate Tagging. The tags keep their order. Raises: BadRequest (more than `max_count`), InvalidTag."""
-    return _tags(parse(document, "Tagging", CONFIGURATION_MAX_BYTES).require("TagSet"), max_count)
+    return read_tags(parse(document, "Tagging", CONFIGURATION_MAX_BYTES).require("TagSet"), max_count)
 
 
-def _tags(tag_set: Element, max_count: int) -> Tags:
+def read_tags(tag_set: Element, max_count: int) -> Tags:
     pairs = tuple((tag.require("Key").text, tag.require("Value").text) for tag in tag_set.all("Tag"))
     return validate_tags(pairs, max_count)
 
@@ -158,7 +160,7 @@ def read_delete(document: bytes) -> DeleteRequest:
     objects = root.all("Object")
     if not 1 <= len(objects) <= DELETE_KEYS_MAX:
         raise MalformedXML
-    return DeleteRequest(tuple(map(_delete_item, paced(objects))), _is_true(root.word("Quiet")))
+    return DeleteRequest(tuple(map(_delete_item, paced(objects))), read_boolean(root.word("Quiet")))
 
 
 def _delete_item(entry: Element) -> DeleteItem:
@@ -196,10 +198,8 @@ _CHECKSUM_ELEMENTS = {f"Checksum{algorithm}": algorithm for algorithm in CHECKSU
 def _complete_part(part: Element) -> CompletePart:
     number = _number(part.word("PartNumber") or "")
     if not 1 <= number <= PART_NUMBER_MAX:
-        raise InvalidArgument(
-            f"Part number must be an integer between 1 and {PART_NUMBER_MAX}, inclusive",
-            ArgumentName="partNumber",
-            ArgumentValue=str(number),
+        raise InvalidArgument.about(
+            "partNumber", str(number), f"Part number must be an integer between 1 and {PART_NUMBER_MAX}, inclusive"
         )
     etag = part.require("ETag").text.strip().strip('"')
     checksums = [
@@ -221,7 +221,7 @@ def read_acl(document: bytes) -> Acl:
         grants = root.require("AccessControlList").all("Grant")
         if not owner_id or len(grants) > GRANTS_MAX:
             raise MalformedXML
-        return Acl(owner_id, tuple(_grant(grant) for grant in grants))
+        return Acl(owner_id, tuple(map(_grant, grants)))
     except MalformedXML:
         raise MalformedACLError from None
 
@@ -246,7 +246,7 @@ def _grantee(grantee: Element) -> tuple[GranteeType, str]:
         return GranteeType.CANONICAL_USER, user_id
     if uri and grantee.type in ("", "Group"):
         if uri not in acl.GROUPS:
-            raise InvalidArgument("Invalid group uri", ArgumentName="URI", ArgumentValue=uri)
+            raise InvalidArgument.about("URI", uri, "Invalid group uri")
         return GranteeType.GROUP, uri
     raise MalformedXML
 
@@ -257,7 +257,7 @@ def _number(text: str) -> int:
     raise MalformedXML
 
 
-def _is_true(text: str | None) -> bool:
+def read_boolean(text: str | None) -> bool:
     if text is None or text.lower() == "false":
         return False
     if text.lower() == "true":

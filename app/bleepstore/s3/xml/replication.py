@@ -8,7 +8,7 @@ import secrets
 from bleepstore.domain.config.replication import Configuration, Destination, Rule
 from bleepstore.domain.errors import MalformedXML
 from bleepstore.domain.tags import validate_tags
-from bleepstore.s3.xml.text import document, element, optional
+from bleepstore.s3.xml.text import document, element, given, nested, optional, tag_elements
 from bleepstore.s3.xml.tree import Element, parse
 
 REPLICATION_MAX_BYTES = 2 << 20
@@ -63,8 +63,8 @@ def _rule(rule: Element) -> Rule:
     is_combined = bool(_part(filter_, "And").children)
     conditions = _part(filter_, "And") if is_combined else rule if has_old_form else filter_
     prefix = conditions.child("Prefix")
-    given = [each for each in filter_.children if each.children or each.text.strip()]
-    if is_enabled is None or len(given) > 1 or (not has_old_form and rule.child("Prefix") is not None):
+    terms = [each for each in filter_.children if each.children or each.text.strip()]
+    if is_enabled is None or len(terms) > 1 or (not has_old_form and rule.child("Prefix") is not None):
         raise MalformedXML
     tags = tuple((tag.require("Key").text, _part(tag, "Value").text) for tag in conditions.all("Tag") if tag.children)
     return Rule(
@@ -122,51 +122,41 @@ def replication_configuration(configuration: Configuration) -> bytes:
 
 
 def _shown_rule(rule: Rule) -> str:
-    conditions = "" if rule.prefix is None else element("Prefix", rule.prefix)
-    conditions += "".join(_nested("Tag", element("Key", name), element("Value", value)) for name, value in rule.tags)
+    conditions = given("Prefix", rule.prefix) + tag_elements(rule.tags)
     if not rule.has_old_form:
-        conditions = f"<Filter>{_nested('And', conditions) if rule.is_combined else conditions}</Filter>"
-    return _nested(
+        conditions = f"<Filter>{nested('And', conditions) if rule.is_combined else conditions}</Filter>"
+    return nested(
         "Rule",
         element("ID", rule.id),
-        _shown_number("Priority", rule.priority),
+        given("Priority", rule.priority),
         conditions,
         _shown_status(rule.is_enabled),
-        _nested(
+        nested(
             "SourceSelectionCriteria",
-            _nested("SseKmsEncryptedObjects", _shown_status(rule.kms_objects)),
-            _nested("ReplicaModifications", _shown_status(rule.replica_modifications)),
+            nested("SseKmsEncryptedObjects", _shown_status(rule.kms_objects)),
+            nested("ReplicaModifications", _shown_status(rule.replica_modifications)),
         ),
-        _nested("ExistingObjectReplication", _shown_status(rule.existing_objects)),
+        nested("ExistingObjectReplication", _shown_status(rule.existing_objects)),
         _shown_destination(rule.destination),
-        _nested("DeleteMarkerReplication", _shown_status(rule.delete_markers)),
-        _nested("DeleteReplication", _shown_status(rule.version_deletes)),
+        nested("DeleteMarkerReplication", _shown_status(rule.delete_markers)),
+        nested("DeleteReplication", _shown_status(rule.version_deletes)),
     )
 
 
 def _shown_destination(destination: Destination) -> str:
-    time = _nested("Time", _shown_number("Minutes", destination.time_control_minutes))
-    threshold = _nested("EventThreshold", _shown_number("Minutes", destination.metrics_minutes))
-    return _nested(
+    time = nested("Time", given("Minutes", destination.time_control_minutes))
+    threshold = nested("EventThreshold", given("Minutes", destination.metrics_minutes))
+    return nested(
         "Destination",
         element("Bucket", destination.arn),
         optional("Account", destination.account),
         optional("StorageClass", destination.storage_class),
-        _nested("AccessControlTranslation", element("Owner", "Destination") if destination.drops_acl else ""),
-        _nested("EncryptionConfiguration", optional("ReplicaKmsKeyID", destination.kms_key_id)),
-        _nested("ReplicationTime", _shown_status(destination.has_time_control), time),
-        _nested("Metrics", _shown_status(destination.has_metrics), threshold),
+        nested("AccessControlTranslation", element("Owner", "Destination") if destination.drops_acl else ""),
+        nested("EncryptionConfiguration", optional("ReplicaKmsKeyID", destination.kms_key_id)),
+        nested("ReplicationTime", _shown_status(destination.has_time_control), time),
+        nested("Metrics", _shown_status(destination.has_metrics), threshold),
     )
-
-
-def _nested(name: str, *children: str) -> str:
-    """Render an element around rendered children, or return "" if all of them are empty."""
-    return f"<{name}>{''.join(children)}</{name}>" if any(children) else ""
 
 
 def _shown_status(is_enabled: bool | None) -> str:
     return "" if is_enabled is None else element("Status", "Enabled" if is_enabled else "Disabled")
-
-
-def _shown_number(name: str, number: int | None) -> str:
-    return "" if number is None else element(name, str(number))

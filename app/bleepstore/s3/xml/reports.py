@@ -21,7 +21,7 @@ from bleepstore.domain.errors import InvalidArgument, MalformedXML, S3NotImpleme
 from bleepstore.domain.names import KEY_MAX_BYTES
 from bleepstore.domain.tags import validate_tags
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import boolean, document, element, optional
+from bleepstore.s3.xml.text import boolean, document, element, given, nested, optional, tag_elements
 from bleepstore.s3.xml.tree import Element, parse
 
 _ID: Final = re.compile(r"[A-Za-z0-9._-]{1,64}")
@@ -47,7 +47,7 @@ def listing(kind: Kind, page: Sequence[Configuration], token: str | None, next_t
     return document(
         _SYNTAX[kind].list_root,
         optional("ContinuationToken", token),
-        *(_nested(root, _contents(kind, each)) for each in page),
+        *(nested(root, _contents(kind, each)) for each in page),
         boolean("IsTruncated", next_token is not None),
         optional("NextContinuationToken", next_token),
     )
@@ -148,7 +148,7 @@ def _one_of(parent: Element, name: str, choices: Collection[str]) -> str:
 
 
 def _invalid(message: str, name: str, value: str) -> InvalidArgument:
-    return InvalidArgument(message, ArgumentName=name, ArgumentValue=value[:100])
+    return InvalidArgument.about(name, value[:100], message)
 
 
 def _contents(kind: Kind, shown: Configuration) -> str:
@@ -160,46 +160,37 @@ def _inventory(shown: Configuration) -> str:
     return (
         boolean("IsEnabled", shown.is_enabled)
         + _destination(shown.destination, "AccountId")
-        + _nested("Schedule", element("Frequency", "Weekly" if shown.is_weekly else "Daily"))
+        + nested("Schedule", element("Frequency", "Weekly" if shown.is_weekly else "Daily"))
         + element("IncludedObjectVersions", "All" if shown.has_all_versions else "Current")
-        + (fields and _nested("OptionalFields", fields))
+        + nested("OptionalFields", fields)
     )
 
 
 def _analytics(shown: Configuration) -> str:
     destination = _destination(shown.destination, "BucketAccountId")
-    export = destination and _nested("DataExport", element("OutputSchemaVersion", "V_1") + destination)
-    return _nested("StorageClassAnalysis", export)
+    export = destination and nested("DataExport", element("OutputSchemaVersion", "V_1") + destination)
+    return f"<StorageClassAnalysis>{export}</StorageClassAnalysis>"
 
 
 def _filter(shown: Filter | None) -> str:
     if shown is None:
         return ""
-    tags = (_nested("Tag", element("Key", key) + element("Value", value)) for key, value in shown.tags)
-    terms = _prefix(shown.prefix) + "".join(tags)
-    return _nested("Filter", _nested("And", terms) if shown.is_combined else terms)
+    terms = given("Prefix", shown.prefix) + tag_elements(shown.tags)
+    return nested("Filter", nested("And", terms) if shown.is_combined else terms)
 
 
 def _destination(shown: Destination | None, account: str) -> str:
     if shown is None:
         return ""
-    method = "<SSE-S3/>" if shown.encryption == SSE_S3 else _nested("SSE-KMS", element("KeyId", shown.key_id))
+    method = "<SSE-S3/>" if shown.encryption == SSE_S3 else nested("SSE-KMS", element("KeyId", shown.key_id))
     contents = (
         optional(account, shown.account_id)
         + element("Bucket", BUCKET_ARN + shown.bucket)
         + element("Format", shown.format)
-        + _prefix(shown.prefix)
-        + (shown.encryption and _nested("Encryption", method))
+        + given("Prefix", shown.prefix)
+        + (shown.encryption and nested("Encryption", method))
     )
-    return _nested("Destination", _nested("S3BucketDestination", contents))
-
-
-def _prefix(prefix: str | None) -> str:
-    return "" if prefix is None else element("Prefix", prefix)
-
-
-def _nested(name: str, markup: str) -> str:
-    return f"<{name}>{markup}</{name}>"
+    return nested("Destination", nested("S3BucketDestination", contents))
 
 
 class _Syntax(NamedTuple):

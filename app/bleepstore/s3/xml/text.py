@@ -7,7 +7,7 @@ through `escape` or `key_text`, unless it is a number, a date or a word that nee
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Protocol
 from urllib.parse import quote
 
@@ -91,6 +91,20 @@ def element(name: str, text: str) -> str:
 def optional(name: str, text: str | None) -> str:
     """Render an XML element, or return "" if `text` is empty or None."""
     return f"<{name}>{escape(text)}</{name}>" if text else ""
+
+
+def given(name: str, value: str | int | None) -> str:
+    """Render an element unless the value is None. Unlike `optional`, this keeps an empty string and a zero."""
+    return "" if value is None else element(name, str(value))
+
+
+def nested(name: str, *children: str) -> str:
+    """Wrap rendered elements in a parent, which is omitted if they are all empty."""
+    return f"<{name}>{''.join(children)}</{name}>" if any(children) else ""
+
+
+def tag_elements(tags: Iterable[tuple[str, str]], name: str = "Tag") -> str:
+    return "".join(f"<{name}>{element('Key', key)}{element('Value', value)}</{name}>" for key, value in tags)
 
 
 def boolean(name: str, value: bool) -> str:

@@ -168,9 +168,8 @@ class _Builder:
         self.events = 0  # the number of parser events received
         self.root: Element | None = None
         self._open: list[Element] = []
-        self._text_chunks: list[
-            str
-        ] = []  # the text since the last tag; lxml reports each character reference separately
+        # The text since the last tag. lxml reports each character reference separately.
+        self._text_chunks: list[str] = []
         self._chars = 0
 
     def doctype(self, *_: object) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bleepstore.domain.config.website import Configuration, Redirect, Rule
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest, MalformedXML
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import document, element, optional
+from bleepstore.s3.xml.text import document, element, given, nested, optional
 from bleepstore.s3.xml.tree import Element, parse
 
 
@@ -19,17 +19,17 @@ def read_website(body: bytes) -> Configuration:
     error, rules = root.child("ErrorDocument"), root.child("RoutingRules")
     if everything is not None:
         if not (index is error is rules is None):
-            raise InvalidArgument(
+            raise InvalidArgument.about(
+                "RedirectAllRequestsTo",
+                "not null",
                 "RedirectAllRequestsTo cannot be provided in conjunction with other Routing Rules.",
-                ArgumentName="RedirectAllRequestsTo",
-                ArgumentValue="not null",
             )
         return Configuration(everything=Redirect(_filled(everything, "HostName"), everything.word("Protocol")))
     if index is None:
-        raise InvalidArgument(
+        raise InvalidArgument.about(
+            "IndexDocument",
+            "null",
             "A value for IndexDocument Suffix must be provided if RedirectAllRequestsTo is empty",
-            ArgumentName="IndexDocument",
-            ArgumentValue="null",
         )
     return Configuration(
         index.require("Suffix").text,
@@ -91,37 +91,26 @@ def _status(parent: Element, name: str) -> int | None:
 def website_configuration(configuration: Configuration) -> bytes:
     if configuration.everything is not None:
         return document("WebsiteConfiguration", _redirect("RedirectAllRequestsTo", configuration.everything))
-    index = f"<IndexDocument>{element('Suffix', configuration.index_suffix)}</IndexDocument>"
-    error = optional("Key", configuration.error_key)
-    rules = "".join(f"<RoutingRule>{_condition(rule)}{_redirect('Redirect', rule.redirect)}</RoutingRule>"
-                    for rule in configuration.rules)  # fmt: skip
     return document(
         "WebsiteConfiguration",
-        index,
-        error and f"<ErrorDocument>{error}</ErrorDocument>",
-        rules and f"<RoutingRules>{rules}</RoutingRules>",
+        nested("IndexDocument", element("Suffix", configuration.index_suffix)),
+        nested("ErrorDocument", optional("Key", configuration.error_key)),
+        nested("RoutingRules", *map(_shown_rule, configuration.rules)),
     )
 
 
-def _condition(rule: Rule) -> str:
-    given = _given(("KeyPrefixEquals", rule.key_prefix), ("HttpErrorCodeReturnedEquals", rule.error_status))
-    return given and f"<Condition>{given}</Condition>"
+def _shown_rule(rule: Rule) -> str:
+    condition = given("KeyPrefixEquals", rule.key_prefix) + given("HttpErrorCodeReturnedEquals", rule.error_status)
+    return nested("RoutingRule", nested("Condition", condition), _redirect("Redirect", rule.redirect))
 
 
 def _redirect(name: str, redirect: Redirect) -> str:
-    given = _given(
-        ("HostName", redirect.host),
-        ("HttpRedirectCode", redirect.status),
-        ("Protocol", redirect.protocol),
-        ("ReplaceKeyPrefixWith", redirect.key_prefix),
-        ("ReplaceKeyWith", redirect.key),
+    # An empty string is rendered too, because a redirect can replace a key prefix with it.
+    parts = (
+        given("HostName", redirect.host)
+        + given("HttpRedirectCode", redirect.status)
+        + given("Protocol", redirect.protocol)
+        + given("ReplaceKeyPrefixWith", redirect.key_prefix)
+        + given("ReplaceKeyWith", redirect.key)
     )
-    return f"<{name}>{given}</{name}>"
-
-
-def _given(*values: tuple[str, str | int | None]) -> str:
-    """Render an XML element for each (name, value) pair whose value is not None.
-
-    Empty strings are rendered too, because a redirect can replace a key prefix with an empty string.
-    """
-    return "".join(element(name, str(value)) for name, value in values if value is not None)
+    return f"<{name}>{parts}</{name}>"

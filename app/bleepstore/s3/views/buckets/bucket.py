@@ -25,11 +25,7 @@ def create_bucket(request: S3Request) -> S3Response:
     name = request.target.bucket or ""
     namespace = headers.get(_NAMESPACE) or "global"
     if namespace not in ("global", "account-regional"):
-        raise InvalidArgument(
-            f"{_NAMESPACE} must be global or account-regional.",
-            ArgumentName=_NAMESPACE,
-            ArgumentValue=shown(namespace),
-        )
+        raise InvalidArgument.about(_NAMESPACE, shown(namespace), f"{_NAMESPACE} must be global or account-regional.")
     acl = acl_from_headers(headers, owner_id, owner_id, request.store.directory)
     configuration = xml.read.read_create_bucket(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     request.tag_changes = dict(configuration.tags)

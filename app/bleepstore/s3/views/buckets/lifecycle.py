@@ -25,10 +25,8 @@ def get_bucket_lifecycle_configuration(request: S3Request) -> S3Response:
 def put_bucket_lifecycle_configuration(request: S3Request) -> S3Response:
     small_objects = request.headers.get(SMALL_OBJECTS) or ALL_CLASSES
     if small_objects not in (ALL_CLASSES, BY_CLASS):
-        raise InvalidArgument(
-            f"{SMALL_OBJECTS} must be {ALL_CLASSES} or {BY_CLASS}.",
-            ArgumentName=SMALL_OBJECTS,
-            ArgumentValue=small_objects,
+        raise InvalidArgument.about(
+            SMALL_OBJECTS, small_objects, f"{SMALL_OBJECTS} must be {ALL_CLASSES} or {BY_CLASS}."
         )
     new = xml.lifecycle.read_lifecycle(read_all(request.payload, xml.lifecycle.LIFECYCLE_MAX_BYTES), small_objects)
     lifecycle.put_configuration(request.store, request.bucket, new)

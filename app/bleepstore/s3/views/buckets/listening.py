@@ -50,7 +50,7 @@ def respond(request: S3Request) -> S3Response:
         request = replace(request, query=Query(items))
     ping = query.get("ping") or str(PING_S)
     if not (ping.isascii() and ping.isdigit() and len(ping) < 10 and int(ping) > 0):
-        raise InvalidArgument("ping must be a positive number of seconds.", ArgumentName="ping", ArgumentValue=ping)
+        raise InvalidArgument.about("ping", ping, "ping must be a positive number of seconds.")
     stream = _stream(request, rule, min(int(ping), PING_MAX_S))
     # The first step may still fail with an error response. The rest runs on the hub, whereas a plain iterator of bytes
     # would occupy one of the disk threads for as long as the client listens.

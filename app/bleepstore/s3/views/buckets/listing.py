@@ -166,11 +166,9 @@ def _version_id_marker(request: S3Request) -> str | None:
     if not marker:
         return None
     if not request.query.get("key-marker"):
-        raise InvalidArgument(
-            "A version-id marker cannot be specified without a key marker.",
-            ArgumentName="version-id-marker",
-            ArgumentValue=marker,
+        raise InvalidArgument.about(
+            "version-id-marker", marker, "A version-id marker cannot be specified without a key marker."
         )
     if not is_version_id(marker):
-        raise InvalidArgument("Invalid version id specified", ArgumentName="version-id-marker", ArgumentValue=marker)
+        raise InvalidArgument.about("version-id-marker", marker, "Invalid version id specified")
     return marker

@@ -14,7 +14,6 @@ from __future__ import annotations
 from bleepstore.domain.errors import (
     MetadataConfigurationNotFound,
     NoSuchConfiguration,
-    S3Error,
     S3NotImplemented,
 )
 from bleepstore.s3 import xml
@@ -25,29 +24,15 @@ from bleepstore.s3.routing.rule import Needs
 
 bp = S3Blueprint("unconfigured")
 
-BUCKET = "/<bucket>"
-OBJECT = "/<bucket>/<key:key>"
+
+def _no_metadata(request: S3Request) -> S3Response:
+    raise MetadataConfigurationNotFound(BucketName=request.bucket.name)
 
 
-def lacks(error: type[S3Error]) -> View:
-    def refuse(request: S3Request) -> S3Response:
-        raise error(BucketName=request.bucket.name)
-
-    return refuse
-
-
-def _lists(root: str) -> View:
-    """Return a stub view for an unsupported feature that allows several configurations per bucket.
-
-    A request for one configuration (`?id=...`) gets NoSuchConfiguration. A request to list them gets an empty list.
-    """
-
-    def list_or_get(request: S3Request) -> S3Response:
-        if "id" in request.query:
-            raise NoSuchConfiguration(BucketName=request.bucket.name)
-        return xml_response(xml.documents.empty_list(root))
-
-    return list_or_get
+def _no_tiering(request: S3Request) -> S3Response:
+    if "id" in request.query:
+        raise NoSuchConfiguration(BucketName=request.bucket.name)
+    return xml_response(xml.documents.empty_list("ListBucketIntelligentTieringConfigurationsOutput"))
 
 
 def gone(_: S3Request) -> S3Response:
@@ -58,15 +43,11 @@ def refused(request: S3Request) -> S3Response:
     raise S3NotImplemented(f"{request.rule.operation} is not implemented.")
 
 
-_TIERING = _lists("ListBucketIntelligentTieringConfigurationsOutput")
-
 # The columns are method, sub-resource, operation, IAM action (without "s3:") and view. Operations that share an IAM
 # action at AWS also share it here.
-Row = tuple[str, str, str, str, View]
-
-_BUCKET_TABLE: tuple[Row, ...] = (
+_BUCKET_TABLE: tuple[tuple[str, str, str, str, View], ...] = (
     ("GET", "intelligent-tiering", "GetBucketIntelligentTieringConfiguration", "GetIntelligentTieringConfiguration",
-     _TIERING),
+     _no_tiering),
     ("PUT", "intelligent-tiering", "PutBucketIntelligentTieringConfiguration", "PutIntelligentTieringConfiguration",
      refused),
     ("DELETE", "intelligent-tiering", "DeleteBucketIntelligentTieringConfiguration",
@@ -74,7 +55,7 @@ _BUCKET_TABLE: tuple[Row, ...] = (
     ("PUT", "metadataAnnotationTable", "UpdateBucketMetadataAnnotationTableConfiguration",
      "UpdateBucketMetadataAnnotationTableConfiguration", refused),
     ("GET", "metadataConfiguration", "GetBucketMetadataConfiguration", "GetBucketMetadataTableConfiguration",
-     lacks(MetadataConfigurationNotFound)),
+     _no_metadata),
     ("POST", "metadataConfiguration", "CreateBucketMetadataConfiguration", "CreateBucketMetadataTableConfiguration",
      refused),
     ("DELETE", "metadataConfiguration", "DeleteBucketMetadataConfiguration", "DeleteBucketMetadataTableConfiguration",
@@ -84,43 +65,27 @@ _BUCKET_TABLE: tuple[Row, ...] = (
     ("PUT", "metadataJournalTable", "UpdateBucketMetadataJournalTableConfiguration",
      "UpdateBucketMetadataJournalTableConfiguration", refused),
     ("GET", "metadataTable", "GetBucketMetadataTableConfiguration", "GetBucketMetadataTableConfiguration",
-     lacks(MetadataConfigurationNotFound)),
+     _no_metadata),
     ("POST", "metadataTable", "CreateBucketMetadataTableConfiguration", "CreateBucketMetadataTableConfiguration",
      refused),
     ("DELETE", "metadataTable", "DeleteBucketMetadataTableConfiguration", "DeleteBucketMetadataTableConfiguration",
      gone),
 )  # fmt: skip
 
-_OBJECT_TABLE: tuple[tuple[str, str, str, str, View, Needs], ...] = (
-    ("PUT", "encryption", "UpdateObjectEncryption", "UpdateObjectEncryption", refused, Needs.VERSION),
-    ("GET", "torrent", "GetObjectTorrent", "GetObjectTorrent", refused, Needs.VERSION),
-)
+_TIERING_PARAMETERS = {"GET": ("id", "continuation-token"), "PUT": ("id",), "DELETE": ("id",)}
 
-_WITH_ID = frozenset({"intelligent-tiering"})
-_PARAMETERS = {"encryption": ("versionId",)}
-
-
-def _bucket_parameters(method: str, subresource: str) -> tuple[str, ...]:
-    if subresource not in _WITH_ID:
-        return ()
-    return ("id", "continuation-token") if method == "GET" else ("id",)
-
-
-def of_buckets(bp: S3Blueprint, *rows: Row) -> None:
-    """Register bucket operations on the blueprint.
-
-    Each row describes one operation: its HTTP method, sub-resource, name, IAM action and view.
-    """
-    for method, subresource, operation, action, view in rows:
-        bp.operation(
-            method, BUCKET, name=operation, action=f"s3:{action}", subresource=subresource,
-            parameters=_bucket_parameters(method, subresource),
-        )(view)  # fmt: skip
-
-
-of_buckets(bp, *_BUCKET_TABLE)
-for _method, _subresource, _operation, _action, _view, _needs in _OBJECT_TABLE:
+for _method, _subresource, _name, _action, _view in _BUCKET_TABLE:
+    _taken = _TIERING_PARAMETERS[_method] if _subresource == "intelligent-tiering" else ()
     bp.operation(
-        _method, OBJECT, name=_operation, action=f"s3:{_action}", subresource=_subresource, needs=_needs,
-        parameters=_PARAMETERS.get(_subresource, ()),
+        _method, "/<bucket>", name=_name, action=f"s3:{_action}", subresource=_subresource, parameters=_taken
     )(_view)  # fmt: skip
+
+
+@bp.on_version("PUT", "encryption", action="s3:UpdateObjectEncryption")
+def update_object_encryption(request: S3Request) -> S3Response:
+    return refused(request)
+
+
+@bp.get("/<bucket>/<key:key>", subresource="torrent", action="s3:GetObjectTorrent", needs=Needs.VERSION)
+def get_object_torrent(request: S3Request) -> S3Response:
+    return refused(request)

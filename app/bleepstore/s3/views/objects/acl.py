@@ -8,21 +8,13 @@ from bleepstore.core.objects import versions
 from bleepstore.s3 import xml
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.acl import requested_acl
 from bleepstore.s3.views.common import require_object, version_header
 
 bp = S3Blueprint("object_acl")
 
 
-@bp.get(
-    "/<bucket>/<key:key>",
-    subresource="acl",
-    action="s3:GetObjectAcl",
-    version_action="s3:GetObjectVersionAcl",
-    needs=Needs.VERSION,
-    parameters=("versionId",),
-)
+@bp.on_version("GET", "acl", action="s3:GetObjectAcl", version_action="s3:GetObjectVersionAcl")
 def get_object_acl(request: S3Request) -> S3Response:
     version = require_object(request)
     acl = access.applied_acl(request.bucket, versions.effective_acl(request.bucket, version))
@@ -30,14 +22,7 @@ def get_object_acl(request: S3Request) -> S3Response:
     return xml_response(document, headers=dict(version_header(request, version)))
 
 
-@bp.put(
-    "/<bucket>/<key:key>",
-    subresource="acl",
-    action="s3:PutObjectAcl",
-    version_action="s3:PutObjectVersionAcl",
-    needs=Needs.VERSION,
-    parameters=("versionId",),
-)
+@bp.on_version("PUT", "acl", action="s3:PutObjectAcl", version_action="s3:PutObjectVersionAcl")
 def put_object_acl(request: S3Request) -> S3Response:
     version = require_object(request)
     buckets.refuse_acl_if_enforced(request.bucket)

@@ -9,6 +9,7 @@ from bleepstore.core import lookup
 from bleepstore.core.buckets import public_access
 from bleepstore.core.encryption import selection as encryption
 from bleepstore.core.objects import write as objects
+from bleepstore.core.objects.write import Stored
 from bleepstore.domain.encryption import EncryptionSpec
 from bleepstore.domain.errors import (
     AccessDenied,
@@ -83,15 +84,7 @@ def append_object(request: S3Request) -> S3Response:
         key_of(request, version),
         request.principal.writer_id,
     )
-    request.object_bytes = stored.size_bytes
-    headers = [
-        ("ETag", f'"{stored.etag}"'),
-        ("x-amz-object-size", str(stored.size_bytes)),
-        *checksum_headers(stored.checksum),
-        *version_id_header(stored.published),
-        *written_headers(request, version),
-    ]
-    return S3Response(200, headers)
+    return _response(request, stored, written_headers(request, version))
 
 
 def _create(request: S3Request, condition: Condition | None) -> S3Response:
@@ -103,13 +96,17 @@ def _create(request: S3Request, condition: Condition | None) -> S3Response:
         if condition is not None and condition.if_none_match_any:
             raise
         raise InvalidWriteOffset from None  # another request created the object in the meantime
+    return _response(request, stored, new_object_encryption_headers(request, new))
+
+
+def _response(request: S3Request, stored: Stored, encryption_headers: list[tuple[str, str]]) -> S3Response:
     request.object_bytes = stored.size_bytes
     headers = [
         ("ETag", f'"{stored.etag}"'),
         ("x-amz-object-size", str(stored.size_bytes)),
         *checksum_headers(stored.checksum),
         *version_id_header(stored.published),
-        *new_object_encryption_headers(request, new),
+        *encryption_headers,
     ]
     return S3Response(200, headers)
 
@@ -137,7 +134,7 @@ def _offset(request: S3Request) -> int:
     text = request.headers.get(WRITE_OFFSET) or ""
     if text.isascii() and text.isdigit() and len(text) <= _OFFSET_DIGITS_MAX:
         return int(text)
-    raise InvalidArgument("The write offset must be a whole number.", ArgumentName=WRITE_OFFSET, ArgumentValue=text)
+    raise InvalidArgument.about(WRITE_OFFSET, text, "The write offset must be a whole number.")
 
 
 def _reject_changes(request: S3Request, version: Version) -> None:

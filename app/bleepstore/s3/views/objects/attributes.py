@@ -12,9 +12,7 @@ from bleepstore.s3.access.kms import DECRYPT, require_kms
 from bleepstore.s3.parsing.encryption import check_customer_key
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.routing.rule import Needs
-from bleepstore.s3.views.common import require_object, version_header
-from bleepstore.s3.views.objects.parts import whole_number
+from bleepstore.s3.views.common import limit_parameter, marker_parameter, require_object, version_header
 
 bp = S3Blueprint("attributes")
 
@@ -22,14 +20,7 @@ ATTRIBUTES = frozenset({"ETag", "Checksum", "ObjectParts", "StorageClass", "Obje
 PARTS_PAGE_MAX = 1000
 
 
-@bp.get(
-    "/<bucket>/<key:key>",
-    subresource="attributes",
-    action="s3:GetObjectAttributes",
-    version_action="s3:GetObjectVersionAttributes",
-    needs=Needs.VERSION,
-    parameters=("versionId",),
-)
+@bp.on_version("GET", "attributes", action="s3:GetObjectAttributes", version_action="s3:GetObjectVersionAttributes")
 def get_object_attributes(request: S3Request) -> S3Response:
     wanted = _wanted(request)
     version = require_object(request)
@@ -44,16 +35,14 @@ def _wanted(request: S3Request) -> frozenset[str]:
     header = ",".join(request.headers.get_all("x-amz-object-attributes"))
     names = frozenset(name.strip() for name in header.split(",") if name.strip())
     if not names:
-        raise InvalidArgument(
+        raise InvalidArgument.about(
+            "x-amz-object-attributes",
+            "",
             "The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty",
-            ArgumentName="x-amz-object-attributes",
-            ArgumentValue="",
         )
     if not names <= ATTRIBUTES:
-        raise InvalidArgument(
-            "Invalid attribute name specified.",
-            ArgumentName="x-amz-object-attributes",
-            ArgumentValue=min(names - ATTRIBUTES),
+        raise InvalidArgument.about(
+            "x-amz-object-attributes", min(names - ATTRIBUTES), "Invalid attribute name specified."
         )
     return names
 
@@ -63,8 +52,8 @@ def _parts(request: S3Request, version: Version) -> xml.results.PartsPage | None
     manifest = version.content.manifest
     if manifest is None:
         return None
-    limit = whole_number(request.headers.get("x-amz-max-parts"), "x-amz-max-parts", PARTS_PAGE_MAX, PARTS_PAGE_MAX)
-    after = whole_number(request.headers.get("x-amz-part-number-marker"), "x-amz-part-number-marker", 0)
+    limit = limit_parameter(request.headers, "x-amz-max-parts", PARTS_PAGE_MAX)
+    after = marker_parameter(request.headers, "x-amz-part-number-marker")
     numbers = [number for number, _ in multipart.part_sizes(manifest.runs, after, limit + 1)]
     rows: list[Part] = content.part_rows(request.store, manifest, numbers[:limit])
     return xml.results.PartsPage(manifest.parts_count, tuple(rows), after, limit, 0 < limit < len(numbers))

@@ -95,7 +95,7 @@ def _directive(request: S3Request, name: str) -> str:
     if value is None:
         return "COPY"
     if value.upper() not in _DIRECTIVES:
-        raise InvalidArgument(f"Unknown {name.removeprefix('x-amz-')}.", ArgumentName=name, ArgumentValue=value)
+        raise InvalidArgument.about(name, value, f"Unknown {name.removeprefix('x-amz-')}.")
     return value.upper()
 
 

@@ -111,19 +111,12 @@ class _ItemPermissions:
 def _item_error(item: xml.read.DeleteItem, permissions: _ItemPermissions) -> S3Error | None:
     """Return the error that prevents deleting this item, or None if it may be deleted."""
     try:
-        _check(item, permissions)
+        check_key(item.key)
+        if item.version_id is not None and not is_version_id(item.version_id):
+            return NoSuchVersion()
+        return None if permissions.may_delete(item) else AccessDenied()
     except S3Error as error:
         return error
-    return None
-
-
-def _check(item: xml.read.DeleteItem, permissions: _ItemPermissions) -> None:
-    """Raise an S3Error if the item's key or version id is invalid, or if the caller may not delete it."""
-    check_key(item.key)
-    if item.version_id is not None and not is_version_id(item.version_id):
-        raise NoSuchVersion
-    if not permissions.may_delete(item):
-        raise AccessDenied
 
 
 def _condition(item: xml.read.DeleteItem) -> Condition | None:

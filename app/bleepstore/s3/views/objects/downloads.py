@@ -114,7 +114,7 @@ class _Finder:
 def _archive(request: S3Request, objects: Iterable[archives.Found], finder: _Finder) -> S3Response:
     kind = request.query.get(ARCHIVE) or ""
     if kind not in _TYPES:
-        raise InvalidArgument(f"{ARCHIVE} must be tar or zip.", ArgumentName=ARCHIVE, ArgumentValue=kind)
+        raise InvalidArgument.about(ARCHIVE, kind, f"{ARCHIVE} must be tar or zip.")
     writer = archives.Tar() if kind == "tar" else archives.Zip()
     body = archives.write(request.store, objects, lambda key: next(finder.find([key]), None), writer)
     name = (request.query.get("prefix") or "").rstrip("/").rpartition("/")[2] or request.bucket.name
@@ -149,7 +149,7 @@ def _skips_unreadable(request: S3Request) -> bool:
     """Return whether the request asks to skip missing and unreadable objects. Raises: InvalidArgument."""
     value = request.query.get(_UNREADABLE) or "fail"
     if value not in ("fail", "skip"):
-        raise InvalidArgument(f"{_UNREADABLE} must be fail or skip.", ArgumentName=_UNREADABLE, ArgumentValue=value)
+        raise InvalidArgument.about(_UNREADABLE, value, f"{_UNREADABLE} must be fail or skip.")
     return value == "skip"
 
 

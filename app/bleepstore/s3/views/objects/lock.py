@@ -18,7 +18,6 @@ from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.parsing.lock_headers import until_ms
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import require_object
 
 bp = S3Blueprint("object_lock")
@@ -39,13 +38,7 @@ def put_object_lock_configuration(request: S3Request) -> S3Response:
     return S3Response(200)
 
 
-@bp.get(
-    "/<bucket>/<key:key>",
-    subresource="retention",
-    action="s3:GetObjectRetention",
-    needs=Needs.VERSION,
-    parameters=("versionId",),
-)
+@bp.on_version("GET", "retention", action="s3:GetObjectRetention")
 def get_object_retention(request: S3Request) -> S3Response:
     lock = _locked(request).lock
     if lock is None or lock.mode is None or lock.until_ms is None:
@@ -53,13 +46,7 @@ def get_object_retention(request: S3Request) -> S3Response:
     return xml_response(xml.object_lock.retention(lock.mode, lock.until_ms))
 
 
-@bp.put(
-    "/<bucket>/<key:key>",
-    subresource="retention",
-    action="s3:PutObjectRetention",
-    needs=Needs.VERSION,
-    parameters=("versionId",),
-)
+@bp.on_version("PUT", "retention", action="s3:PutObjectRetention")
 def put_object_retention(request: S3Request) -> S3Response:
     version = require_object(request)
     mode, until = xml.object_lock.read_retention(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
@@ -71,13 +58,7 @@ def put_object_retention(request: S3Request) -> S3Response:
     return S3Response(200)
 
 
-@bp.get(
-    "/<bucket>/<key:key>",
-    subresource="legal-hold",
-    action="s3:GetObjectLegalHold",
-    needs=Needs.VERSION,
-    parameters=("versionId",),
-)
+@bp.on_version("GET", "legal-hold", action="s3:GetObjectLegalHold")
 def get_object_legal_hold(request: S3Request) -> S3Response:
     lock = _locked(request).lock
     if lock is None or lock.legal_hold is None:
@@ -85,13 +66,7 @@ def get_object_legal_hold(request: S3Request) -> S3Response:
     return xml_response(xml.object_lock.legal_hold(is_on=lock.legal_hold))
 
 
-@bp.put(
-    "/<bucket>/<key:key>",
-    subresource="legal-hold",
-    action="s3:PutObjectLegalHold",
-    needs=Needs.VERSION,
-    parameters=("versionId",),
-)
+@bp.on_version("PUT", "legal-hold", action="s3:PutObjectLegalHold")
 def put_object_legal_hold(request: S3Request) -> S3Response:
     version = require_object(request)
     is_on = xml.object_lock.read_legal_hold(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))

@@ -20,9 +20,9 @@ from bleepstore.s3.parsing.encryption import KEY_ID, SOURCE_CUSTOMER, key_of, wr
 from bleepstore.s3.parsing.headers import checksum_algorithm
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.views.common import abort_headers, encodes_urls, expiration_header, limit_parameter
+from bleepstore.s3.views.common import abort_headers, encodes_urls, expiration_header, limit_parameter, marker_parameter
 from bleepstore.s3.views.objects.copy import require_source, source_of, source_version_header
-from bleepstore.s3.views.objects.parts import part_number, whole_number
+from bleepstore.s3.views.objects.parts import part_number
 from bleepstore.s3.views.objects.writing import (
     checksum_headers,
     new_object,
@@ -145,7 +145,7 @@ def list_parts(request: S3Request) -> S3Response:
     require_kms(request, upload, DECRYPT)
     parameters = request.query
     limit = limit_parameter(parameters, "max-parts", PARTS_PAGE_MAX)
-    after = whole_number(parameters.get("part-number-marker"), "part-number-marker", default=0)
+    after = marker_parameter(parameters, "part-number-marker")
     parts, is_truncated = uploads.list_parts(request.store, upload, after, limit)
     document = xml.listings.list_parts_result(
         upload,
@@ -257,7 +257,5 @@ def expected_object(request: S3Request) -> uploads.ExpectedObject:
         checksum = Checksum(found[0][0].upper(), found[0][1])
     size = headers.get("x-amz-mp-object-size")
     if size is not None and not (size.isascii() and size.isdigit() and len(size) < 20):
-        raise InvalidArgument(
-            "Value for x-amz-mp-object-size header is invalid.", ArgumentName="x-amz-mp-object-size", ArgumentValue=size
-        )
+        raise InvalidArgument.about("x-amz-mp-object-size", size, "Value for x-amz-mp-object-size header is invalid.")
     return uploads.ExpectedObject(checksum, checksum_type(request), None if size is None else int(size))

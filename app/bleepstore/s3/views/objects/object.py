@@ -24,6 +24,7 @@ from bleepstore.s3.access.object_lock import bypasses_governance, lock_headers
 from bleepstore.s3.parsing.encryption import PREFIX, check_customer_key, encryption_headers, key_of
 from bleepstore.s3.parsing.headers import (
     FORCE_DELETE,
+    RESPONSE_OVERRIDES,
     WRITE_OFFSET,
     checksum_algorithm,
     is_true,
@@ -50,23 +51,12 @@ if TYPE_CHECKING:
     from bleepstore.s3.views.objects import append as appending, archives
 else:
     minio_headers = LazyModule("bleepstore.s3.minio_headers")
-    appending, archives = (
-        LazyModule("bleepstore.s3.views.objects.append"),
-        LazyModule("bleepstore.s3.views.objects.archives"),
-    )
+    appending = LazyModule("bleepstore.s3.views.objects.append")
+    archives = LazyModule("bleepstore.s3.views.objects.archives")
 
 bp = S3Blueprint("object")
 
-_READ_PARAMETERS = (
-    "versionId",
-    "partNumber",
-    "response-cache-control",
-    "response-content-disposition",
-    "response-content-encoding",
-    "response-content-language",
-    "response-content-type",
-    "response-expires",
-)
+_READ_PARAMETERS = ("versionId", "partNumber", *RESPONSE_OVERRIDES)
 
 
 @bp.put("/<bucket>/<key:key>", action="s3:PutObject")
@@ -188,9 +178,7 @@ def _select(request: S3Request, version: Version) -> _Selection:
     """
     headers = request.headers
     if kind := headers.get(PREFIX):
-        raise InvalidArgument(
-            f"{PREFIX} header is not supported for this operation.", ArgumentName=PREFIX, ArgumentValue=kind
-        )
+        raise InvalidArgument.about(PREFIX, kind, f"{PREFIX} header is not supported for this operation.")
     if headers.asks_for_all and request.query.is_plain and "x-amz-checksum-mode" not in headers.values:
         return _Selection(200, 0, version.size_bytes, _response_headers(request, version))
     overrides = response_overrides(request.query, is_signed=request.is_signed or not request.enforces_access)

@@ -35,7 +35,6 @@ else:
 
 bp = S3Blueprint("object_annotations")
 
-_OBJECT = "/<bucket>/<key:key>"
 _NAME = "annotationName"
 _LISTING = ("max-annotation-results", "annotation-prefix", "continuation-token")
 _TOKEN = "annotation"
@@ -43,7 +42,7 @@ _IF_MATCH = "x-amz-object-if-match"
 
 
 @bp.get(
-    _OBJECT,
+    "/<bucket>/<key:key>",
     subresource="annotation",
     action="s3:GetObjectAnnotation",
     listing=(_NAME, "s3:ListObjectAnnotations"),
@@ -80,13 +79,7 @@ def _list(request: S3Request, version: Version) -> S3Response:
     return xml_response(document, headers=dict(_version_id(request, version)))
 
 
-@bp.put(
-    _OBJECT,
-    subresource="annotation",
-    action="s3:PutObjectAnnotation",
-    needs=Needs.VERSION,
-    parameters=("versionId", _NAME),
-)
+@bp.on_version("PUT", "annotation", action="s3:PutObjectAnnotation", parameters=(_NAME,))
 def put_object_annotation(request: S3Request) -> S3Response:
     version = require_object(request)
     name = _name(request)
@@ -105,13 +98,7 @@ def put_object_annotation(request: S3Request) -> S3Response:
     return xml_response(xml.annotations.put_object_annotation_output(version, name), headers=headers)
 
 
-@bp.delete(
-    _OBJECT,
-    subresource="annotation",
-    action="s3:DeleteObjectAnnotation",
-    needs=Needs.VERSION,
-    parameters=("versionId", _NAME),
-)
+@bp.on_version("DELETE", "annotation", action="s3:DeleteObjectAnnotation", parameters=(_NAME,))
 def delete_object_annotation(request: S3Request) -> S3Response:
     version = require_object(request)
     name = _name(request)
@@ -124,7 +111,7 @@ def _name(request: S3Request) -> str:
     """Return the validated annotation name. Raises: InvalidArgument, InvalidAnnotationName, AnnotationNameTooLong."""
     name = request.query.get(_NAME)
     if name is None:
-        raise InvalidArgument(f"This operation needs the {_NAME} parameter.", ArgumentName=_NAME, ArgumentValue="")
+        raise InvalidArgument.about(_NAME, "", f"This operation needs the {_NAME} parameter.")
     check_name(name)
     return name
 

@@ -85,10 +85,10 @@ def post_object(request: S3Request) -> S3Response:
 def _key(form: Form) -> str:
     key = form.fields.get("key")
     if not key:
-        raise InvalidArgument(
+        raise InvalidArgument.about(
+            "key",
+            "",
             "Bucket POST must contain a field named 'key'.  If it is specified, please check the order of the fields.",
-            ArgumentName="key",
-            ArgumentValue="",
         )
     # Some browsers send the whole path of the file.
     return key.replace(_FILENAME, form.filename.replace("\\", "/").rpartition("/")[2])
@@ -102,11 +102,11 @@ def _authenticate(request: S3Request, form: Form) -> Principal:
     fields = form.fields
     if not fields.get("policy"):
         if "x-amz-signature" in fields or "signature" in fields:
-            raise InvalidArgument(
+            raise InvalidArgument.about(
+                "policy",
+                "",
                 "Bucket POST must contain a field named 'policy'.  If it is specified, please check the order of the "
                 "fields.",
-                ArgumentName="policy",
-                ArgumentValue="",
             )
         return request.principal
     from bleepstore.auth import post_policy

@@ -112,7 +112,7 @@ def _source(request: S3Request) -> str:
     try:
         key = unquote_to_bytes(raw.removeprefix(f"/{request.bucket.name}/").encode("latin-1")).decode("utf-8")
     except UnicodeError:
-        raise InvalidArgument("The source is not UTF-8.", ArgumentName=SOURCE, ArgumentValue=raw) from None
+        raise InvalidArgument.about(SOURCE, raw, "The source is not UTF-8.") from None
     check_key(key)
     return key
 
@@ -126,10 +126,8 @@ def _token(request: S3Request, source: str) -> Token | None:
     if text is None:
         return None
     if not _IS_TOKEN(text):
-        raise InvalidArgument(
-            "A client token must have 1 to 64 printable ASCII characters, without spaces.",
-            ArgumentName=TOKEN,
-            ArgumentValue=text,
+        raise InvalidArgument.about(
+            TOKEN, text, "A client token must have 1 to 64 printable ASCII characters, without spaces."
         )
     names = sorted(request.headers.beginning_with(("if-", f"{SOURCE}-if-")))
     parameters = [

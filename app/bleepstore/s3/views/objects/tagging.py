@@ -10,33 +10,18 @@ from bleepstore.s3.access.authorize import reauthorise
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import require_object, version_header
 
 bp = S3Blueprint("object_tagging")
 
 
-@bp.get(
-    "/<bucket>/<key:key>",
-    subresource="tagging",
-    action="s3:GetObjectTagging",
-    version_action="s3:GetObjectVersionTagging",
-    needs=Needs.VERSION,
-    parameters=("versionId",),
-)
+@bp.on_version("GET", "tagging", action="s3:GetObjectTagging", version_action="s3:GetObjectVersionTagging")
 def get_object_tagging(request: S3Request) -> S3Response:
     version = require_object(request)
     return xml_response(xml.documents.tagging(version.tags), headers=dict(version_header(request, version)))
 
 
-@bp.put(
-    "/<bucket>/<key:key>",
-    subresource="tagging",
-    action="s3:PutObjectTagging",
-    version_action="s3:PutObjectVersionTagging",
-    needs=Needs.VERSION,
-    parameters=("versionId",),
-)
+@bp.on_version("PUT", "tagging", action="s3:PutObjectTagging", version_action="s3:PutObjectVersionTagging")
 def put_object_tagging(request: S3Request) -> S3Response:
     require_object(request)
     tags = xml.read.read_tagging(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES), OBJECT_TAGS_MAX)
@@ -45,14 +30,7 @@ def put_object_tagging(request: S3Request) -> S3Response:
     return _replaced(request, tags, status=200)
 
 
-@bp.delete(
-    "/<bucket>/<key:key>",
-    subresource="tagging",
-    action="s3:DeleteObjectTagging",
-    version_action="s3:DeleteObjectVersionTagging",
-    needs=Needs.VERSION,
-    parameters=("versionId",),
-)
+@bp.on_version("DELETE", "tagging", action="s3:DeleteObjectTagging", version_action="s3:DeleteObjectVersionTagging")
 def delete_object_tagging(request: S3Request) -> S3Response:
     return _replaced(request, (), status=204)
 
