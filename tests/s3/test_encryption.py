@@ -167,6 +167,7 @@ def test_sse_c_requests_need_exactly_the_objects_key(s3: Any, bucket: str) -> No
         ({"ServerSideEncryption": "aws:kms", "SSEKMSEncryptionContext": "e"}, "InvalidArgument"),
         ({"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "short"}, "InvalidArgument"),
         ({**CUSTOMERS, "SSECustomerKeyMD5": base64.b64encode(bytes(16)).decode()}, "InvalidArgument"),
+        ({**CUSTOMERS, "SSECustomerKeyMD5": "é"}, "InvalidArgument"),
     ],
 )
 def test_invalid_encryption_headers_are_rejected(s3: Any, bucket: str, wish: dict[str, str], refusal: str) -> None:

@@ -214,6 +214,7 @@ def changed(fields: list[tuple[str, str]], **other: str | None) -> list[tuple[st
         ({"policy": None}, 400, "InvalidArgument"),
         ({"policy": base64.b64encode(b'{"expiration": "2999-01-01T00:00:00Z", "conditions": []}').decode()}, 403, "SignatureDoesNotMatch"),
         ({"x_amz_signature": "0" * 64}, 403, "SignatureDoesNotMatch"),
+        ({"x_amz_signature": "é" * 64}, 403, "SignatureDoesNotMatch"),
         ({"x_amz_signature": None}, 400, "InvalidArgument"),
         ({"x_amz_credential": None}, 400, "InvalidArgument"),
         ({"x_amz_credential": "nobody/20260101/us-east-1/s3/aws4_request"}, 400, "AuthorizationQueryParametersError"),

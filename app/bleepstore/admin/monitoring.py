@@ -99,7 +99,7 @@ def get_storage_status() -> dict[str, Any]:
 def get_storage_stats() -> dict[str, Any]:
     """Return the total usage of all buckets, and the usage of the largest buckets."""
     text = call().query("largest").text("largest") or "100"
-    if not (text.isascii() and text.isdigit()) or int(text[:9]) > _LARGEST_MAX:
+    if not (text.isascii() and text.isdigit()) or len(text) > 9 or int(text) > _LARGEST_MAX:
         raise ValidationError(f"largest has to be a number from 0 to {_LARGEST_MAX}.")
     usage = runtime.offload_scan(call().store.metadata.usage, int(text))
     return {

@@ -335,7 +335,7 @@ class Authenticator:
         checked = credential or self._dummy_credential
         key = self._signing_key(checked.access_key, checked.generation, checked.secret_key, scope.date, scope.region)
         text = fields["policy"].encode()
-        is_signed = hmac.compare_digest(sign(key, text), signature)
+        is_signed = signature.isascii() and hmac.compare_digest(sign(key, text), signature)
         if credential is None:
             raise InvalidAccessKeyId(AWSAccessKeyId=scope.access_key)
         if not is_signed:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import hashlib
 import ipaddress
 from typing import Final
@@ -194,7 +193,7 @@ def _customer_key(request: S3Request, prefix: str) -> bytes | None:
     try:
         found = base64.b64decode(key or "", validate=True)
         digest = base64.b64decode(headers.get(f"{prefix}key-md5") or "", validate=True)
-    except binascii.Error:
+    except ValueError:
         found = digest = b""
     if len(found) != KEY_BYTES:
         raise InvalidArgument.about(f"{prefix}key", "null", "The secret key was invalid for the specified algorithm.")
