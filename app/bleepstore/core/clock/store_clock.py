@@ -350,6 +350,3 @@ def boot_id() -> str:
         return f"{boot}/{os.stat('/proc/self/ns/time').st_ino}"  # a container can have its own monotonic clock
     except OSError:
         return boot  # before Linux 5.6 all containers share one clock
-
-
-NOTE = properties.CLOCK.name  # former name

@@ -393,6 +393,3 @@ def _id(key: bytes) -> str:
 
 def _derived(text: str, salt: str, rounds: int) -> bytes:
     return pbkdf2_hmac("sha256", text.encode(), bytes.fromhex(salt), rounds, KEY_BYTES)
-
-
-EPOCHS_NOTE = properties.KEY_EPOCHS.name  # former name
