@@ -12,7 +12,7 @@ from functools import partial
 import pytest
 import requests
 
-from bleepstore.core.identities.sealing_key import EPOCHS_NOTE
+from bleepstore.metadata.properties import KEY_EPOCHS
 from tests.admin.api import Keys
 from tests.console.site import ROOT, Client, Site, at, hidden, settings, unique
 from tests.iam.openid_provider import CLIENT, CLIENT_SECRET, CONFIGURATION, OpenIdProvider
@@ -88,7 +88,7 @@ def test_what_a_configured_key_began_survives_a_restart_but_not_another_secret(s
     assert (client.is_logged_in, requests.get(link).ok) == (True, True)
     for server.secret_key in ("another-secret-0123456789", ROOT.secret_key):
         with identities_of(server) as identities:
-            epochs = partial(identities.metadata.note, EPOCHS_NOTE)
+            epochs = partial(identities.metadata.note, KEY_EPOCHS.name)
             before = epochs()
             server.restart()
             wait_until(lambda: epochs() != before, "the worker to record the secret")  # noqa: B023 - called at once

@@ -23,6 +23,7 @@ class Group:
     environ: Mapping[str, str] = field(default_factory=dict)
     arguments: Sequence[str] = ()
     is_serial: bool = False
+    jobs_per_cpu: int = 2  # slow tests spend much of their time waiting
     has_random_examples: bool = False
     has_random_hashes: bool = False
     needs_containers: bool = False
@@ -111,7 +112,7 @@ FULL = {
     ),
 }
 OTHERS = {
-    "quick": Group(QUICK, QUICK_MARKS, {PYTHON_ONLY: "1"}),
+    "quick": Group(QUICK, QUICK_MARKS, {PYTHON_ONLY: "1"}, jobs_per_cpu=1),
     "ci-chart": Group("helm", CI_MARKS),
     "ci-clients": Group("clients", CI_MARKS),
     "ci-engines": Group(QUICK, CI_MARKS),

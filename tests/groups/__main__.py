@@ -23,7 +23,6 @@ from tests.groups.passes import Passes
 from tests.groups.runner import Result
 from tests.s3 import endpoint
 
-JOBS_MAX = 4  # each process collects all tests and starts its own servers
 OUTCOMES = {ExitCode.OK: "passed", ExitCode.NO_TESTS_COLLECTED: "no tests"}
 
 
@@ -62,9 +61,7 @@ def parse(words: list[str]) -> tuple[dict[str, Group], argparse.Namespace]:
     parser.add_argument("names", nargs="*", metavar="NAME", help="groups to run (default: those of make test-full)")
     parser.add_argument("--since", metavar="COMMIT", help="run the groups for the files that have changed since then")
     parser.add_argument("--resume", action="store_true", help="omit the groups that have passed on this commit")
-    parser.add_argument(
-        "--jobs", type=int, default=min(2 * len(os.sched_getaffinity(0)), JOBS_MAX), help="number of test processes"
-    )
+    parser.add_argument("--jobs", type=int, help="number of test processes")
     parser.add_argument("--seed", type=int, default=random.randrange(1, 2**32), help="for random examples and hashes")
     cut = words.index("--") if "--" in words else len(words)
     options = parser.parse_args(words[:cut], argparse.Namespace(arguments=words[cut + 1 :]))
@@ -116,7 +113,7 @@ def run_all(groups: dict[str, Group], options: argparse.Namespace, passes: Passe
     signal.signal(signal.SIGINT, interrupt)
     serial = [name for name in groups if name in FULL and groups[name].is_serial]
     # Two runs cannot share arguments such as --pdb or --basetemp.
-    beside = serial if options.jobs and not options.arguments and len(serial) < len(groups) else []
+    beside = serial if options.jobs != 0 and not options.arguments and len(serial) < len(groups) else []
     if len(groups) > 1:
         print("Groups:", *(f"{name}{' (in the background)' if name in beside else ''}" for name in groups), sep="\n  ")
     with ThreadPoolExecutor(1) as background:

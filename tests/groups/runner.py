@@ -14,6 +14,7 @@ from typing import IO, NamedTuple
 from tests import ROOT
 from tests.groups import ENDPOINT, Group
 
+JOBS_MAX = 4  # each process collects all tests and starts its own servers
 CPU_TIME = Path(__file__).with_name("cpu_time.py")
 WITH_ENGINE = ROOT / ".ci" / "with-container-engine"
 WITH_KUBERNETES = ROOT / ".ci" / "with-kubernetes"
@@ -25,8 +26,10 @@ class Result(NamedTuple):
     cpu_s: float
 
 
-def run(group: Group, jobs: int, seed: int, arguments: Sequence[str], output: IO[str] | None) -> Result:
+def run(group: Group, jobs: int | None, seed: int, arguments: Sequence[str], output: IO[str] | None) -> Result:
     """Run a group. Paths in `arguments` replace the group's paths."""
+    if jobs is None:
+        jobs = min(group.jobs_per_cpu * len(os.sched_getaffinity(0)), JOBS_MAX)
     # Allow bytecode caching. Otherwise each process would rewrite the assertions of all tests again.
     environ = {name: value for name, value in os.environ.items() if name not in (*ENDPOINT, "PYTHONDONTWRITEBYTECODE")}
     environ["PYTHONHASHSEED"] = str(seed if group.has_random_hashes else 0)

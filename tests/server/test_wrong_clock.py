@@ -10,7 +10,8 @@ import pytest
 from botocore.exceptions import ClientError
 
 from bleepstore.cli import main
-from bleepstore.core.clock.store_clock import NOTE, Reading, advanced, dumped
+from bleepstore.core.clock.store_clock import Reading, advanced, dumped
+from bleepstore.metadata.properties import CLOCK
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.s3 import raw
@@ -65,7 +66,7 @@ def test_clock_command_reports_a_lagging_store_clock_and_accept_corrects_the_lag
     metadata = SqliteStore.from_path(tmp_path / "metadata.db")
     metadata.migrate()
     metadata.open()
-    assert metadata.put_note(NOTE, dumped(advanced(None, Reading("the last boot", 5, 1_000_000_000_000))), None)
+    assert metadata.put_note(CLOCK.name, dumped(advanced(None, Reading("the last boot", 5, 1_000_000_000_000))), None)
     metadata.close()
     (tmp_path / "objects").mkdir()
     command = ["clock", "--data-dir", str(tmp_path)]
