@@ -13,7 +13,7 @@ from tests.support.cluster import Cluster
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
 
-@pytest.mark.parametrize("code", CODES)
+@pytest.mark.parametrize("code", ["copies", pytest.param("2+1", marks=pytest.mark.nightly)])
 def test_wiped_disks_and_flipped_bits(tmp_path: Path, code: str) -> None:
     """C-11. The first disk is wiped while some blobs still lack the fragment of a node that was killed."""
     plan = (faults.follower_killed, *faults.DISK_FAULTS)
