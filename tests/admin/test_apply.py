@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.cli.admin import apply as admin_apply
+from bleepstore.runtime import back_off
 from tests.admin.api import Admin, Keys
 from tests.admin.conftest import TOKEN, Run
 from tests.admin.test_identities import client_of
@@ -148,7 +148,8 @@ def test_apply_waits_for_a_server_that_is_still_starting(
     assert run("apply", "users.yaml", "--endpoint", url).status == 1
     # The server starts during the command's first pause. Each reading advances the clock by one second.
     clock = SimpleNamespace(monotonic=count().__next__, sleep=lambda _: late.process or late.start())
-    monkeypatch.setattr(admin_apply, "time", clock)
+    monkeypatch.setattr(back_off, "time", clock)
+    monkeypatch.setattr(back_off, "runtime", clock)
     try:
         done = run("apply", "users.yaml", "--endpoint", url, "--wait", "60")
         assert (done.status, done.err) == (0, "")
