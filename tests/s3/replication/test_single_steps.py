@@ -185,7 +185,7 @@ def test_the_id_that_a_multipart_response_lacks_is_looked_up(scene: Scene, is_ov
         scene.proxy.add(Fault(with_header("etag", '"another"'), "HEAD"))
     upload_id = parse(scene.space.s3("POST", SOURCE, [("uploads", "")], key=KEY)[1]).findtext("UploadId", "")
     part, _ = scene.space.s3("PUT", SOURCE, [("uploadId", upload_id), ("partNumber", "1")], b"data", key=KEY)
-    parts = f"<Part><PartNumber>1</PartNumber><ETag>{part['ETag']}</ETag></Part>"
+    parts = f"<Part><PartNumber>1</PartNumber><ETag>{part['etag']}</ETag></Part>"
     body = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode()
     scene.space.s3("POST", SOURCE, [("uploadId", upload_id)], body, key=KEY)
     assert scene.send() == (Copy(FAILED) if is_overwritten else Copy(COMPLETED, scene.only_copy()))
