@@ -173,6 +173,9 @@ class ClusterStatus:
                 yield "The healer has yet to check the fragments after the upgrade."
         elif pool.tolerated_unit != "node" or not pool.tolerated:
             yield "Some blobs would not survive the loss of a node."
+        elif any(each.condition == "draining" and each.state is None for each in pool.disks):
+            # If another node lost its disk first, both disks would stay until the operator gave them up.
+            yield "The healer has yet to remove a replaced disk from the layout."
 
 
 def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -> ClusterStatus:

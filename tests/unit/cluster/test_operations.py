@@ -72,6 +72,7 @@ THREE = layout_of("abc")
         (nodes_of(THREE), healed(THREE, survey=SurveyState((THREE,))), "has yet to check 256 of the 256 sets"),
         (nodes_of(THREE), healed(THREE, tolerated=0), "Some blobs would not survive the loss of a node."),
         (nodes_of(THREE), healed(THREE, disks=(DiskStatus(disk("b"), "full"),)), "The disk /disk0 of b is full."),
+        (nodes_of(THREE), healed(THREE, disks=(DiskStatus(disk("b", 1), "draining"),)), "remove a replaced disk"),
     ],
 )
 def test_each_obstacle_forbids_stopping_a_node(nodes: Nodes, pool: PoolStatus, obstacle: str) -> None:
