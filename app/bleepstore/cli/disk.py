@@ -158,7 +158,7 @@ def _row(disk: DiskStatus) -> dict[str, Any]:
     return row | {
         "disk": disk.member.path,
         "id": disk.member.id[:8],
-        "state": "draining, missing" if disk.condition == "draining" and disk.state is None else disk.condition,
+        "state": "draining, missing" if disk.is_draining_and_missing else disk.condition,
         "last_scrub": last if scrub is None or scrub.share is None else f"running, {scrub.share:.0%}",
     }
 

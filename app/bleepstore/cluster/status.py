@@ -173,7 +173,7 @@ class ClusterStatus:
                 yield "The healer has yet to check the fragments after the upgrade."
         elif pool.tolerated_unit != "node" or not pool.tolerated:
             yield "Some blobs would not survive the loss of a node."
-        elif any(each.condition == "draining" and each.state is None for each in pool.disks):
+        elif any(each.is_draining_and_missing for each in pool.disks):
             # If another node lost its disk first, both disks would stay until the operator gave them up.
             yield "The healer has yet to remove a replaced disk from the layout."
 

@@ -38,6 +38,10 @@ class DiskStatus:
     scrub: ScrubState | None = None
     pending: Sequence[BlobRef] = ()  # the first page of the disk's pending list
 
+    @property
+    def is_draining_and_missing(self) -> bool:
+        return self.condition == "draining" and self.state is None
+
     def to_json(self) -> dict[str, Any]:
         member, state, scrub = self.member, self.state, self.scrub or ScrubState(0)
         return {
@@ -81,7 +85,7 @@ class PoolStatus:
 
         A write needs only two failure domains, and only their disks record that the blob needs healing.
         """
-        missing = [each.member for each in self.disks if each.condition == "draining" and each.state is None]
+        missing = [each.member for each in self.disks if each.is_draining_and_missing]
         if len(set(map(self.layout.domain, missing))) > 1:
             return missing
         return [each for each in missing if self.survey is not None and each.id in self.survey.awaited]
