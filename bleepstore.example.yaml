@@ -40,6 +40,7 @@ server:
   tls:
     cert_file: ""
     key_file: ""
+    client_ca_file: ""     # PEM file of CAs; clients then need a certificate from one of them
   limits:
     header_timeout_s: 20
     body_stall_timeout_s: 30

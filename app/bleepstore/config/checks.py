@@ -122,6 +122,11 @@ def _check_tls(config: Config, given: Mapping[str, Given]) -> None:
     if bool(tls.cert_file) != bool(tls.key_file):
         missing = "key_file" if tls.cert_file else "cert_file"
         raise ConfigError(f"server.tls.{missing}: is needed as well; TLS requires both files")
+    if tls.client_ca_file and not tls.cert_file:
+        raise ConfigError(
+            f"{source_of(given, 'server.tls.client_ca_file')}: client certificates need TLS. "
+            "Set server.tls.cert_file and server.tls.key_file as well"
+        )
     for field in fields(tls):
         path = getattr(tls, field.name)
         if path:

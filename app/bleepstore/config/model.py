@@ -64,6 +64,12 @@ SIZE_MAX_BYTES = 1 << 50
 class Tls:
     cert_file: str = setting("", FilePath(), "PEM file with the certificate chain; set it and key_file to serve HTTPS")
     key_file: str = setting("", FilePath(), "PEM file with the certificate's private key")
+    client_ca_file: str = setting(
+        "",
+        FilePath(),
+        "PEM file of CA certificates; every listener but observability.metrics_bind then refuses a client without a "
+        "certificate from one of them",
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -101,7 +101,8 @@ def _listen(server: Any, service: ObjectStore) -> None:
     loaded = service.settings
 
     def certificate() -> Any:
-        return grpc.ssl_server_certificate_configuration([(loaded.private_key.encode(), loaded.certificate.encode())])
+        pair = loaded.private_key.encode(), loaded.certificate.encode()
+        return grpc.ssl_server_certificate_configuration([pair], loaded.client_cas.encode() or None)
 
     def renewed() -> Any:
         """Return the certificate if new settings may have changed it. grpcio asks before each handshake."""
@@ -111,7 +112,8 @@ def _listen(server: Any, service: ObjectStore) -> None:
 
     try:
         if loaded.certificate:
-            server.add_secure_port(loaded.bind, grpc.dynamic_ssl_server_credentials(certificate(), renewed))
+            credentials = grpc.dynamic_ssl_server_credentials(certificate(), renewed, bool(loaded.client_cas))
+            server.add_secure_port(loaded.bind, credentials)
         else:
             server.add_insecure_port(loaded.bind)
     except RuntimeError:  # grpcio has logged the reason

@@ -23,6 +23,7 @@ class Settings:
     shutdown_timeout_s: int
     certificate: str  # PEM; empty without TLS
     private_key: str = field(repr=False)
+    client_cas: str = ""  # PEM; empty if clients need no certificate
 
     def encode(self) -> bytes:
         return json.dumps(asdict(self)).encode()

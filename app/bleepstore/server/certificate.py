@@ -1,4 +1,4 @@
-"""The server's TLS certificate and private key, which may be renewed while it runs.
+"""The server's TLS certificate and private key, and the CAs of its clients. All may be renewed while it runs.
 
 The master loads them first, so that a bad file causes one clear error instead of a failure in every worker. Each
 process then follows the files by itself. A new worker inherits the master's pair, so it can start even while the files
@@ -12,6 +12,7 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import ConfigError
+from bleepstore.server.listeners import METRICS
 from bleepstore.util.text_files import plain_path, read_bytes
 
 if TYPE_CHECKING:
@@ -20,25 +21,35 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
 
 FILE_MAX_BYTES: Final = 1 << 20
+CLIENT_CAS_MAX_BYTES: Final = 128 << 10  # they must fit into one message to the gRPC process
 
 _log = getLogger("bleepstore.server")
 
 
 class Certificate:
-    """The latest usable pair from two files. `context` serves it, and `contents` holds the bytes of both files."""
+    """The latest usable pair from two files, and the clients' CAs from an optional third. `contents` holds their bytes.
 
-    def __init__(self, cert_file: str, key_file: str, context_class: type[SSLContext]) -> None:
+    `context` requires a client certificate if there are CAs, and `open_context` never does. The two must not share
+    sessions or ticket keys, because a resumed session skips the check.
+    """
+
+    def __init__(self, cert_file: str, key_file: str, context_class: type[SSLContext], ca_file: str = "") -> None:
         """Raises: ConfigError."""
-        self.files, self._context_class, self._problem = (cert_file, key_file), context_class, ""
+        self.files = (cert_file, key_file, ca_file) if ca_file else (cert_file, key_file)
+        self._context_class, self._problem = context_class, ""
         self.contents = self._read()
-        self.context = self._load()
+        self.context, self.open_context = self._contexts(self.contents)
 
     @classmethod
-    def for_workers(cls, cert_file: str, key_file: str) -> Certificate:
+    def for_workers(cls, cert_file: str, key_file: str, ca_file: str = "") -> Certificate:
         """Load the pair for gevent's sockets. The standard library's context would block the hub."""
         from gevent.ssl import SSLContext
 
-        return cls(cert_file, key_file or cert_file, SSLContext)
+        return cls(cert_file, key_file or cert_file, SSLContext, ca_file)
+
+    def context_for(self, listener: str) -> SSLContext:
+        """Return a listener's context. Probes and scrapers have no certificate, and their listener serves no data."""
+        return self.open_context if listener == METRICS else self.context
 
     def renew(self) -> bool:
         """Switch to the files' pair if it is new and usable, and return whether it was.
@@ -47,16 +58,16 @@ class Certificate:
         """
         try:
             contents = self._read()
-            context = None if contents == self.contents else self._load()
+            contexts = None if contents == self.contents else self._contexts(contents)
             self._problem = ""
-            if context is None or self._read() != contents:  # the files may have changed again during the load
+            if contexts is None or self._read() != contents:  # the files may have changed again during the load
                 return False
         except ConfigError as error:
             if str(error) != self._problem:
                 self._problem = str(error)
                 _log.warning("certificate.not_renewed", extra={"pid": os.getpid(), "reason": self._problem})
             return False
-        self.contents, self.context = contents, context
+        self.contents, (self.context, self.open_context) = contents, contexts
         _log.info("certificate.renewed", extra={"pid": os.getpid(), "path": self.files[0]})
         return True
 
@@ -66,10 +77,24 @@ class Certificate:
         except OSError as error:
             raise ConfigError(f"server.tls: cannot read {error.filename}: {error.strerror}") from None
 
+    def _contexts(self, contents: list[bytes]) -> tuple[SSLContext, SSLContext]:
+        import ssl
+
+        context = self._load()
+        if len(self.files) == 2:
+            return context, context
+        context.load_verify_locations(cadata=client_cas(contents[2], self.files[2]))
+        context.verify_mode = ssl.CERT_REQUIRED
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # an intermediate CA can be trusted without its root
+        # A resumed session earns a new ticket, so tickets would admit a client long after its certificate has expired.
+        context.options |= ssl.OP_NO_TICKET
+        context.num_tickets = 0
+        return context, self._load()
+
     def _load(self) -> SSLContext:
         from ssl import PROTOCOL_TLS_SERVER
 
-        cert_file, key_file = self.files
+        cert_file, key_file = self.files[:2]
 
         def no_password() -> bytes:
             raise ConfigError(f"server.tls.key_file: {key_file} has a password; remove it with `openssl pkey`")
@@ -104,4 +129,20 @@ def check_certificate(config: Config) -> Certificate | None:
         return None
     from ssl import SSLContext
 
-    return Certificate(tls.cert_file, tls.key_file, SSLContext)
+    return Certificate(tls.cert_file, tls.key_file, SSLContext, tls.client_ca_file)
+
+
+def client_cas(content: bytes, path: str = "the file") -> str:
+    """Return the certificates in the content of `server.tls.client_ca_file`, as PEM. Raises: ConfigError."""
+    from bleepstore.util import pem
+
+    subject = f"server.tls.client_ca_file: {path}"
+    try:
+        text = pem.certificates(content)
+    except ValueError as error:
+        raise ConfigError(f"{subject} {error}") from None
+    if "X509 CRL" in dict(pem.blocks(content)):
+        raise ConfigError(f"{subject} holds a revocation list, which the server would not check; remove it")
+    if len(text) > CLIENT_CAS_MAX_BYTES:
+        raise ConfigError(f"{subject} holds over {CLIENT_CAS_MAX_BYTES >> 10} KiB of CAs; list only your clients' CAs")
+    return text

@@ -18,11 +18,12 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import ConfigError
 from bleepstore.grpc_api.settings import CONTROL_MAX_BYTES, LISTENING, Settings
+from bleepstore.server.certificate import client_cas
 from bleepstore.server.child_process import ChildProcess
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.listeners import grpc_bind
 from bleepstore.util.child_python import start_module
-from bleepstore.util.text_files import decoded, read_text
+from bleepstore.util.text_files import decoded, read_bytes, read_text
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -65,16 +66,15 @@ class GrpcProcess(ChildProcess):
             new = replace(_settings_of(config, limits), bind=old.bind)
             if bool(new.certificate) != self.is_secure:
                 _log.warning("grpc.not_reloaded", extra={"reason": "turning TLS on or off needs a restart"})
-                new = replace(new, certificate=old.certificate, private_key=old.private_key)
+                new = replace(new, certificate=old.certificate, private_key=old.private_key, client_cas=old.client_cas)
             self._pass_on(new)
 
-    def use_certificate(self, certificate: bytes, private_key: bytes) -> None:
+    def use_certificate(self, certificate: bytes, private_key: bytes, cas: bytes = b"") -> None:
         """Pass on the contents of a renewed certificate's files."""
         if self.is_secure:
             with _logging_failure():
-                self._pass_on(
-                    replace(self._settings, certificate=decoded(certificate), private_key=decoded(private_key))
-                )
+                new = replace(self._settings, certificate=decoded(certificate), private_key=decoded(private_key))
+                self._pass_on(replace(new, client_cas=client_cas(cas)) if cas else new)
 
     def close_in_worker(self) -> None:
         """Close a new worker's copy of the control socket, which would hide the master's death from the child."""
@@ -112,7 +112,7 @@ class GrpcProcess(ChildProcess):
 def _logging_failure() -> Iterator[None]:
     try:
         yield
-    except (OSError, ValueError) as error:
+    except (OSError, ValueError, ConfigError) as error:
         _log.warning("grpc.not_reloaded", extra={"reason": str(error)})
 
 
@@ -130,4 +130,5 @@ def _settings_of(config: Config, limits: WireLimits) -> Settings:
         shutdown_timeout_s=server.shutdown_timeout_s,
         certificate=tls.cert_file and read_text(tls.cert_file),
         private_key=tls.key_file and read_text(tls.key_file),
+        client_cas=tls.client_ca_file and client_cas(read_bytes(tls.client_ca_file), tls.client_ca_file),
     )

@@ -66,6 +66,7 @@ def gunicorn_settings(
         "accesslog": None,  # the application logs every request itself
         "certfile": server.tls.cert_file or None,
         "keyfile": server.tls.key_file or None,
+        "ca_certs": server.tls.client_ca_file or None,
         # The control socket would start a thread in the master, and a threaded process must not fork.
         "control_socket_disable": True,
         "http_protocols": "h1",

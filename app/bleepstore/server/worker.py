@@ -118,10 +118,10 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         if self.cfg.is_ssl and self.certificate is None:
             from bleepstore.server.certificate import Certificate
 
-            self.certificate = Certificate.for_workers(self.cfg.certfile, self.cfg.keyfile)
+            self.certificate = Certificate.for_workers(self.cfg.certfile, self.cfg.keyfile, self.cfg.ca_certs)
         services = self._services(lifecycle)
         if self.certificate is not None:
-            runtime.spawn(_follow_renewals, self.certificate, [each for each in services.values() if each.tls])
+            runtime.spawn(_follow_renewals, self.certificate, services)
         acceptors = self._acceptors(services)
         self._watch_master()
         for acceptor in acceptors:
@@ -181,7 +181,9 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
                 most = CONSOLE_CONNECTIONS_MAX if name == CONSOLE else SERVICE_CONNECTIONS_MAX
                 few = replace(limits, connections_max=min(limits.connections_max, most))
                 few = fitting_limits(few, with_files / CONSOLE_WEIGHT) if name == CONSOLE else few
-                services[name] = Service(self.wsgi, few, tls)
+                services[name] = Service(
+                    self.wsgi, few, self.certificate.context_for(name) if self.certificate else None
+                )
         if has_websites:
             services[WEBSITE] = Service(self.wsgi, limits, tls, note_rejected=rejected)
         if self.grpc is not None:
@@ -296,10 +298,11 @@ def _exit(status: int) -> NoReturn:
     os._exit(status)
 
 
-def _follow_renewals(certificate: Certificate, services: list[Service]) -> NoReturn:
+def _follow_renewals(certificate: Certificate, services: dict[str, Service]) -> NoReturn:
     """Give new connections the renewed certificate. A thread reads the files, because their volume may hang."""
     while True:
         runtime.sleep(HEARTBEAT_S)
         if runtime.offload(certificate.renew):
-            for service in services:
-                service.tls = certificate.context
+            for name, service in services.items():
+                if service.tls is not None:
+                    service.tls = certificate.context_for(name)
