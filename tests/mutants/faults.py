@@ -272,7 +272,7 @@ def _end_quietly(is_chunked: bool) -> None:
         except IncompleteBody:
             if self.is_chunked != is_chunked:
                 raise
-            self._failure, self._rest = None, 0
+            self._failure, self._rest, self._chunks = None, 0, None
             return None
 
     def quiet_read(self: wire.BodyReader, max_bytes: int) -> bytes:

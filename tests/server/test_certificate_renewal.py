@@ -113,4 +113,4 @@ def test_the_error_says_which_file_is_wrong(tmp_path: Path) -> None:
         cert_file.write_bytes(cert_data)
         key_file.write_bytes(key_data)
         with pytest.raises(ConfigError, match=cause):
-            Certificate(str(cert_file), str(key_file), ssl.SSLContext)
+            Certificate(str(cert_file), str(key_file))

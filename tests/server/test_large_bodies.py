@@ -128,7 +128,7 @@ def body_in_process(framing: bytes) -> Iterator[tuple[BodyWire, socket.socket]]:
     with ours, theirs:
         ours.setblocking(False)
         head = parse_head(b"PUT /x HTTP/1.1\r\nHost: localhost\r\n" + framing, limits)
-        yield BodyWire(Transport(ours, NextTick(gevent.get_hub()), is_secure=False), head, limits), theirs
+        yield BodyWire(Transport(ours, NextTick(gevent.get_hub())), head, limits), theirs
 
 
 @pytest.mark.parametrize("reader", ["hub", "thread"])

@@ -33,19 +33,13 @@ class Certificate:
     sessions or ticket keys, because a resumed session skips the check.
     """
 
-    def __init__(self, cert_file: str, key_file: str, context_class: type[SSLContext], ca_file: str = "") -> None:
+    def __init__(self, cert_file: str, key_file: str, ca_file: str = "") -> None:
         """Raises: ConfigError."""
+        key_file = key_file or cert_file
         self.files = (cert_file, key_file, ca_file) if ca_file else (cert_file, key_file)
-        self._context_class, self._problem = context_class, ""
+        self._problem = ""
         self.contents = self._read()
         self.context, self.open_context = self._contexts(self.contents)
-
-    @classmethod
-    def for_workers(cls, cert_file: str, key_file: str, ca_file: str = "") -> Certificate:
-        """Load the pair for gevent's sockets. The standard library's context would block the hub."""
-        from gevent.ssl import SSLContext
-
-        return cls(cert_file, key_file or cert_file, SSLContext, ca_file)
 
     def context_for(self, listener: str) -> SSLContext:
         """Return a listener's context. Probes and scrapers have no certificate, and their listener serves no data."""
@@ -92,14 +86,18 @@ class Certificate:
         return context, self._load()
 
     def _load(self) -> SSLContext:
-        from ssl import PROTOCOL_TLS_SERVER
+        import ssl
 
         cert_file, key_file = self.files[:2]
 
         def no_password() -> bytes:
             raise ConfigError(f"server.tls.key_file: {key_file} has a password; remove it with `openssl pkey`")
 
-        context = self._context_class(PROTOCOL_TLS_SERVER)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.options |= ssl.OP_NO_RENEGOTIATION  # so that a read never has to wait for a write, or the reverse
+        # A client that has shut down its sending side still gets its response. HTTP's framing reveals truncation.
+        context.options |= getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
+        context.num_tickets = 1
         try:
             with plain_path(cert_file) as cert, plain_path(key_file) as key:
                 context.load_cert_chain(cert, key, no_password)
@@ -110,26 +108,22 @@ class Certificate:
 
     def _cause(self, error: OSError) -> str:
         """Explain a failed load. OpenSSL reports most faults of either file as "PEM lib"."""
-        from ssl import PROTOCOL_TLS_SERVER
+        from ssl import PROTOCOL_TLS_SERVER, SSLContext
 
         if getattr(error, "reason", None) in ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
             return "the key belongs to another certificate"
         try:
             with plain_path(self.files[0]) as cert:
-                self._context_class(PROTOCOL_TLS_SERVER).load_verify_locations(cert)
+                SSLContext(PROTOCOL_TLS_SERVER).load_verify_locations(cert)
         except OSError:
             return "the first holds no complete certificate chain in PEM format"
         return "the second holds no complete private key in PEM format" if "PEM lib" in str(error) else str(error)
 
 
 def check_certificate(config: Config) -> Certificate | None:
-    """Load the configured pair for blocking sockets, or return None without TLS. Raises: ConfigError."""
+    """Load the configured pair, or return None without TLS. Raises: ConfigError."""
     tls = config.server.tls
-    if not tls.cert_file:
-        return None
-    from ssl import SSLContext
-
-    return Certificate(tls.cert_file, tls.key_file, SSLContext, tls.client_ca_file)
+    return Certificate(tls.cert_file, tls.key_file, tls.client_ca_file) if tls.cert_file else None
 
 
 def client_cas(content: bytes, path: str = "the file") -> str:

@@ -208,7 +208,7 @@ def _load_certificate(server: Any) -> None:
     if server.cfg.is_ssl:
         from bleepstore.server.certificate import Certificate
 
-        certificate = Certificate.for_workers(server.cfg.certfile, server.cfg.keyfile, server.cfg.ca_certs)
+        certificate = Certificate(server.cfg.certfile, server.cfg.keyfile, server.cfg.ca_certs)
     server.master_state = replace(server.master_state, certificate=certificate)
 
 

@@ -9,8 +9,6 @@ from __future__ import annotations
 import socket
 from typing import Final
 
-import gevent.socket
-
 from bleepstore.server.http.accept import Acceptor
 from bleepstore.server.http.connection import Connection
 
@@ -28,7 +26,7 @@ class RelayAcceptor(Acceptor):
         if not descriptors:  # this process has too many open files, so the kernel has closed the connection
             self._service.note_rejected("descriptors")
             return False
-        sock = gevent.socket.socket(socket.AF_UNIX, socket.SOCK_STREAM, fileno=descriptors[0])
+        sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM, fileno=descriptors[0])
         sock.set_inheritable(False)
         Connection(sock, (address.decode(), 0), self._base_environ, self._service).start()
         return True

@@ -81,12 +81,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     def init_process(self) -> None:
         sys.setswitchinterval(SWITCH_INTERVAL_S)
         gevent.reinit()
-        # Convert the listeners to gevent sockets. The standard library is not monkey-patched: third-party code that may
-        # block, such as an SDK or a driver, runs in threads with ordinary sockets and locks.
-        self.sockets = [
-            gevent.socket.socket(each.FAMILY, gevent.socket.SOCK_STREAM, fileno=each.sock.detach())
-            for each in self.sockets
-        ]
+        self.sockets = [each.sock for each in self.sockets]  # without Gunicorn's wrappers
         super().init_process()
 
     def init_signals(self) -> None:
@@ -118,7 +113,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         if self.cfg.is_ssl and self.certificate is None:
             from bleepstore.server.certificate import Certificate
 
-            self.certificate = Certificate.for_workers(self.cfg.certfile, self.cfg.keyfile, self.cfg.ca_certs)
+            self.certificate = Certificate(self.cfg.certfile, self.cfg.keyfile, self.cfg.ca_certs)
         services = self._services(lifecycle)
         if self.certificate is not None:
             runtime.spawn(_follow_renewals, self.certificate, services)

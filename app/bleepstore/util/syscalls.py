@@ -35,6 +35,7 @@ MACOS_OPEN_FILES: Final = 10_240  # OPEN_MAX: older versions reject more, even i
 O_DIRECT: Final[int] = getattr(os, "O_DIRECT", 0)
 MSG_MORE: Final[int] = getattr(socket, "MSG_MORE", 0)
 TCP_CONGESTION: Final[int] = getattr(socket, "TCP_CONGESTION", 0)
+_TCP_CORK: Final[int] = getattr(socket, "TCP_CORK", 0)
 _RWF_NOWAIT: Final[int] = getattr(os, "RWF_NOWAIT", 0)
 _F_FULLFSYNC: Final[int] = getattr(fcntl, "F_FULLFSYNC", 0)
 
@@ -176,6 +177,13 @@ def set_low_water(sock: socket.socket, least_bytes: int) -> None:
     if IS_LINUX:  # on macOS, a non-blocking read would also refuse to return fewer bytes
         with suppress(OSError):
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, least_bytes)
+
+
+def set_cork(sock: socket.socket, is_corked: bool) -> None:
+    """If possible, have a TCP socket send only full segments until the cork is removed, or for at most 200 ms."""
+    if _TCP_CORK:
+        with suppress(OSError):
+            sock.setsockopt(socket.IPPROTO_TCP, _TCP_CORK, is_corked)
 
 
 def has_hung_up(socket_fd: int) -> bool:

@@ -41,12 +41,11 @@ ENDS = {
         "iam/simulation._context",
         "metadata/kv/sweeping._condemn_parts",
         "s3/parsing/form.read",
-        "server/http/chunks._line",
         "storage/sqlite/backend.remove",
     ],
     "a client that is too slow is cut off": [
         "server/http/connection._receive_head",
-        "server/http/receiver.receive_paced",
+        "server/http/receiver.fill_paced",
         "server/http/receiver.wait_paced",
         "server/http/transport._wait_writable",
         "server/http/transport.send_file_some",

@@ -91,7 +91,7 @@ def test_an_input_parses_identically_in_every_saved_form_and_on_every_read(tmp_p
 def test_a_certificate_in_any_saved_form_loads_in_a_worker_and_on_reload(tmp_path: Path, way: str) -> None:
     with saved_as(way, self_signed(tmp_path).read_text(), tmp_path / "input") as path:
         config = load_config({"server.tls.cert_file": path, "server.tls.key_file": path}, {})
-        Certificate.for_workers(path, path)
+        Certificate(path, path)
         check_certificate(config)
 
 

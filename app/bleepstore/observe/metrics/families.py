@@ -83,10 +83,12 @@ S3_FIRST_BYTE = Family(
 S3_ERRORS = Family("s3_errors_total", "counter", "S3 error responses by error code", ("s3_code",))
 REASONS = (
     "bad_request", "head_timeout", "connection_limit", "descriptors", "too_slow", "failed", "slow_down",
+    "client_certificate",
 )  # fmt: skip
 S3_REJECTED = Family(
     "s3_rejected_total", "counter",
     "Rejected requests by reason: bad_request (invalid request head), head_timeout (late request head), "
+    "client_certificate (missing or invalid), "
     "connection_limit (each time a full worker finds waiting connections), descriptors (no free file descriptor), "
     "too_slow (slow client), failed (no response could be produced), slow_down (503; also counted in other metrics)",
     ("reason",), (), tuple((reason,) for reason in REASONS),

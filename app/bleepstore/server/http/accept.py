@@ -32,7 +32,7 @@ _log = logging.getLogger("bleepstore.server")
 class Acceptor:
     """Accepts connections from one listening socket whenever the event loop reports it readable.
 
-    `sock` is the gevent socket, and `listener` is the listener's name (see server/listeners.py).
+    `listener` is the listener's name (see server/listeners.py).
 
     The callback `is_ahead` returns whether this worker has more connections than another worker. If so, this worker
     pauses briefly, so that the less busy worker can accept the connection.

@@ -22,7 +22,6 @@ from bleepstore.server.http.transport import Transport
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
 
-READ_MAX_BYTES = 1 << 18  # the size of one read from a body that must be decoded (TLS or chunked)
 LOW_WATER_BYTES = 1 << 18  # the hub waits for this many bytes, or the rest of the body, before a thread reads
 FAST_BYTES = 1 << 16  # after reading this many more bytes, a thread that finds no input may wait BRIEF_WAIT_MS once
 BRIEF_WAIT_MS = 2
@@ -44,9 +43,6 @@ class BodyReader:
         self._limits = limits
         self._rest = head.content_length or 0  # bytes of the declared Content-Length that have not been received yet
         self._chunks = ChunkedDecoder(self._source) if head.is_chunked else None
-        self._is_plain = not (head.is_chunked or transport.is_secure)
-        self._decoded = b""  # decoded but not yet returned, if the body uses TLS or chunked coding
-        self._waited_s = 0.0  # time spent waiting for the client, not yet reported to the rate check
         self._fast_bytes = 0  # received since a thread last waited BRIEF_WAIT_MS for more
         self._failure: S3Error | None = None
         # HTTP does not require 100 Continue for an empty body, but botocore does. If botocore gets the final response
@@ -57,8 +53,6 @@ class BodyReader:
     @property
     def is_consumed(self) -> bool:
         """Whether the whole body has been received and handed to the application."""
-        if self._decoded:
-            return False
         return self._chunks.is_done if self._chunks else self._rest == 0
 
     @property
@@ -73,7 +67,7 @@ class BodyReader:
 
         Raises: RequestTimeout, IncompleteBody, BadRequest.
         """
-        if self._is_plain and not (self.awaits_continue or self._failure):
+        if not (self.is_chunked or self.awaits_continue or self._failure):
             wanted = min(max_bytes, self._rest)
             if not wanted or self._transport.buffered:
                 # The body has ended, or its bytes arrived with the request head, so nothing here can fail.
@@ -83,8 +77,6 @@ class BodyReader:
         with self._translating_errors():
             if self.awaits_continue:
                 self._send_continue()
-            if self._decoded:
-                return self._take_decoded(max_bytes)
             if self.is_consumed:
                 return b""
             if self._chunks:
@@ -93,8 +85,7 @@ class BodyReader:
             self._rest -= len(received)
             return received
 
-    # Threads receive, hash and write a large body, while the gevent hub only waits for input. TLS and chunked bodies
-    # must be decoded as they arrive, so for those `wait` receives on the hub and the threads get the decoded bytes.
+    # Threads receive, hash and write a large body, while the gevent hub only waits for input.
 
     def wait(self) -> bool:
         """Wait in gevent's event loop until `read_into()` has bytes to copy. Return False at the end of the body.
@@ -104,14 +95,11 @@ class BodyReader:
         with self._translating_errors():
             if self.awaits_continue:
                 self._send_continue()
-            if self.is_consumed:
-                return False
-            if not self._is_plain:
-                self._decoded = self._decoded or self.receive(READ_MAX_BYTES)
-                return bool(self._decoded)
-            if not self._transport.buffered:
-                self._waited_s += self._transport.wait_paced(self._source.pace, min(self._rest, LOW_WATER_BYTES))
-            return True
+            self._transport.is_fragmented = False
+            rest = self._chunks.advance(self._source.fill) if self._chunks else self._rest
+            if rest:
+                self._source.wait(min(rest, LOW_WATER_BYTES))
+            return rest > 0
 
     def read_into(self, room: memoryview) -> int | None:
         """Copy the available bytes of the body into the buffer `room`, waiting at most BRIEF_WAIT_MS.
@@ -121,49 +109,25 @@ class BodyReader:
 
         Safe to call from any thread. Raises the same errors as `receive`.
         """
-        if not self._is_plain:
-            chunk = self._take_decoded(len(room))
-            room[: len(chunk)] = chunk
-            return len(chunk) or None
-        if self.is_consumed:
+        if self.is_consumed or self._transport.is_fragmented:
             return None
         with self._translating_errors():
-            room = room[: self._rest]
-            count = self._transport.take_into(room)
-            if count is None and self._wait_briefly():
-                count = self._transport.take_into(room)
-            return self._note(count)
+            count = self._take_into(room)
+            if not count and not self.is_consumed and self._wait_briefly():
+                count = self._take_into(room)
+        self._fast_bytes += count
+        return count or None
 
     def read(self, max_bytes: int) -> bytes:
         """Like `read_into`, but return the available bytes instead of copying them. Return b"" if there are none."""
-        if not self._is_plain:
-            return self._take_decoded(max_bytes)
-        if self.is_consumed:
-            return b""
-        with self._translating_errors():
-            max_bytes = min(max_bytes, self._rest)
-            received = self._transport.take_arrived(max_bytes)
-            if received is None and self._wait_briefly():
-                received = self._transport.take_arrived(max_bytes)
-            self._note(None if received is None else len(received))
-            return received or b""
+        room = memoryview(bytearray(max_bytes))
+        return bytes(room[: self.read_into(room) or 0])
 
-    def _note(self, count: int | None) -> int | None:
-        """Record that `count` bytes of the body were received, and return `count`.
-
-        Raises: IncompleteBody if `count` is 0, which means that the input ended early. TooSlow if the client has fallen
-        below the minimum transfer rate.
-        """
-        if count is None:
-            return None
-        if not count:
-            raise IncompleteBody
+    def _take_into(self, room: memoryview) -> int:
+        if self._chunks:
+            return self._chunks.take_into(room)
+        count = self._source.take_into(room[: self._rest])
         self._rest -= count
-        self._fast_bytes += count
-        waited_s, self._waited_s = self._waited_s, 0.0
-        self._source.pace.note(waited_s, count)
-        if not self._rest:
-            self._transport.set_low_water(1)
         return count
 
     def _wait_briefly(self) -> bool:
@@ -175,11 +139,9 @@ class BodyReader:
         if self._fast_bytes < FAST_BYTES:
             return False
         self._fast_bytes = 0
+        rest = self._chunks.advance(None) if self._chunks else self._rest
+        self._transport.set_low_water(min(rest, LOW_WATER_BYTES) or 1)
         return self._transport.poll_input(BRIEF_WAIT_MS)
-
-    def _take_decoded(self, max_bytes: int) -> bytes:
-        taken, self._decoded = self._decoded[:max_bytes], self._decoded[max_bytes:]
-        return taken
 
     @contextmanager
     def _translating_errors(self) -> Iterator[None]:

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 
 from bleepstore.domain.errors import BadRequest, IncompleteBody
 from bleepstore.server.http.header_parser import FIELD_LINE
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.min_rate import MinTransferRate
+from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, PIECES_MAX
 from bleepstore.server.http.transport import Transport
 
 CHUNK_LINE_MAX_BYTES = 1_024
 CHUNK_MAX_BYTES = 1 << 50
 TRAILERS_MAX_BYTES = 8_190
-JOINED_CHUNKS_MAX = 2_048  # the most chunks to join in one call; the buffer may hold thousands of one-byte chunks
+FRAMING_RECEIVE_BYTES = 1 << 12  # small, so that a thread receives most of a chunk without a copy through the buffer
 
 # A chunk's size line: the size, then optional extensions. A bare CR or LF in an extension would allow request
 # smuggling.
@@ -31,6 +33,7 @@ class BodySource:
         self.transport = transport
         self._limits = limits
         self._pace: MinTransferRate | None = None
+        self._waited_s = 0.0  # time spent waiting for the client, not yet reported to `pace`
 
     @property
     def pace(self) -> MinTransferRate:
@@ -46,88 +49,120 @@ class BodySource:
 
     def receive(self, max_bytes: int) -> bytes:
         """Return between 1 and `max_bytes` bytes, never b"". Raises: IncompleteBody, TooSlow, Disconnected."""
-        transport = self.transport
-        if transport.buffered:
-            return transport.take(max_bytes)
-        received = transport.receive_paced(max_bytes, self.pace)
+        if not self.transport.buffered:
+            self.fill(max_bytes)
+        return self.transport.take(max_bytes)
+
+    def fill(self, wanted_bytes: int = HEAD_RECEIVE_BYTES) -> int:
+        """Receive more bytes into the buffer, and return how many. Raises the same errors as `receive`."""
+        count = self.transport.fill_paced(self.pace, wanted_bytes)
+        if not count:
+            raise IncompleteBody
+        return count
+
+    def wait(self, least_bytes: int) -> None:
+        """Wait on the hub for input, if possible for `least_bytes` of it. Raises: TooSlow."""
+        if not self.transport.buffered:
+            self._waited_s += self.transport.wait_paced(self.pace, least_bytes)
+
+    def take_into(self, room: memoryview) -> int:
+        """Copy the input that has arrived into `room`, and return its length. Raises the same errors as `receive`."""
+        return self._note(self.transport.take_into(room))
+
+    def fill_now(self) -> int:
+        """Like `fill`, but return 0 instead of waiting."""
+        received = self.transport.receive_now(FRAMING_RECEIVE_BYTES)
+        if received is None:
+            return 0
         if not received:
             raise IncompleteBody
-        return received
+        self.transport.put(received)
+        return len(received)
 
-    def fill(self) -> None:
-        """Receive more bytes into the buffer. Raises the same errors as `receive`."""
-        if not self.transport.fill_paced(self.pace):
+    def _note(self, count: int | None) -> int:
+        """Report a read to `pace`, even one that found nothing: a client can send a TLS record byte by byte."""
+        if count == 0:
             raise IncompleteBody
+        waited_s, self._waited_s = self._waited_s, 0.0
+        self.pace.note(waited_s, count or 0)
+        return count or 0
 
 
 class ChunkedDecoder:
-    """A strict decoder for the chunked transfer coding (RFC 9112 section 7.1). Trailers are validated and discarded."""
+    """A strict decoder for the chunked transfer coding (RFC 9112 section 7.1). Trailers are validated and discarded.
+
+    A client may send tiny chunks, so each call joins the chunks that have arrived.
+    """
 
     def __init__(self, source: BodySource) -> None:
         self._source = source
         self._rest = 0  # bytes left in the current chunk
         self._is_inside = False  # a chunk has begun, so CR LF follows its bytes
+        self._is_in_trailers = False
+        self._line_max_bytes = CHUNK_LINE_MAX_BYTES
         self.is_done = False
 
     def receive(self, max_bytes: int) -> bytes:
-        """Return at least one decoded byte, or b"" at the end of the body.
-
-        A client may send tiny chunks, so the chunks that are already buffered are joined into one result.
-        """
-        transport = self._source.transport
+        """Return at least one decoded byte, or b"" at the end of the body."""
+        source = self._source
         chunks: list[bytes] = []
-        room = max_bytes
-        while room and not self.is_done and len(chunks) < JOINED_CHUNKS_MAX:
-            if self._rest == 0 and not self._next_chunk(may_wait=not chunks):
-                break
-            if self._rest and chunks and transport.buffered == 0:
-                break
-            chunk = self._source.receive(min(room, self._rest)) if self._rest else b""
-            self._rest -= len(chunk)
-            room -= len(chunk)
-            chunks.append(chunk)
-        return chunks[0] if len(chunks) == 1 else b"".join(chunks)
+        self.advance(source.fill)
+        while max_bytes and self._rest and len(chunks) < PIECES_MAX and (not chunks or source.transport.buffered):
+            chunks.append(source.receive(min(max_bytes, self._rest)))
+            self._rest -= len(chunks[-1])
+            max_bytes -= len(chunks[-1])
+            self.advance(None)
+        return b"".join(chunks)
 
-    def _next_chunk(self, *, may_wait: bool) -> bool:
-        """Advance to the data of the next chunk. After the last chunk, advance to the end of the trailers.
+    def take_into(self, room: memoryview) -> int:
+        """Decode the input that has arrived into `room`, without waiting. Return the number of bytes."""
+        source, filled = self._source, 0
+        for _ in range(PIECES_MAX):
+            if filled == len(room) or source.transport.is_fragmented or not self.advance(source.fill_now):
+                return filled
+            count = source.take_into(room[filled : filled + self._rest])
+            if not count:
+                return filled
+            self._rest -= count
+            filled += count
+        source.transport.is_fragmented = True
+        return filled
 
-        Return False if more input is needed and `may_wait` is False.
+    def advance(self, fill: Callable[[], int] | None) -> int:
+        """Skip any framing, and return the number of data bytes that follow it.
+
+        Return 0 at the end of the body, or if the framing is incomplete and `fill` adds nothing to the buffer.
         """
-        if self._is_inside:
-            end = self._line(0, may_wait=may_wait)
-            if end is None:
-                return False
-            self._is_inside = False
-        line = self._line(CHUNK_LINE_MAX_BYTES, may_wait=may_wait)
-        if line is None:
-            return False
+        while not (self._rest or self.is_done):
+            try:
+                line = self._source.transport.take_line(0 if self._is_inside else self._line_max_bytes)
+            except ValueError:
+                raise BadRequest("The chunked framing is broken.") from None
+            if line is None:
+                if fill is None or not fill():
+                    break
+            elif self._is_inside:
+                self._is_inside = False
+            elif self._is_in_trailers:
+                self._read_trailer(line)
+            else:
+                self._read_size(line)
+        return self._rest
+
+    def _read_size(self, line: bytes) -> None:
         match = _CHUNK_LINE.fullmatch(line)
         if match is None:
             raise BadRequest("A chunk's size line is malformed.")
         self._rest = int(match[1], 16)
         if self._rest > CHUNK_MAX_BYTES:
             raise BadRequest("A chunk is larger than any object.")
-        if self._rest == 0:
-            self._read_trailers()
-            self.is_done = True
-        else:
+        if self._rest:
             self._is_inside = True
-        return True
+        else:
+            self._is_in_trailers, self._line_max_bytes = True, TRAILERS_MAX_BYTES
 
-    def _read_trailers(self) -> None:
-        left = TRAILERS_MAX_BYTES
-        while line := self._line(left, may_wait=True):
-            if not _TRAILER.fullmatch(line.decode("latin-1")):
-                raise BadRequest("A trailer line is malformed.")
-            left -= len(line)
-
-    def _line(self, max_bytes: int, *, may_wait: bool) -> bytes | None:
-        """Return the next line without CR LF, or None if it has not arrived and `may_wait` is False."""
-        while True:
-            try:
-                line = self._source.transport.take_line(max_bytes)
-            except ValueError:
-                raise BadRequest("The chunked framing is broken.") from None
-            if line is not None or not may_wait:
-                return line
-            self._source.fill()
+    def _read_trailer(self, line: bytes) -> None:
+        if line and not _TRAILER.fullmatch(line.decode("latin-1")):
+            raise BadRequest("A trailer line is malformed.")
+        self._line_max_bytes -= len(line)
+        self.is_done = not line

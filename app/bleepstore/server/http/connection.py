@@ -11,6 +11,7 @@ This module knows nothing about S3 operations, but it rejects bad requests with 
 from __future__ import annotations
 
 import logging
+import socket
 from collections.abc import Callable
 from functools import partial
 from time import monotonic
@@ -27,14 +28,14 @@ from bleepstore.server.http.head_cache import CachedHead
 from bleepstore.server.http.head_template import TemplateMatcher
 from bleepstore.server.http.min_rate import TooSlow
 from bleepstore.server.http.parser import HeadReader, RequestHead, check_arriving, method_and_path
-from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, Disconnected, TimedOut
+from bleepstore.server.http.receiver import Disconnected, TimedOut
 from bleepstore.server.http.response import Response, render_cached
 from bleepstore.server.http.transport import Transport
 from bleepstore.server.http.worker_state import Service
 
 READING_METHODS = frozenset({"GET", "HEAD"})
 _READS = frozenset({b"GET ", b"HEAD"})
-READABLE = 1  # the READ event of gevent's watchers
+READABLE, WRITABLE = 1, 2  # the events of gevent's watchers
 
 _log = logging.getLogger("bleepstore.server")
 
@@ -54,7 +55,6 @@ class Connection:
         "_heads",
         "_peer",
         "_protocols",
-        "_receive",
         "_service",
         "_sock",
         "_templates",
@@ -64,15 +64,14 @@ class Connection:
         "requests_served",
     )
 
-    def __init__(self, sock: Any, address: Any, base_environ: dict[str, Any], service: Service) -> None:
+    def __init__(self, sock: socket.socket, address: Any, base_environ: dict[str, Any], service: Service) -> None:
+        sock.setblocking(False)
         self._sock = sock
-        # The raw non-blocking recv; gevent's recv may wait, and a callback must never wait.
-        self._receive = sock._sock.recv
         self._peer = (str(address[0]), str(address[1])) if isinstance(address, tuple) else ("", "")
         self._protocols = PLAIN  # indexed by the HTTP minor version
         self._base_environ = base_environ
         self._service = service
-        self._transport = Transport(sock, service.next_tick, is_secure=False)
+        self._transport = Transport(sock, service.next_tick)
         self._heads = HeadReader(service.limits)
         self._templates = TemplateMatcher()
         self._early: tuple[bytes, CachedHead] | None = None  # a request head parsed before its greenlet started
@@ -83,17 +82,25 @@ class Connection:
     def start(self) -> None:
         """Register the connection and watch for its first request. Call this from an event loop callback."""
         self._service.enter(self)
-        self._watcher = self._service.loop.io(self._sock.fileno(), READABLE)
-        self._watcher.start(self._on_readable)
+        self._watch(READABLE, self._on_readable)
 
     def give_up(self) -> None:
         """Close the connection if it is idle and no bytes of a new request have arrived."""
-        if self.idle_since is not None and not self._transport.buffered and not self._transport.has_arrived():
-            self._leave_idle()
-
-    def _leave_idle(self) -> None:
-        if self._watcher is not None:
+        is_idle = self.idle_since is not None and self._watcher is not None
+        if is_idle and not self._transport.buffered and not self._has_input():
             self._end()
+
+    def _has_input(self) -> bool:
+        """Input does not count while a TLS handshake waits to send, because nothing is about to read it."""
+        return bool(self._watcher.events & READABLE) and self._transport.has_arrived()
+
+    def _watch(self, event: int, callback: Callable[[], None]) -> None:
+        if self._watcher is None:
+            self._watcher = self._service.loop.io(self._sock.fileno(), event)
+        elif not self._watcher.events & event:
+            self._watcher.stop()
+            self._watcher.events = event
+        self._watcher.start(callback)
 
     # -- in event loop callbacks ---------------------------------------------------------------------------------
 
@@ -102,11 +109,11 @@ class Connection:
             self._watcher.stop()  # The request in progress reads its own input, and restarts the watcher when it ends.
             return
         try:
-            received = self._receive(HEAD_RECEIVE_BYTES)
-        except (BlockingIOError, InterruptedError):
-            return
-        except OSError:
+            received = self._transport.receive_request()
+        except Disconnected:
             received = b""
+        if received is None:
+            return
         if not received:
             self._end()
             return
@@ -205,9 +212,9 @@ class Connection:
 
     # -- in a pooled greenlet ------------------------------------------------------------------------------------
 
-    def _serve(self, serve: Callable[[], bool]) -> None:
+    def _serve(self, serve: Callable[[], bool | None]) -> None:
         """Call `serve`. If it returns True, wait for the next request. Otherwise close the connection."""
-        keeps = False
+        keeps: bool | None = False
         try:
             keeps = serve()
         except (Disconnected, TooSlow) as error:
@@ -393,8 +400,6 @@ class Connection:
         must remove them. Raises: S3Error.
         """
         limits = self._service.limits
-        if not self._transport.buffered and not self._await_request():
-            return None
         deadline = 0.0
         may_skip = True  # skip one empty line, which old clients send after a body (RFC 9112 section 2.2)
         while True:
@@ -412,14 +417,6 @@ class Connection:
             if not self._fill_before(deadline):
                 return None
 
-    def _await_request(self) -> bool:
-        """Return False, because a plain connection never waits for a request when its receive buffer is empty.
-
-        A plain connection starts serving only once a request's first bytes are in the buffer, so an empty buffer means
-        that there is no request. The TLS subclass overrides this method to wait, and returns whether a request arrived.
-        """
-        return False
-
     def _fill_before(self, deadline: float) -> bool:
         """Receive more bytes of the request line and headers, and return True if any arrived.
 
@@ -430,7 +427,7 @@ class Connection:
         wait_s = deadline - monotonic()
         try:
             if wait_s > 0:
-                return self._transport.fill(wait_s)
+                return self._transport.fill(wait_s) > 0
         except TimedOut:
             pass
         if self._transport.buffered:

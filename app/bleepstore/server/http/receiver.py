@@ -1,21 +1,19 @@
 """The buffered receiving side of a client socket, used by the connection's greenlet and by threads.
 
-Greenlets wait cooperatively through gevent's sockets. Every network failure is raised as `Disconnected`, so that it
+The socket never blocks: greenlets wait for it on the hub. Every network failure is raised as `Disconnected`, so that it
 cannot be mistaken for an application error.
 """
 
 from __future__ import annotations
 
 import fcntl
-import os
 import select
-import ssl
+import socket
 import struct
 import termios
 from time import monotonic
-from typing import Any
 
-from gevent import socket
+from gevent.socket import wait_read
 
 from bleepstore.server.http.min_rate import MinTransferRate
 from bleepstore.util import syscalls
@@ -23,7 +21,7 @@ from bleepstore.util import syscalls
 RECEIVE_MAX_BYTES = 1 << 20  # the limit for one recv of a body; larger reads only cost memory
 # Large enough to receive a request head and an inline-sized body in one call.
 HEAD_RECEIVE_BYTES = (1 << 16) + (1 << 13)
-TLS_RECORD_BYTES = 1 << 14
+PIECES_MAX = 2_048  # the most chunks or TLS records to decode in one call; each may hold as little as one byte
 FAST_S = 1.0  # a client that needs longer than this to send the awaited bytes counts as slow
 SLOW_LOW_WATER_BYTES = 1 << 16  # the low-water mark for a slow client is at most this many bytes
 
@@ -37,17 +35,18 @@ class TimedOut(Disconnected):
 
 
 class Receiver:
-    """A buffered reader for a client socket. `is_secure` is True for a TLS socket.
+    """A buffered reader for a client socket.
 
     One greenlet owns the socket, and only that greenlet may read, write or close it. As an exception, the greenlet may
     hand the socket to a thread, provided that it waits until the thread is done.
     """
 
-    __slots__ = ("_at", "_data", "_fd", "_low_water_bytes", "_sock", "is_secure")
+    __slots__ = ("_at", "_data", "_fd", "_low_water_bytes", "_sock", "is_fragmented")
 
-    def __init__(self, sock: Any, *, is_secure: bool) -> None:
+    def __init__(self, sock: socket.socket) -> None:
+        """`sock` must be in non-blocking mode."""
         self._sock = sock
-        self.is_secure = is_secure
+        self.is_fragmented = False  # a thread has reached PIECES_MAX, and should let other clients have a turn
         self._data = b""  # received and not yet taken: _data[_at:]
         self._at = 0
         self._fd = sock.fileno()
@@ -90,11 +89,35 @@ class Receiver:
         self.take(len(line) + 2)
         return line
 
-    def fill(self, timeout_s: float) -> bool:
-        """Receive more bytes into the buffer. Return False at the end of input. Raises: TimedOut, Disconnected."""
-        received = self.receive(HEAD_RECEIVE_BYTES, timeout_s)
-        self._data, self._at = self._data[self._at :] + received, 0
-        return bool(received)
+    def receive_now(self, wanted_bytes: int) -> bytes | None:
+        """Read from the socket, bypassing the buffer. With TLS, the last record may go beyond `wanted_bytes`.
+
+        Return b"" at the end of input, or None if nothing has arrived. Raises: Disconnected.
+        """
+        try:
+            return self._sock.recv(wanted_bytes)
+        except BlockingIOError:
+            return None
+        except OSError as error:
+            raise Disconnected from error
+
+    def receive_request(self) -> bytes | None:
+        """Like `receive_now`, for the first bytes of a request."""
+        return self.receive_now(HEAD_RECEIVE_BYTES)
+
+    def fill(self, timeout_s: float, wanted_bytes: int = HEAD_RECEIVE_BYTES) -> int:
+        """Receive more bytes into the buffer, and return how many, or 0 at the end of input.
+
+        Raises: TimedOut, Disconnected.
+        """
+        deadline = 0.0
+        while (received := self.receive_now(min(wanted_bytes, RECEIVE_MAX_BYTES))) is None:
+            now = monotonic()
+            deadline = deadline or now + timeout_s
+            if now >= deadline or not self._wait_readable(1, deadline - now):
+                raise TimedOut
+        self.put(received)
+        return len(received)
 
     def fill_arrived(self, wanted: int) -> bool:
         """Move input that has already arrived into the buffer, without waiting for more.
@@ -109,58 +132,20 @@ class Receiver:
                 return False
         return True
 
-    def receive(self, max_bytes: int, timeout_s: float) -> bytes:
-        """Read from the socket, bypassing the buffer.
-
-        Return b"" at the end of input. Raises: TimedOut, Disconnected.
-        """
-        self._sock.settimeout(timeout_s)
-        try:
-            if self.is_secure:
-                return self._receive_records(min(max_bytes, RECEIVE_MAX_BYTES))
-            received: bytes = self._sock.recv(min(max_bytes, RECEIVE_MAX_BYTES))
-        except (TimeoutError, BlockingIOError, ssl.SSLWantReadError) as error:
-            raise TimedOut from error
-        except OSError as error:
-            raise Disconnected from error
-        return received
-
-    def _receive_records(self, max_bytes: int) -> bytes:
-        """Wait for one TLS record, and return its data together with that of any further records that have arrived.
-
-        This needs several recv calls, because each call returns only one record.
-        """
-        chunks = [self._sock.recv(min(max_bytes, TLS_RECORD_BYTES))]
-        left = max_bytes - len(chunks[0])
-        self._sock.settimeout(0.0)
-        while left and chunks[-1]:
-            try:
-                chunks.append(self._sock.recv(min(left, TLS_RECORD_BYTES)))
-            except OSError:  # nothing has arrived, or an error that the next call raises again
-                break
-            left -= len(chunks[-1])
-        return chunks[0] if len(chunks) == 1 else b"".join(chunks)
-
-    def receive_paced(self, max_bytes: int, pace: MinTransferRate) -> bytes:
-        """Like `receive`, but wait as long as the client meets the minimum rate. Raises: TooSlow, Disconnected."""
+    def fill_paced(self, pace: MinTransferRate, wanted_bytes: int) -> int:
+        """Like `fill`, but wait as long as the client meets the minimum rate. Raises: TooSlow, Disconnected."""
         while True:
             began = monotonic()
             try:
-                received = self.receive(max_bytes, pace.wait_s())
+                count = self.fill(pace.wait_s(), wanted_bytes)
             except TimedOut:
                 pace.note(monotonic() - began, 0)
                 continue
-            if received:
-                pace.note(monotonic() - began, len(received))
-            return received
+            if count:
+                pace.note(monotonic() - began, count)
+            return count
 
-    def fill_paced(self, pace: MinTransferRate) -> bool:
-        """Like `fill`, but wait as long as the client meets the minimum rate. Raises: TooSlow, Disconnected."""
-        received = self.receive_paced(HEAD_RECEIVE_BYTES, pace)
-        self._data, self._at = self._data[self._at :] + received, 0
-        return bool(received)
-
-    # -- receiving in threads (not available with TLS) -----------------------------------------------------------
+    # -- receiving in threads ------------------------------------------------------------------------------------
 
     def wait_paced(self, pace: MinTransferRate, least_bytes: int) -> float:
         """Wait on the gevent hub until there is input to read or the input has ended.
@@ -189,7 +174,7 @@ class Receiver:
         """Wait until `least_bytes` have arrived or the input has ended. Return False on timeout."""
         self.set_low_water(least_bytes)
         try:
-            socket.wait_read(self._fd, timeout=timeout_s)
+            wait_read(self._fd, timeout=timeout_s)
         except TimeoutError:
             return False
         return True
@@ -216,23 +201,11 @@ class Receiver:
             taken = self.take(len(room))
             room[: len(taken)] = taken
             return len(taken)
-        try:
-            return os.readv(self._fd, (room,))
-        except BlockingIOError:
-            return None
-        except OSError as error:
-            raise Disconnected from error
+        return self._receive_into(room)
 
-    def take_arrived(self, max_bytes: int) -> bytes | None:
-        """Return up to `max_bytes` of the input that has already arrived, without waiting.
-
-        Return b"" at the end of input, or None if nothing has arrived. This is the variant of `take_into` that returns
-        bytes instead of filling a buffer.
-        """
-        if self.buffered:
-            return self.take(max_bytes)
+    def _receive_into(self, room: memoryview) -> int | None:
         try:
-            return os.read(self._fd, max_bytes)
+            return self._sock.recv_into(room)
         except BlockingIOError:
             return None
         except OSError as error:
@@ -255,10 +228,7 @@ class Receiver:
         return syscalls.has_hung_up(self._fd)
 
     def has_arrived(self) -> bool:
-        """Return whether the socket has unread bytes in the kernel's receive buffer. Safe to call from any greenlet.
-
-        On a TLS connection, input that the TLS layer has already read from the kernel does not count.
-        """
+        """Return whether the socket has unread bytes in the kernel's receive buffer."""
         try:
             result = fcntl.ioctl(self._sock.fileno(), termios.FIONREAD, b"\0\0\0\0")
         except (OSError, ValueError):  # ValueError: the socket was closed in the meantime

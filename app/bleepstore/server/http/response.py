@@ -114,7 +114,7 @@ class Response:
         span: FileSpan | None = getattr(body, "span", None)  # any WSGI body may offer a span for sendfile
         if self._is_bodiless():
             self._begin(self._make_head(None, has_body=False))
-        elif span is not None and not self._transport.is_secure:
+        elif span is not None:
             self._send_span(span, body)
         else:
             self._send_chunks(body)
@@ -175,7 +175,7 @@ class Response:
         first = next((chunk for chunk in chunks if chunk), b"")
         self._send_first(first, sum(map(len, body)) if isinstance(body, list | tuple) else None)
         for chunk in self._coalesced(chunks):
-            self._send(self._framed(chunk))
+            self._transport.send(self._framed(chunk), self._paced())
         if self._is_chunked:
             self._send(b"0\r\n\r\n")
         if self._left:
@@ -305,7 +305,7 @@ class Response:
         Joining the buffers would copy the body, and the copy would evict other data from the CPU cache.
         """
         self.is_begun = True
-        sent = self._transport.send_now(head, whole)
+        sent = self._transport.send_both_now(head, whole)
         if sent < len(head):
             self._transport.send(head[sent:], self._paced(), more=True)
             sent = len(head)
@@ -319,7 +319,7 @@ class Response:
         """
         sent = self._transport.send_now(data, more=more)
         if sent < len(data):
-            self._transport.send(data[sent:] if sent else data, self._paced(), more=more)
+            self._transport.send(memoryview(data)[sent:], self._paced(), more=more)
 
     def _paced(self) -> MinTransferRate:
         if self._pace is None:

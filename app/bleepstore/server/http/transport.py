@@ -5,21 +5,19 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import socket
 from time import monotonic
-from typing import Any
 
-from gevent import socket
+from gevent.socket import wait_write
 
 from bleepstore import runtime
 from bleepstore.server.http.min_rate import MinTransferRate
 from bleepstore.server.http.next_tick import NextTick
-from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, TLS_RECORD_BYTES, Disconnected, Receiver
+from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, Disconnected, Receiver
 from bleepstore.util import syscalls
 
 SENDFILE_SLICE_BYTES = 1 << 20
 SOCKET_ROOM_BYTES = 1 << 14  # at least this much has been sent when a full socket becomes writable again
-YIELD_AFTER_BYTES = 1 << 20  # a connection yields to the others after sending this many bytes
-
 _PROBE = (bytearray(1),)  # a buffer whose content is never used
 
 _NETWORK_ERRORS = frozenset({
@@ -33,24 +31,28 @@ class Transport(Receiver):
 
     __slots__ = ("_next_tick", "_slice_left", "_unyielded")
 
-    def __init__(self, sock: Any, next_tick: NextTick, *, is_secure: bool) -> None:
-        super().__init__(sock, is_secure=is_secure)
+    yield_after_bytes = 1 << 20  # a connection yields to the others after sending this many bytes
+
+    def __init__(self, sock: socket.socket, next_tick: NextTick) -> None:
+        super().__init__(sock)
         self._next_tick = next_tick
         self._unyielded = 0
         self._slice_left = 0  # bytes left in the current file slice, which is known to be in the page cache
 
-    def send_now(self, data: bytes, tail: bytes = b"", *, more: bool = False) -> int:
-        """Send `data` followed by `tail`, but only as much as the kernel accepts without waiting.
-
-        Return the number of bytes sent. Over TLS, nothing is sent and the result is 0. Raises: Disconnected.
-        """
-        if self.is_secure:
-            return 0
+    def send_now(self, data: bytes | memoryview, *, more: bool = False) -> int:
+        """Send as much of `data` as is possible without waiting, and return the byte count. Raises: Disconnected."""
         try:
-            if tail:
-                return int(self._sock._sock.sendmsg((data, tail)))
-            return int(self._sock._sock.send(data, syscalls.MSG_MORE if more else 0))
-        except (BlockingIOError, InterruptedError):
+            return self._sock.send(data, syscalls.MSG_MORE if more else 0)
+        except BlockingIOError:
+            return 0
+        except OSError as error:
+            raise Disconnected from error
+
+    def send_both_now(self, head: bytes, body: bytes) -> int:
+        """Like `send_now(head + body)`, without the copy."""
+        try:
+            return self._sock.sendmsg((head, body))
+        except BlockingIOError:
             return 0
         except OSError as error:
             raise Disconnected from error
@@ -63,17 +65,17 @@ class Transport(Receiver):
 
         Raises: TooSlow, Disconnected.
         """
-        flags = syscalls.MSG_MORE if more and not self.is_secure else 0
         view = memoryview(data)
         while view:
-            began = monotonic()
-            sent = self._send_some(view, flags, pace.wait_s())
-            pace.note(monotonic() - began, sent)
-            self._yield_if_due(sent)
-            view = view[sent:]
+            if sent := self.send_now(view, more=more):
+                pace.note(0.0, sent)
+                self._yield_if_due(sent)
+                view = view[sent:]
+            else:
+                self._wait_writable(pace)
 
     def send_file_some(self, fd: int, offset: int, count: int, pace: MinTransferRate) -> int:
-        """Send up to `count` bytes of a file, starting at `offset`, with sendfile. Not available with TLS.
+        """Send up to `count` bytes of a file, starting at `offset`.
 
         Return the number of bytes sent, or 0 if the file ends before `offset`.
 
@@ -93,7 +95,7 @@ class Transport(Receiver):
                 return sent
 
     def _send_slice(self, fd: int, offset: int, count: int) -> int:
-        """Send up to `count` bytes of a file with sendfile, and return the number of bytes sent.
+        """Send up to `count` bytes of a file, and return the number of bytes sent.
 
         Disk I/O must not block the event loop (invariant I8 in DESIGN.md). The file is therefore sent in slices of up
         to SENDFILE_SLICE_BYTES. A slice that is in the page cache is sent directly, and any other slice is sent from a
@@ -104,26 +106,23 @@ class Transport(Receiver):
         else:
             count = min(count, SENDFILE_SLICE_BYTES)
             if not is_warm(fd, offset, count):
-                return runtime.offload(_send_cold, self._fd, fd, offset, count)
+                return runtime.offload(self._send_cold, fd, offset, count)
             self._slice_left = count
-        sent = syscalls.sendfile(self._fd, fd, offset, count)
+        sent = self._sendfile(fd, offset, count)
         self._slice_left = self._slice_left - sent if sent else 0
         return sent
 
-    def _send_some(self, view: memoryview, flags: int, wait_s: float) -> int:
-        """Send as much of `view` as the socket accepts, and return the number of bytes sent.
+    def _send_cold(self, fd: int, offset: int, count: int) -> int:
+        """Send a range of a file that is not in the page cache. This blocks while the disk is read.
 
-        Return 0 if the socket accepted nothing within `wait_s` seconds.
+        Reading a single byte first starts the kernel's read-ahead, which continues while the first bytes are sent.
         """
-        self._sock.settimeout(wait_s)
-        try:
-            if self.is_secure:
-                return int(self._sock.send(view[:TLS_RECORD_BYTES]))
-            return int(self._sock.send(view, flags))
-        except TimeoutError:
-            return 0
-        except OSError as error:
-            raise Disconnected from error
+        os.preadv(fd, _PROBE, offset)
+        return self._sendfile(fd, offset, count)
+
+    def _sendfile(self, fd: int, offset: int, count: int) -> int:
+        """Return the number of bytes sent. Raises: BlockingIOError if the socket is full."""
+        return syscalls.sendfile(self._fd, fd, offset, count)
 
     def _wait_writable(self, pace: MinTransferRate) -> None:
         """Wait until the socket's send buffer has room again.
@@ -134,7 +133,7 @@ class Transport(Receiver):
         while True:
             began = monotonic()
             try:
-                socket.wait_write(self._sock.fileno(), timeout=pace.wait_s())
+                wait_write(self._fd, timeout=pace.wait_s())
             except TimeoutError:
                 pace.note(monotonic() - began, 0)
                 continue
@@ -142,12 +141,12 @@ class Transport(Receiver):
             return
 
     def _yield_if_due(self, sent: int) -> None:
-        """Yield to the worker's other connections after every YIELD_AFTER_BYTES bytes sent.
+        """Yield to the worker's other connections after every `yield_after_bytes`.
 
         Otherwise a fast client could monopolise the worker.
         """
         self._unyielded += sent
-        if self._unyielded >= YIELD_AFTER_BYTES:
+        if self._unyielded >= self.yield_after_bytes:
             self._unyielded = 0
             self._next_tick.wait_for_next()
 
@@ -160,13 +159,11 @@ class Transport(Receiver):
         it.
         """
         deadline = monotonic() + timeout_s
-        self.set_low_water(1)
-        dropped = self.take(self.buffered)
-        left = max_bytes - len(dropped)
-        with contextlib.suppress(Disconnected, OSError):
+        left = max_bytes - len(self.take(self.buffered))
+        with contextlib.suppress(OSError):
             self._sock.shutdown(socket.SHUT_WR)
-            while left > 0 and (wait_s := deadline - monotonic()) > 0:
-                received = self.receive(min(left, HEAD_RECEIVE_BYTES), wait_s)
+            while left > 0 and (wait_s := deadline - monotonic()) > 0 and self._wait_readable(1, wait_s):
+                received = os.read(self._fd, min(left, HEAD_RECEIVE_BYTES))  # there is no need to decrypt it
                 if not received:
                     return
                 left -= len(received)
@@ -174,16 +171,6 @@ class Transport(Receiver):
     def close(self) -> None:
         with contextlib.suppress(OSError):
             self._sock.close()
-
-
-def _send_cold(socket_fd: int, fd: int, offset: int, count: int) -> int:
-    """Send a range of a file that is not in the page cache. This blocks while the disk is read.
-
-    Before sending, this function reads a single byte of the file. That read starts the kernel's read-ahead, which
-    continues while the first bytes are sent.
-    """
-    os.preadv(fd, _PROBE, offset)
-    return syscalls.sendfile(socket_fd, fd, offset, count)
 
 
 def is_warm(fd: int, offset: int, count: int) -> bool:

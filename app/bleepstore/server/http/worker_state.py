@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import heapq
-import ssl
 from collections.abc import Callable, Iterable
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Protocol
@@ -17,6 +16,8 @@ from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.next_tick import NextTick
 
 if TYPE_CHECKING:
+    import ssl
+
     from bleepstore.s3.fast_path import FastPath
 
 Application = Callable[[dict[str, Any], Callable[..., Any]], Iterable[bytes]]
@@ -64,6 +65,7 @@ class Service:
         self.note_rejected: Callable[[str], None] = note_rejected or _nothing
         self.is_stopping = False
         self.requests_served = 0
+        self.logs_refusal_at = 0.0  # the monotonic time before which no further refused handshake is logged
         self.loop = gevent.get_hub().loop
         self.greenlets = GreenletPool(gevent.get_hub())
         self.head_cache = HeadCache()
