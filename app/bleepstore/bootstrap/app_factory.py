@@ -56,6 +56,7 @@ def assemble_app(
     from bleepstore.s3.fast_path import FastPath
     from bleepstore.s3.routing.service_paths import METRICS_PATHS
     from bleepstore.s3.settings import Settings
+    from bleepstore.s3.wsgi_adapter import serve_s3
     from bleepstore.s3.wsgi_app import WsgiApp
 
     metrics = if_enabled(counters)
@@ -147,6 +148,7 @@ def assemble_app(
         make_administration=make_administration if config.admin_address else None,
         make_console=None if logins is None else make_console,
         console_url=config.server.console_url,
+        serve_s3=partial(serve_s3, pipeline) if config.server.short_way else None,
     )
 
 

@@ -1,6 +1,6 @@
 """The fast path, which lets the HTTP server handle frequent S3 requests without going through WSGI and Flask.
 
-All other requests go through WSGI and Flask unchanged. Both paths end in the same request handler (`Pipeline`), so
+All other requests go through WSGI (wsgi_app.py). Both paths end in the same request handler (`Pipeline`), so
 routing, authentication, authorisation, views, metrics and log events are identical. The server also serialises the
 responses of both paths identically. The setting `server.short_way` enables the fast path.
 """

@@ -1,25 +1,22 @@
 """Connects Flask to the S3 pipeline. No other S3 module uses Flask's objects.
 
 `S3Flask` routes S3 requests with the S3 router instead of Werkzeug's. Only the service paths, such as metrics and docs,
-are ordinary Flask blueprints. All S3 endpoints share one view function, which converts the WSGI environ to an
-`Incoming`, runs the pipeline and returns a WSGI body.
+are ordinary Flask blueprints. All S3 endpoints share one view function, which leads to wsgi_adapter.py.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any
 
 import flask
 from werkzeug.routing import BaseConverter, Rule as FlaskRule
 
-from bleepstore.s3.outcome import PLAIN, RequestTracker
 from bleepstore.s3.pipeline import Pipeline
-from bleepstore.s3.request import S3Response
-from bleepstore.s3.response import SentBody, start_line
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.routing.routed import Incoming
 from bleepstore.s3.routing.service_paths import asks_service
+from bleepstore.s3.wsgi_adapter import serve_s3
 
 _S3_ENDPOINT = "s3"
 _S3_RULE = FlaskRule("/", endpoint=_S3_ENDPOINT)
@@ -84,34 +81,10 @@ class S3Flask(flask.Flask):
 
 
 def _view(pipeline: Pipeline) -> Callable[..., Any]:
-    def serve_s3(**names: str) -> _WsgiResponse:
+    def view(**names: str) -> Callable[..., Iterable[bytes]]:
+        """Return a WSGI application. Werkzeug's `Response` would alter the headers and the responses to HEAD."""
         if names:
             flask.abort(404)  # an unknown path below SERVICE_PREFIX, which is never a valid bucket name
-        environ = flask.request.environ
-        incoming = Incoming(
-            method=environ["REQUEST_METHOD"],
-            raw_target=environ["bleepstore.target"],
-            headers=environ["bleepstore.fields"],
-            wire=environ["bleepstore.body"],
-            remote_address=environ.get("REMOTE_ADDR", ""),
-            is_secure=environ.get("wsgi.url_scheme") == "https",
-            protocols=environ.get("bleepstore.protocols", PLAIN[1]),
-        )
-        return _WsgiResponse(*pipeline.handle(incoming, environ.get("bleepstore.routed")))
+        return partial(serve_s3, pipeline)
 
-    return serve_s3
-
-
-class _WsgiResponse:
-    """Wraps an S3 response as a WSGI application.
-
-    Werkzeug's `Response` is not used, because it would alter the headers and the responses to HEAD requests.
-    """
-
-    def __init__(self, response: S3Response, tracker: RequestTracker) -> None:
-        self._response = response
-        self._tracker = tracker
-
-    def __call__(self, environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:
-        start_response(*start_line(self._response))
-        return SentBody(self._response, self._tracker, self._tracker.begin)
+    return view

@@ -1,7 +1,8 @@
 """The server's WSGI application, which loads Flask only when a request needs it.
 
 Flask and its dependencies account for a fifth of an idle server's memory. A server with one worker may never need to
-load Flask: the most frequent S3 requests bypass WSGI altogether, and this module serves health probes itself.
+load Flask: the most frequent S3 requests bypass WSGI altogether, and this module serves the other S3 requests and the
+health probes without Flask.
 
 If there are several workers, the master process loads Flask in advance (`WsgiApp.load`), so that the workers share that
 memory.
@@ -92,6 +93,7 @@ class WsgiApp:
         make_administration: Callable[[], S3Flask] | None = None,
         make_console: Callable[[], Application] | None = None,
         console_url: str = "",
+        serve_s3: Application | None = None,
     ) -> None:
         """Create the application without loading Flask.
 
@@ -102,6 +104,7 @@ class WsgiApp:
         * `make_administration` is called on first use to create the admin API. That API is a separate Flask
           application, because its code takes megabytes of memory and few servers need it.
         * `make_console` does the same for the web console. `console_url` is the setting `server.console_url`.
+        * `serve_s3` serves S3, IAM and STS requests without Flask. If it is None, they go through Flask.
         """
         self.lifecycle = lifecycle
         self._flask = _LazyApp(make_flask)
@@ -115,6 +118,7 @@ class WsgiApp:
         self._count = count
         self._greets_browsers = greets_browsers
         self._websites = websites
+        self._serve_s3 = serve_s3
 
     def load(self) -> S3Flask:
         """Return the Flask application, which has the S3 routes and non-S3 routes such as /metrics.
@@ -158,7 +162,10 @@ class WsgiApp:
             page = ADMIN_PAGE if environ.get(LISTENER) == ADMIN else self._start_page(environ)
             start_response("302 Found", [("Location", page), ("Content-Length", "0"), *SERVICE_HEADERS])
             return []
-        elif probe is None or self._health is None or not asks_service(environ, self._domains):
+        elif not asks_service(environ, self._domains):
+            serve_s3: Application = self._serve_s3 or self.load()
+            return serve_s3(environ, start_response)
+        elif probe is None or self._health is None:
             administers = self._administration is not None and is_for_admin(environ)
             application = self._administration.get() if administers else self.load()  # type: ignore[union-attr]
             return application(environ, start_response)  # type: ignore[arg-type]  # the server's own start_response
