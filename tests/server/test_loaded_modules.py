@@ -23,6 +23,7 @@ NEVER = {
 }  # fmt: skip
 # Modules that are imported on demand, because only some requests need them.
 WITH_REQUESTS = {"awscrt", "_awscrt"}
+NEEDS_FLASK = "/.bleepstore/docs/docs.css"
 CLIENTS = 8
 ASKED_EACH = 20
 FORKED = "Booting worker"
@@ -34,16 +35,17 @@ def test_default_server_imports_no_unneeded_modules(start_server: StartServer) -
     server = start_server(environ=SAYS_WHAT_IT_LOADS)
     use(server)
     loaded = {name for module in modules(server.log()) for name in with_parents(module)}
-    assert {"bleepstore", "flask", "gunicorn", "gevent", "apsw"} <= loaded, "the log does not say what was loaded"
+    assert {"bleepstore", "gunicorn", "gevent", "apsw"} <= loaded, "the log does not say what was loaded"
     assert sorted(loaded & NEVER) == []
 
 
 @pytest.mark.full
 def test_single_worker_imports_flask_on_first_use(start_server: StartServer) -> None:
-    """The probes that `start_server` waits for do not need Flask."""
     server = start_server(environ=SAYS_WHAT_IT_LOADS)
-    assert "flask" not in modules(server.log())
     use(server)
+    assert "flask" not in modules(server.log())
+    with Caller(server) as caller:
+        assert caller.call("GET", NEEDS_FLASK).status == 200
     assert "flask" in modules(server.log().partition(FORKED)[2])
 
 
@@ -65,7 +67,7 @@ def test_concurrent_requests_are_served_while_flask_is_first_imported(start_serv
     def ask(number: int) -> list[int]:
         with Caller(server) as caller:
             together.wait()
-            path = "/" if number % 2 else "/no-such-bucket/key"
+            path = NEEDS_FLASK if number % 2 else "/no-such-bucket/key"
             return [caller.call("GET", path).status for _ in range(ASKED_EACH)]
 
     with ThreadPoolExecutor(2 * CLIENTS) as clients:
