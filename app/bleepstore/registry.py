@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import importlib
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol, cast, runtime_checkable
 
 from bleepstore.config.kinds import ConfigError
 from bleepstore.util import legacy_imports
+from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -40,7 +40,7 @@ class Instrumented(Protocol):
     watch: Any
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Entry:
     """A registered class. `target` is "module:Class", and `extra` names the pip extra that it needs, if any."""
 

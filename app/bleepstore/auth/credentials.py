@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import time
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import UTC, datetime
 from functools import lru_cache
 from typing import NamedTuple
 
 from bleepstore.auth.canonical import SERVICE, TERMINAL
 from bleepstore.domain.principals import Principal
+from bleepstore.util.frozen import frozen_dataclass
 
 CREDENTIAL_MAX_CHARS = 256
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Credential:
     """An access key, its secret and its principal.
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest, S3NotImplemented
+from bleepstore.util.frozen import frozen_dataclass
 
 HEADER = "x-amz-content-sha256"
 UNSIGNED_PAYLOAD = "UNSIGNED-PAYLOAD"
@@ -13,7 +13,7 @@ UNSIGNED_TRAILER = "STREAMING-UNSIGNED-PAYLOAD-TRAILER"
 EMPTY_SHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class PayloadMode:
     """How a request body is signed and framed.
 

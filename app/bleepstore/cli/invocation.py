@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 
 from bleepstore.config import Config
+from bleepstore.util.frozen import frozen_dataclass
 
 OK, PROBLEMS, USAGE = 0, 1, 2
 INTERRUPTED = 130
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Invocation:
     """A parsed command line, with its options and the configuration that was loaded for it.
 

@@ -11,10 +11,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from bleepstore.config.kinds import Flag, Kind, Setting, Text, TextList, errors_in, from_json, shown, unknown
+from bleepstore.util.frozen import frozen_dataclass
 
 T = TypeVar("T")
 
@@ -29,7 +29,7 @@ _OWN_KEYS: Final = ("backend", "buckets", "location", "default", "storage_class"
 _COMMON: Final = ("garbage_grace_s", "reserve_bytes")  # top-level `storage` settings that an entry may override
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Backend:
     """One entry of `storage.backends`.
 
@@ -50,7 +50,7 @@ class Backend:
         return f"Backend(name={self.name!r}, kind={self.kind!r}, buckets={self.buckets!r}, location={self.location!r})"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Backends:
     """Parses `storage.backends` from a YAML mapping or a JSON string. Error messages never show secrets.
 

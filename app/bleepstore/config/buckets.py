@@ -5,10 +5,9 @@ Example: "photos,logs:versioned,site:download".
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from bleepstore.config.kinds import TextList, shown
 from bleepstore.domain.names import broken_bucket_rule
+from bleepstore.util.frozen import frozen_dataclass
 
 DEFAULT_BUCKETS_MAX = 1_000
 VERSIONED, LOCKED, PRIVATE = "versioned", "locked", "none"
@@ -17,7 +16,7 @@ _SYNONYMS = {"private": PRIVATE}  # `mc anonymous set` accepts both
 PUBLIC = ("public", "download", "upload")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class DefaultBucket:
     name: str
     is_versioned: bool = False
@@ -33,7 +32,7 @@ class DefaultBucket:
         )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class DefaultBuckets:
     """Parses a comma-separated string or YAML list of bucket names.
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 
 from bleepstore.config.addresses import bind
 from bleepstore.config.kinds import Auto, AutoOr, Choice, Flag, Integer, Size, Text, TextList, secret_setting, setting
 from bleepstore.config.paths import FilePath
+from bleepstore.util.frozen import frozen_dataclass
 
 DATA_MAX = 16
 PARITY_MAX = 8
@@ -25,7 +25,7 @@ def node_id(text: str) -> str | None:
     return None if _NODE_ID.fullmatch(text) else f"expected up to 63 letters, digits and any of _.-, not {text!r}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Cluster:
     node_id: str = setting("", Text(node_id), "name of this node, unique in the cluster; empty: the host name")
     peers: tuple[str, ...] = setting(
@@ -57,7 +57,7 @@ class Cluster:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Erasure:
     disks: tuple[str, ...] = setting(
         (), TextList(FilePath()), "comma-separated directories, one on each disk; /disk{1...4} stands for four"

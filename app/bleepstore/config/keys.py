@@ -5,10 +5,10 @@ from __future__ import annotations
 import base64
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Final
 
 from bleepstore.domain.encryption import KEY_BYTES
+from bleepstore.util.frozen import frozen_dataclass
 
 KEYS_MAX: Final = 100
 _NAME = re.compile(r"[A-Za-z0-9._-]{1,64}")
@@ -16,7 +16,7 @@ _ENTRY = re.compile(r"[^,\s][^,]*")
 _EXPECTED: Final = f"expected NAME:KEY, where KEY is {KEY_BYTES} random bytes in base64"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class MasterKey:
     name: str
     key: bytes
@@ -26,7 +26,7 @@ class MasterKey:
         return f"MasterKey({self.name!r})"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class MasterKeyRing:
     """Parses master keys: NAME:KEY entries, separated by commas or newlines or given as a YAML list.
 

@@ -11,10 +11,11 @@ import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import date
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
 
+from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.lazy_import import LazyModule
 from bleepstore.util.text_files import TypedNumber
 
@@ -54,7 +55,7 @@ class Kind(Protocol[Parsed_co]):
     def parse(self, value: object) -> Parsed_co: ...
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Setting:
     """The definition of one setting.
 
@@ -76,7 +77,7 @@ class Setting:
         return "--" + self.path
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Given:
     """A setting's unparsed value from one source: the configuration file, an environment variable or a flag.
 
@@ -185,7 +186,7 @@ def from_json(text: str, example: str) -> object:
 # -- Kinds -------------------------------------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Text:
     """A setting type for strings without control characters.
 
@@ -210,7 +211,7 @@ class Text:
         return logins.removed(text) if self.drops_login and "@" in text else text
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Choice:
     names: tuple[str, ...]
 
@@ -221,7 +222,7 @@ class Choice:
         return str(text)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Flag:
     def parse(self, value: object) -> bool:
         if isinstance(value, bool):
@@ -232,7 +233,7 @@ class Flag:
         return word in _TRUE
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class FlagOr:
     """A setting type that accepts true, false, or one special keyword, which is given in the field `word`."""
 
@@ -247,7 +248,7 @@ class FlagOr:
             raise ValueError(f"expected true, false or {self.word}{shown(value)}") from None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Integer:
     minimum: int
     maximum: int
@@ -259,7 +260,7 @@ class Integer:
         return number
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Size:
     """A number of bytes: 65536, "64KiB", "5 GB". Fractions are rejected, because they would be rounded silently."""
 
@@ -280,7 +281,7 @@ class Size:
         return number
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class AutoOr:
     """A setting that is either "auto" or a value that another `Kind` parses."""
 
@@ -310,7 +311,7 @@ def chosen(value: int | Auto, automatic: T) -> int | T:
     return automatic if value == "auto" else value
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class TextList:
     """A YAML list or a comma-separated string. Surrounding whitespace and empty items are dropped."""
 

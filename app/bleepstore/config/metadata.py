@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from bleepstore.config.kinds import Flag, Integer, Text, TextList, secret_setting, setting
 from bleepstore.config.paths import FilePath
 from bleepstore.config.storage import endpoint
+from bleepstore.util.frozen import frozen_dataclass
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Raft:
     urls: tuple[str, ...] = setting(
         (),
@@ -22,7 +21,7 @@ class Raft:
     tls_server_name: str = setting("", Text(), "name that rqlite's certificates must have; empty: the host in the URL")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Redis:
     url: str = secret_setting("URL such as redis://:password@host:6379/0; rediss:// for TLS")
     prefix: str = setting(
@@ -35,7 +34,7 @@ class Redis:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Postgres:
     url: str = secret_setting("URL such as postgresql://user:password@host/database; libpq parameters may follow a ?")
     schema: str = setting(
@@ -47,18 +46,18 @@ class Postgres:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class RocksDb:
     path: str = setting("./data/metadata.rocksdb", FilePath(), "directory of the RocksDB database")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class LocalLines:
     root_dir: str = setting("./data/metadata", FilePath(), "directory of the JSON Lines files")
     compact_on_startup: bool = setting(True, Flag(), "rewrite large files at startup to drop superseded records")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Firestore:
     collection: str = setting("bleepstore", Text(), "Firestore collection for the metadata; never change it")
     project: str = setting("", Text(), "Google Cloud project of the database; empty: taken from the credentials")
@@ -68,7 +67,7 @@ class Firestore:
     endpoint_url: str = setting("", Text(endpoint), "URL of a Firestore emulator; empty: use Google Cloud")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Cosmos:
     database: str = setting("bleepstore", Text(), "Cosmos DB database for the metadata; created if missing")
     container: str = setting("metadata", Text(), "Cosmos DB container for the metadata; never change it")
@@ -80,7 +79,7 @@ class Cosmos:
     connection_string: str = secret_setting("connection string with the account key, as an alternative to endpoint")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class DynamoDb:
     table: str = setting("", Text(), "DynamoDB table for the metadata; created if missing")
     region: str = setting("", Text(), "region of the table; empty: taken from the AWS configuration")

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING
 
 from bleepstore.config.kinds import setting
+from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.config.targets import TargetSettings
@@ -22,7 +23,7 @@ class Targets:
         return parse_targets(value)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Notifications:
     targets: tuple[TargetSettings, ...] = setting(
         (), Targets(), "webhooks and brokers to which buckets may send notifications, each with a name and a type"

@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from typing import Final, Self
 
 from bleepstore.config.kinds import Text
+from bleepstore.util.frozen import frozen_dataclass
 
 # The setting that holds the data path of each local engine or backend.
 METADATA_PATHS: Final = {
@@ -40,7 +41,7 @@ class FilePath(Text):
         return clean_path(Text.parse(self, value))
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class SearchDirs:
     """The directories against which the relative paths in a configuration file are resolved.
 
@@ -137,7 +138,7 @@ def is_relative(path: str) -> bool:
     return bool(path) and not path.startswith("/")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class DataPath:
     """The data path of an engine or backend, and the setting that defines it.
 

@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from bleepstore.config.kinds import Choice, Flag, Integer, Text, TextList, secret_setting, setting
 from bleepstore.config.paths import FilePath
+from bleepstore.util.frozen import frozen_dataclass
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class QueueRedis:
     url: str = secret_setting("URL such as redis://:password@host:6379/0; rediss:// for TLS")
     stream_prefix: str = setting("bleepstore", Text(), "events are added to the stream PREFIX:events")
     consumer_group: str = setting("bleepstore", Text(), "consumer group to create on the stream; empty: none")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class QueueRabbitMq:
     url: str = secret_setting("URL such as amqp://user:password@host:5672/%2F; amqps:// for TLS")
     exchange: str = setting("bleepstore", Text(), "exchange to publish to; the routing key is the event's type")
@@ -24,7 +23,7 @@ class QueueRabbitMq:
     durable: bool = setting(True, Flag(), "the exchange, the queue and the messages survive a restart of RabbitMQ")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class QueueKafka:
     brokers: tuple[str, ...] = setting((), TextList(), "comma-separated HOST:PORT addresses of brokers")
     topic_prefix: str = setting("bleepstore", Text(), "events go to the topic PREFIX.events, keyed by bucket")
@@ -37,7 +36,7 @@ class QueueKafka:
     password: str = secret_setting("password of the SASL user")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Queue:
     enabled: bool = setting(False, Flag(), "publish an event to a broker for every change to a bucket or object")
     backend: str = setting("redis", Choice(("redis", "rabbitmq", "kafka")), "the broker: redis, rabbitmq or kafka")

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from bleepstore.config.kinds import Flag, Integer, Size, Text, secret_setting, setting, without_logins
 from bleepstore.config.paths import FilePath
+from bleepstore.util.frozen import frozen_dataclass
 
 MEMORY_MAX_BYTES = 1 << 50
 SNAPSHOT_EVERY_MAX_S = 86_400
@@ -36,7 +36,7 @@ def prefix(text: str) -> str | None:
     return "expected letters, digits and any of !_.*'()-/, with no leading slash and no double slash"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Local:
     root_dir: str = setting("./data/objects", FilePath(), "directory for object data")
     direct_writes: bool = setting(
@@ -46,7 +46,7 @@ class Local:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Memory:
     max_size_bytes: int = setting(1 << 30, Size(1, MEMORY_MAX_BYTES), "maximum total size of object data")
     persistence: bool = setting(False, Flag(), "write a snapshot file periodically, and load it at startup")
@@ -56,14 +56,14 @@ class Memory:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class SqliteObjects:
     path: str = setting(
         "./data/objects.db", FilePath(), "SQLite file for object data; must not be on a network file system"
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Aws:
     """Settings of the `aws` backend.
 
@@ -82,7 +82,7 @@ class Aws:
     secret_access_key: str = secret_setting("secret key for access_key_id")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Gcp:
     bucket: str = setting("", Text(), "bucket for object data")
     prefix: str = setting("", Text(prefix), "prefix for the names of all stored blobs")
@@ -95,7 +95,7 @@ class Gcp:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Azure:
     container: str = setting("", Text(), "container for object data")
     prefix: str = setting("", Text(prefix), "prefix for the names of all stored blobs")

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from bleepstore.config.kinds import Auto, AutoOr, Choice, Flag, Integer, Size, chosen, setting
+from bleepstore.util.frozen import frozen_dataclass
 
 SIZE = Size(1 << 20, 1 << 50)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Hot:
     max_bytes: int = setting(10 << 30, SIZE, "maximum size of the hot tier, which is in storage.local.root_dir")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Tiered:
     cold: str = setting("aws", Choice(("aws", "gcp", "azure")), "backend of the cold tier: aws, gcp or azure")
     ack: str = setting(

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 from bleepstore.config.addresses import printable
 from bleepstore.config.kinds import errors_in, from_json, unknown
 from bleepstore.config.paths import clean_path
 from bleepstore.config.variables import Variables
 from bleepstore.domain.names import canonical_id
+from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.text_files import TypedNumber, read_secret, read_text
 
 USERS_MAX = 10_000
@@ -22,7 +22,7 @@ _USER_ID = re.compile(r"[0-9a-f]{64}")
 _USER_KEYS = ("name", "id", "access_key", "secret_key", "secret_key_file")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class User:
     """A user defined in the configuration. `id` is the canonical user ID: 64 hexadecimal digits."""
 
@@ -36,7 +36,7 @@ class User:
         return f"User(name={self.name!r}, id={self.id!r}, access_key={self.access_key!r})"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Users:
     """Parses `auth.users` from a YAML list or a JSON string. Errors never show values, because they may be secrets."""
 

@@ -13,17 +13,17 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from fnmatch import translate
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Bucket
 from bleepstore.storage.base import MAIN, ObjectStorage
+from bleepstore.util.frozen import frozen_dataclass
 
 DOCUMENT = "storage"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Rule:
     """The settings that determine which data is stored on the backend called `name`.
 

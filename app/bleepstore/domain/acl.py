@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import enum
 import json
-from dataclasses import dataclass
+
+from bleepstore.util.frozen import frozen_dataclass
 
 ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"
 AUTHENTICATED_USERS = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers"
@@ -32,7 +33,7 @@ class GranteeType(enum.StrEnum):
     GROUP = "Group"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Grant:
     """One entry of an ACL. `grantee` is a canonical user id or a group URI, depending on `type`."""
 
@@ -41,7 +42,7 @@ class Grant:
     permission: Permission
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Acl:
     owner_id: str
     grants: tuple[Grant, ...]

@@ -7,15 +7,15 @@ last part differs in size, so 10,000 parts need only two runs. Part numbers asce
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 
 from bleepstore.domain.types import PartRun, Upload
+from bleepstore.util.frozen import frozen_dataclass
 
 PART_NUMBER_MAX = 10_000
 REPLICA_ID_HEADER = "x-bleepstore-version-id"  # among an upload's stored headers
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Stretch:
     """A byte range that spans the parts `first_number` to `last_number`, with no gaps in the part numbers.
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, NamedTuple, Protocol
+
+from bleepstore.util.frozen import frozen_dataclass
 
 # Restrictions on a credential. Each is a set of policies, given as JSON or as names of managed policies. An action is
 # permitted only if every set allows it.
@@ -86,7 +88,7 @@ class Origin(NamedTuple):
     key_epoch: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Principal:
     """The caller of a request. The anonymous principal has an empty `id` and no access key.
 

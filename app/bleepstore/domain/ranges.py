@@ -5,14 +5,13 @@ Source: RFC 9110, section 14; GetObject and UploadPartCopy, AWS S3 API reference
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from bleepstore.domain.errors import InvalidArgument, InvalidRange
+from bleepstore.util.frozen import frozen_dataclass
 
 _HEADER_MAX = 128  # characters; no useful single range needs a longer header
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class ByteRange:
     """A range of `length` bytes that begins at the offset `start`. It contains at least one byte."""
 

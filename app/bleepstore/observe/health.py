@@ -16,10 +16,10 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
 
 from bleepstore import runtime
 from bleepstore.domain.types import Health
+from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.version import __version__
 
 KEEP_S = 1.0
@@ -31,7 +31,7 @@ ALIVE = b'{"status": "ok"}'
 Check = Callable[[], Health]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Report:
     health: Health
     latency_ms: float

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
+
+from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.s3.parsing.proxies import TrustedProxies
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Settings:
     """The server settings that the pipeline uses.
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import host_and_port
 from bleepstore.s3.routing.service_paths import ADMIN, CONSOLE, WEBSITE
+from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -24,7 +24,7 @@ CONSOLE_CONNECTIONS_MAX: Final = 256  # a browser keeps up to six connections op
 CONSOLE_WEIGHT: Final = 1 / 8  # its share of scarce file descriptors, relative to the share of S3
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Listener:
     """An address on which the server listens. `bind` is in Gunicorn's format, "host:port" or "[host]:port".
 

@@ -12,7 +12,7 @@ import os
 import secrets
 import sys
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from logging import getLogger
 from typing import TYPE_CHECKING, Any
@@ -32,6 +32,7 @@ from bleepstore.server.recovery import needs_recovery, recover_in_child
 from bleepstore.server.reload import Reloading, reload
 from bleepstore.server.startup_log import announce, warn
 from bleepstore.util import syscalls
+from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.cluster.forker import Supervision
@@ -58,7 +59,7 @@ CHECKPOINT_MAX_S = 10.0
 _log = getLogger("bleepstore.server")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class MasterState:
     """State that lasts as long as the master process. It is stored on Gunicorn's arbiter, so it survives a reload.
 
@@ -75,7 +76,7 @@ class MasterState:
     certificate: Certificate | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class MasterHooks:
     """Gunicorn's server hooks.
 

@@ -12,13 +12,13 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from types import TracebackType
 from typing import Self
 
 from bleepstore import runtime
 from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Health
+from bleepstore.util.frozen import frozen_dataclass
 
 CHUNK_MAX_BYTES = 1 << 20  # maximum size of a chunk from the iterator that `read` returns
 ROOM_BYTES = 1 << 18  # size of the buffers that `BlobWriter.room` allocates by default
@@ -47,7 +47,7 @@ class PlaceUnavailable(ServiceUnavailable):
         self.advice = advice
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class BlobInfo:
     ref: BlobRef
     size_bytes: int

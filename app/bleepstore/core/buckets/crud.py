@@ -16,7 +16,6 @@ import json
 import re
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import placement
@@ -49,6 +48,7 @@ from bleepstore.domain.object_lock import DOCUMENT, Configuration, dump_configur
 from bleepstore.domain.tags import BUCKET_TAGS_MAX, validate_tags
 from bleepstore.domain.types import Bucket, BucketQuery, NewBucket, Page, Tags, Versioning
 from bleepstore.metadata import properties
+from bleepstore.util.frozen import frozen_dataclass
 
 TAGGING_DOCUMENT = "tagging"
 OWNERSHIPS = (access.BUCKET_OWNER_ENFORCED, access.BUCKET_OWNER_PREFERRED, access.OBJECT_WRITER)
@@ -61,7 +61,7 @@ _STORABLE_REGION = re.compile(rf"[A-Za-z0-9_-]{{1,{_REGION_MAX}}}")
 _OLD_NAMES = {"EU": "eu-west-1"}
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class BucketSpec:
     """The parameters of a bucket to create. If `location` is None, the server's region is used."""
 

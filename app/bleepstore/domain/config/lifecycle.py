@@ -9,12 +9,12 @@ from __future__ import annotations
 import enum
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Tags, Upload, Version
+from bleepstore.util.frozen import frozen_dataclass
 
 DOCUMENT: Final = "lifecycle"  # key in `Bucket.documents`; the value is written by `dump`
 RULES_MAX: Final = 1_000
@@ -38,7 +38,7 @@ class Action(enum.StrEnum):
     TRANSITION = "move"  # move to another storage class
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Filter:
     """The filter of a lifecycle rule. An object must meet all conditions, and both size bounds are exclusive.
 
@@ -64,7 +64,7 @@ class Filter:
         )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Transition:
     """A lifecycle action that moves an object to another storage class, after a number of days or on a date.
 
@@ -78,7 +78,7 @@ class Transition:
     newer_noncurrent: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Rule:
     """One lifecycle rule. If the rule does not use an action, that action's fields are None or empty.
 
@@ -103,7 +103,7 @@ class Rule:
     noncurrent_transitions: tuple[Transition, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Configuration:
     """A bucket's lifecycle rules.
 

@@ -5,10 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
+from bleepstore.util.frozen import frozen_dataclass
+
 T_co = TypeVar("T_co", covariant=True)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class BucketQuery:
     """A query for up to `limit` buckets whose names start with `prefix` and sort after `after`, in name order.
 
@@ -22,7 +24,7 @@ class BucketQuery:
     region: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class ListQuery:
     """A query for a bucket's current objects, ordered by the UTF-8 bytes of their keys. Delete markers are not listed.
 
@@ -45,7 +47,7 @@ class ListQuery:
     with_owners: bool = True
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class VersionQuery:
     """A query for all versions in a bucket. The fields are as in `ListQuery`.
 
@@ -60,7 +62,7 @@ class VersionQuery:
     limit: int = 1000
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class UploadQuery:
     """A query for a bucket's open multipart uploads. The fields are as in `ListQuery`.
 

@@ -11,6 +11,7 @@ from bleepstore.domain.acl import Acl
 from bleepstore.domain.encryption import Encryption, Seal
 from bleepstore.domain.object_lock import Lock, LockChange
 from bleepstore.domain.types.store import Bucket, Versioning
+from bleepstore.util.frozen import frozen_dataclass
 
 # A reference to a blob in a storage backend. Only the backend that created it may interpret it.
 BlobRef = NewType("BlobRef", str)
@@ -19,7 +20,7 @@ BlobRef = NewType("BlobRef", str)
 NULL_VERSION = "null"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class FileSpan:
     """The bytes [offset, offset + length) of an open file. The code that sends the body must close `fd`."""
 
@@ -86,7 +87,7 @@ class ReplicationChange(NamedTuple):
 Tags = tuple[tuple[str, str], ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class PartRun:
     """A run of `count` consecutively numbered parts, starting at `first_number`, each of `size_bytes`."""
 
@@ -95,7 +96,7 @@ class PartRun:
     size_bytes: int
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Manifest:
     """The ordered list of uploaded parts that make up an object. Copies of the object share its manifest."""
 
@@ -161,7 +162,7 @@ class NewVersion(NamedTuple):
         return not any(self.content)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Completion:
     upload_id: str
     revision: int
@@ -298,7 +299,7 @@ class Removed(NamedTuple):
     is_delete_marker: bool = False  # a delete marker was added or removed
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Condition:
     """The preconditions of a write or delete. The metadata engine checks them atomically with the commit.
 
@@ -350,7 +351,7 @@ class Condition:
         )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class VersionChange:
     """An update to a version's metadata, such as its tags or ACL. The ETag and Last-Modified do not change.
 
@@ -382,7 +383,7 @@ class UploadState(enum.StrEnum):
     COMPLETED = "completed"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Upload:
     upload_id: str
     bucket: str
@@ -403,7 +404,7 @@ class Upload:
     writer: str | None = None  # as in `NewVersion`
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class CompletedUpload:
     """The result of CompleteMultipartUpload.
 
@@ -417,7 +418,7 @@ class CompletedUpload:
     checksum: Checksum | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Part:
     number: int
     size_bytes: int

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import NamedTuple
+
+from bleepstore.util.frozen import frozen_dataclass
 
 
 class Versioning(enum.StrEnum):
@@ -14,7 +16,7 @@ class Versioning(enum.StrEnum):
     SUSPENDED = "Suspended"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Bucket:
     """A bucket and its configuration.
 
@@ -36,7 +38,7 @@ class Bucket:
     documents: Mapping[str, str] = field(default_factory=dict)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class NewBucket:
     name: str
     owner_id: str
@@ -53,7 +55,7 @@ class GarbageKind(enum.StrEnum):
     BUCKET = "bucket"  # pending uploads of a deleted bucket
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Garbage:
     id: int
     kind: GarbageKind
@@ -61,7 +63,7 @@ class Garbage:
     created_ms: int
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Change:
     """An entry in the change log. Each entry describes one committed metadata write.
 
@@ -87,7 +89,7 @@ class FeedPositions(NamedTuple):
     consumers: Mapping[str, int]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class BucketUsage:
     """A bucket's usage and quota. Delete markers are not counted.
 
@@ -102,7 +104,7 @@ class BucketUsage:
     max_objects: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Usage:
     """The total usage of all buckets at one point in time. `largest` lists the largest buckets by descending size."""
 
@@ -114,7 +116,7 @@ class Usage:
     largest: tuple[BucketUsage, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Health:
     """The health that a component reports. `detail` is meant for operators and must not contain secrets."""
 

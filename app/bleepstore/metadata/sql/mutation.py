@@ -17,6 +17,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from bleepstore.util.frozen import frozen_dataclass
+
 Value = str | int | bytes | None
 Params = Mapping[str, Value]
 Read = Callable[[str, Params], Sequence[Any]]  # runs a statement, and returns all its rows
@@ -63,7 +65,7 @@ class Step:
         object.__setattr__(self, "index", -1 if self.needs is None else COLUMNS.index(self.needs))
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Mutation:
     """The SQL statements of one atomic change to the database.
 

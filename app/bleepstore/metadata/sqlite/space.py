@@ -8,10 +8,10 @@ the store are therefore rejected while free space is below a *reserve*. If the d
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
 from typing import Final
 
 from bleepstore.util import file_modes, syscalls
+from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.sqlite_files import has_bytes
 
 MIB: Final = 1 << 20
@@ -25,7 +25,7 @@ _BALLAST_MAX_BYTES: Final = 16 * MIB
 _WAL_LIMIT_MIN_BYTES: Final = 8 * MIB
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Bounds:
     """The space limits for the database's disk, which depend on the size of that disk.
 

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Callable, Container
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
+
+from bleepstore.util.frozen import frozen_dataclass
 
 
 class Level(enum.StrEnum):
@@ -23,7 +25,7 @@ class Needs(enum.StrEnum):
     CONTENT = "content"  # like VERSION, plus the bytes of an inline version
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Rule:
     """The routing rule for one S3 operation. The less obvious fields are:
 

@@ -7,7 +7,6 @@ never stripped.
 from __future__ import annotations
 
 from collections.abc import Container
-from dataclasses import dataclass
 
 from bleepstore.domain import acl
 from bleepstore.domain.acl import GRANTS_MAX, Acl, Grant, GranteeType, Permission
@@ -29,6 +28,7 @@ from bleepstore.domain.types import Tags, Versioning
 from bleepstore.runtime import paced
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.tree import Element, parse
+from bleepstore.util.frozen import frozen_dataclass
 
 DELETE_MAX_BYTES = 8 << 20  # enough for 1,000 keys of 1,024 bytes, with each byte written as a numeric reference
 COMPLETE_MAX_BYTES = 4 << 20  # enough for 10,000 parts with number, ETag and a long checksum each
@@ -42,7 +42,7 @@ RESTORE_DAYS_MAX = 36_500
 OBJECT_OWNERSHIPS = ("BucketOwnerPreferred", "ObjectWriter", "BucketOwnerEnforced")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class BucketConfiguration:
     """The parsed body of CreateBucket. `location` is None if the body or its LocationConstraint is missing."""
 
@@ -50,7 +50,7 @@ class BucketConfiguration:
     tags: Tags = ()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class DeleteItem:
     """One object in a DeleteObjects request. The version id and the preconditions are None if the client omitted them.
 
@@ -64,13 +64,13 @@ class DeleteItem:
     modified_s: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class DeleteRequest:
     items: tuple[DeleteItem, ...]
     quiet: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class CompletePart:
     """One part in a CompleteMultipartUpload request. `etag` has no quotes. `checksums` are (algorithm, value) pairs."""
 

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from bleepstore.server.http.min_rate import MinTransferRate
+from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class WireLimits:
     """The size and time limits for each connection.
 
