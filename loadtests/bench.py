@@ -26,8 +26,9 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from bleepstore.version import __version__
+from loadtests.support.client import Target
 from loadtests.support.conditions import file_system
-from loadtests.support.measure import Result, Target, measure, median_of
+from loadtests.support.measure import Result, measure, median_of
 from loadtests.support.prepare import LIST_KEYS, PUTS_PER_S_MAX, Signer, others, puts
 from tests import ROOT
 from tests.support.process_tree import pss_bytes, tree

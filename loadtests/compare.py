@@ -1,6 +1,8 @@
 """Compare BleepStore with its peers: measure each in turn with the same client.
 
-    python -m loadtests.compare [--rounds 5] [--duration 3] [--cases 'GET-1KiB-*,PUT-1KiB-16' | --all]
+    python -m loadtests.compare                 # beside MinIO, with TLS, a policy and versions; then with SSE-S3 too
+    python -m loadtests.compare --setup plain [--cases 'GET-1KiB-*,PUT-1KiB-16' | --all]
+    python -m loadtests.compare --quick --setup tls --peers= --checkout ../before --cases GET-8MiB-4-sdk
     python -m loadtests.compare --peer other=http://127.0.0.1:9000,ACCESS,SECRET,PID
     python -m loadtests.compare --report bench-results/compare-….json
 
@@ -17,13 +19,17 @@ import sys
 import tempfile
 import time
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack
+from dataclasses import replace
 from pathlib import Path
 
-from loadtests.support import cases, conditions, interrupts, peers, report, results, wrk
+from loadtests.support import cases, checks, conditions, interrupts, peers, report, results, setups, wrk
+from loadtests.support.cases import Case
+from loadtests.support.checks import StageFailed
 from loadtests.support.peers import OURS, PeerFailed, Server
 from loadtests.support.results import OTHERS_SHARE_MAX, Comparison, ServerFacts
-from loadtests.support.stage import Stage, StageFailed
+from loadtests.support.setups import DEPLOYED, ENCRYPTED, PLAIN, Setup
+from loadtests.support.stage import Stage
 from loadtests.support.turns import CLIENT_PROCESSES, Turns, pss_mb
 from tests import ROOT
 from tests.support.servers import ServerDied
@@ -31,75 +37,119 @@ from tests.support.servers import ServerDied
 RESULTS = ROOT / "bench-results"
 QUIET_CHECK_S = 1.0
 FREE_BYTES_MIN = 10 << 30
+IN_EVERY_SETUP = ("minio",)  # the other peers run only in the plain setup
+# By default both servers keep the data of deleted objects for minutes. It would fill the disk, and its removal would
+# disturb later measurements.
+OUR_CLEANUP = {"BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "0"}
+MINIO_CLEANUP = {"MINIO_API_DELETE_CLEANUP_INTERVAL": "1s"}
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     options = _parse(arguments)
     try:
-        if options.report:
-            comparison = results.read(Path(options.report))
+        comparisons = {path: results.read(path) for path in options.report} or _compare(options)
+        for path, comparison in comparisons.items():
             comparison.base = options.base or comparison.base
-            return _tell(comparison, Path(options.report).with_suffix(""), options)
-        return _compare(options)
+            _tell(comparison, path.with_suffix(""), options)
+        print(report.markdown(list(comparisons.values())))
+        return 1 if any(each.failed() for each in comparisons.values()) else 0
     except (PeerFailed, ServerDied, StageFailed, ValueError, OSError) as error:
         _say(str(error))
         return 2
 
 
-def _compare(options: argparse.Namespace) -> int:
-    chosen = cases.chosen(options.cases, everything=options.all)
+def _compare(options: argparse.Namespace) -> dict[Path, Comparison]:
+    """Measure each setup on new servers. Return the results, by the file that they were written to."""
+    chosen = cases.chosen(options.cases, everything=options.all, default=options.default_cases)
+    if (options.own_client or not wrk.find()) and any(case.kind in cases.RESUMED_KINDS for case in chosen):
+        _say("warning: the cases with resumed sessions are left out, because they need wrk")
+        chosen = [case for case in chosen if case.kind not in cases.RESUMED_KINDS]
     interrupts.end_in_order()
     _allow_many_descriptors()
     options.data_dir.mkdir(parents=True, exist_ok=True)
     if shutil.disk_usage(options.data_dir).free < FREE_BYTES_MIN:
         _say(f"warning: less than {FREE_BYTES_MIN >> 30} GiB are free in {options.data_dir}")
-    others = conditions.busy_share(QUIET_CHECK_S)
+    others = conditions.busy_share(QUIET_CHECK_S / 10 if options.quick else QUIET_CHECK_S)
     if others > OTHERS_SHARE_MAX:
         _say(f"warning: other programs use {others:.0%} of the processors, so the figures will be unreliable")
         if options.strict:
-            return 2
+            raise ValueError("--strict needs an idle machine")
     path = options.output or RESULTS / f"compare-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.json"
     path.parent.mkdir(parents=True, exist_ok=True)
+    comparisons = {}
+    for setup in options.setups:
+        own = path.with_stem(f"{path.stem}-{setup.name.replace(',', '-')}") if len(options.setups) > 1 else path
+        comparisons[own] = _measure(setup, chosen, own, others, options)
+    return comparisons
+
+
+def _measure(
+    setup: Setup, chosen: Sequence[Case], path: Path, others: float, options: argparse.Namespace
+) -> Comparison:
+    _say(f"setup: {setup.name}")
     with ExitStack() as stack:
-        directory = Path(tempfile.mkdtemp(prefix="compare-", dir=options.data_dir))
+        directory = Path(tempfile.mkdtemp(prefix="compare-", dir=options.data_dir)).resolve()
         stack.callback(shutil.rmtree, directory, ignore_errors=True)
-        one_worker_mb = _one_worker_mb(directory / "one", options)
-        servers = _start(stack, directory, options)
-        facts = [ServerFacts(each.name, each.description, each.processes) for each in servers]
-        facts[0].memory.one_worker_idle_mb, facts[0].memory.one_worker_used_mb = one_worker_mb
+        one_worker_mb = (None, None) if options.quick else _one_worker_mb(directory / "one", setup, options)
+        servers = _start(stack, directory, setup, options)
+        facts = [_facts(server) for server in servers]
+        if servers[0].name == OURS:
+            facts[0].memory.one_worker_idle_mb, facts[0].memory.one_worker_used_mb = one_worker_mb
         program = None if options.own_client else wrk.find()
-        where = conditions.conditions(directory, program)
+        where = {"setup": setup.name} | conditions.conditions(directory, program)
         where["others before"] = f"{others:.0%} of all processors"
         where["measured for"] = f"{options.duration:g} s each, {CLIENT_PROCESSES} threads or processes of clients"
-        comparison = Comparison(options.base or servers[1].name, conditions.cores(), where, facts)
-        Turns(options.rounds, options.duration, program, _say).take(servers, chosen, comparison, path)
-    return _tell(comparison, path.with_suffix(""), options)
+        base = options.base or next((server.name for server in servers if server.name != OURS), OURS)
+        comparison = Comparison(base, conditions.cores(), where, facts)
+        turns = Turns(options.rounds, options.duration, program, _say, settles=not options.quick)
+        turns.take(servers, chosen, comparison, path)
+    return comparison
 
 
 # -- servers -------------------------------------------------------------------------------------------------------
 
 
-def _start(stack: ExitStack, directory: Path, options: argparse.Namespace) -> list[Server]:
-    """Start BleepStore, then the peers in the order given. Raises: PeerFailed if there is no peer."""
-    named = options.peers if options.peers is not None else [name for name in peers.PEERS if peers.find(name)]
+def _start(stack: ExitStack, directory: Path, setup: Setup, options: argparse.Namespace) -> list[Server]:
+    """Start BleepStore, the peers in the order given, and the other checkouts. Raises: PeerFailed."""
+    able = peers.PEERS if options.setups == [PLAIN] else IN_EVERY_SETUP
+    named = options.peers if options.peers is not None else [name for name in able if peers.find(name)]
+    started = [options.only] if options.only else [OURS, *named, *(each.name for each in options.checkout)]
     foreign = [peers.foreign(text, options.region) for text in options.peer]
-    names = [*named, *(server.name for server in foreign)]
-    if not names:
-        raise PeerFailed("there is no peer: set MINIO_BIN or GARAGE_BIN, or give --peer NAME=URL,ACCESS,SECRET[,PID]")
+    names = [*started, *(server.name for server in foreign)]
+    if len(names) == 1 and not options.only:
+        raise PeerFailed(f"there is no peer: set MINIO_BIN, or give --peers, --peer, --checkout or --only {OURS}")
     if len(set(names)) < len(names) or (options.base and options.base not in names):
-        raise PeerFailed(f"the peers are {', '.join(names)}: their names must differ, and --base must be one of them")
-    servers = [stack.enter_context(peers.bleepstore(_made(directory / OURS), options.server_flags))]
-    for name in named:
-        program = peers.find(name)
-        if program is None:
-            raise PeerFailed(f"{name} is not on the PATH, and {name.upper()}_BIN is not set")
-        servers.append(stack.enter_context(peers.PEERS[name](_made(directory / name), program)))
+        raise PeerFailed(f"the servers are {', '.join(names)}: their names must differ, and --base must be one of them")
+    servers = []
+    for name in started:
+        server = stack.enter_context(_server(name, _made(directory / name), setup, options))
+        servers.append(replace(server, name=name, directory=directory / name))
+        _say(f"{name} is process {server.target.pid}")
     return [*servers, *foreign]
 
 
-def _one_worker_mb(directory: Path, options: argparse.Namespace) -> tuple[float | None, float | None]:
+def _server(name: str, directory: Path, setup: Setup, options: argparse.Namespace) -> AbstractContextManager[Server]:
+    checkouts = {OURS: ROOT} | {each.name: each for each in options.checkout}
+    if name in checkouts:
+        return peers.bleepstore(
+            directory, options.server_flags, environ=OUR_CLEANUP, setup=setup, checkout=checkouts[name]
+        )
+    program = peers.find(name)
+    if program is None:
+        raise PeerFailed(f"{name} is not on the PATH, and {name.upper()}_BIN is not set")
+    if name == "minio":
+        return peers.minio(directory, program, environ=MINIO_CLEANUP, setup=setup)
+    return peers.PEERS[name](directory, program)
+
+
+def _facts(server: Server) -> ServerFacts:
+    tls = f", {checks.negotiated(server.target)}" if server.target.tls else ""
+    return ServerFacts(server.name, server.description + tls, server.processes)
+
+
+def _one_worker_mb(directory: Path, setup: Setup, options: argparse.Namespace) -> tuple[float | None, float | None]:
     """Return BleepStore's memory with one worker: just after the start, and after a bucket and a few requests."""
-    with peers.bleepstore(_made(directory), options.server_flags, workers="1") as server:
+    with peers.bleepstore(_made(directory), options.server_flags, workers="1", setup=setup) as server:
         started_mb = pss_mb(server)
         Stage(server).few_requests()
         return started_mb, pss_mb(server)
@@ -119,10 +169,10 @@ def _allow_many_descriptors() -> None:
 # -- output --------------------------------------------------------------------------------------------------------
 
 
-def _tell(comparison: Comparison, stem: Path, options: argparse.Namespace) -> int:
-    """Print the table and write the plots. Return the exit code: 1 if a request failed."""
-    print(report.text(comparison))
-    if options.plots:
+def _tell(comparison: Comparison, stem: Path, options: argparse.Namespace) -> None:
+    """Print the table and the warnings, and write the plots."""
+    print(report.text(comparison), end="\n\n")
+    if options.plots and not options.quick and len(comparison.servers) > 1:
         from loadtests.support import plots
 
         for path in plots.write(comparison, stem):
@@ -132,10 +182,8 @@ def _tell(comparison: Comparison, stem: Path, options: argparse.Namespace) -> in
         _say(
             f"warning: others took over {OTHERS_SHARE_MAX:.0%} of the processors in {len(busy)} of {len(comparison.cells)} cells"
         )
-    failed = comparison.failed()
-    for cell in failed[:20]:
+    for cell in comparison.failed()[:20]:
         _say(f"{cell.case} at {cell.server}: {cell.errors} errors, the first: {cell.first_error}")
-    return 1 if failed else 0
 
 
 def _say(text: str) -> None:
@@ -146,11 +194,19 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m loadtests.compare", description="Compare BleepStore with its peers."
     )
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument(
+        "--setup",
+        dest="setups",
+        type=setups.setup,
+        action="append",
+        metavar="FEATURES",
+        help=f"{setups.HELP}. Can be repeated. Default: deployed and deployed,sse, or plain if a peer needs that",
+    )
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument(
         "--duration",
         type=float,
-        default=3.0,
+        default=2.0,
         metavar="SECONDS",
         help="duration of one measurement; wrk needs whole seconds",
     )
@@ -163,7 +219,21 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         "--peers",
         type=_words,
         metavar="NAMES",
-        help=f"peers to start, from {', '.join(peers.PEERS)}; default: all that are installed",
+        help=f"peers to start, from {', '.join(peers.PEERS)}; default: all that are installed and support the setup",
+    )
+    parser.add_argument(
+        "--checkout",
+        type=lambda text: Path(text).resolve(),
+        action="append",
+        default=[],
+        metavar="DIR",
+        help="another checkout of BleepStore, as a peer with the directory's name",
+    )
+    parser.add_argument("--only", metavar="NAME", help=f"start only this server: {OURS}, a peer or a checkout")
+    parser.add_argument(
+        "--quick",
+        action="store_true",
+        help="skip the plots, the memory of one worker, and the waits for an idle machine",
     )
     parser.add_argument(
         "--peer",
@@ -185,15 +255,24 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     )
     parser.add_argument("--output", type=Path, metavar="FILE", help="JSON output; the plots are written next to it")
     parser.add_argument("--no-plots", dest="plots", action="store_false")
-    parser.add_argument("--report", default="", metavar="FILE", help="show the results in this JSON file and exit")
+    parser.add_argument(
+        "--report", type=Path, nargs="+", default=[], metavar="FILE", help="show saved results and exit"
+    )
     parser.add_argument("server_flags", nargs="*", metavar="-- SERVER FLAG", help="passed to BleepStore")
     options = parser.parse_args(arguments)
+    named = [*(options.peers or ()), *([options.only] if options.only else [])]
+    needs_plain = options.peer or any(name in peers.PEERS and name not in IN_EVERY_SETUP for name in named)
+    options.setups = options.setups or ([PLAIN] if needs_plain else [DEPLOYED, ENCRYPTED])
+    if needs_plain and options.setups != [PLAIN]:
+        parser.error("one of these peers supports only --setup plain")
+    options.default_cases = cases.DEFAULT if options.setups == [PLAIN] else cases.DEPLOYED
     if options.list_cases:
-        print("\n".join(f"{case.name}{'  *' if case.name in cases.DEFAULT else ''}" for case in cases.every()))
+        print("\n".join(f"{case.name}{'  *' if case.name in options.default_cases else ''}" for case in cases.every()))
         parser.exit()
     if options.rounds < 1 or options.duration <= 0:
         parser.error("--rounds and --duration must be greater than 0")
-    unknown = [name for name in options.peers or () if name not in peers.PEERS]
+    known = [OURS, *peers.PEERS, *(each.name for each in options.checkout)]
+    unknown = [name for name in named if name not in known]
     if unknown:
         parser.error(f"{unknown[0]} is unknown; use --peer for a server that is already running")
     return options

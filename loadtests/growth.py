@@ -26,9 +26,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from loadtests.support import conditions, interrupts, ladder, questions, wrk
+from loadtests.support.client import Target
 from loadtests.support.filling import fill, user_of
 from loadtests.support.ladder import Growth, Measured, Size
-from loadtests.support.measure import Answers, Job, Result, Target, run_clients, watched
+from loadtests.support.measure import Answers, Job, Result, run_clients, watched
 from loadtests.support.peers import ACCESS_KEY, REGION
 from loadtests.support.prepare import Signer
 from loadtests.support.questions import Question

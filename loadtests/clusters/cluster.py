@@ -21,11 +21,12 @@ from typing import NamedTuple
 
 from loadtests.support import conditions, peers, wrk
 from loadtests.support.cases import MIB, Case
+from loadtests.support.checks import StageFailed
 from loadtests.support.interrupts import end_in_order
 from loadtests.support.measure import Answers, Job
 from loadtests.support.peers import PeerFailed, Server
 from loadtests.support.results import OTHERS_SHARE_MAX
-from loadtests.support.stage import Stage, StageFailed
+from loadtests.support.stage import Stage
 from tests import ROOT
 from tests.support.process_tree import cpu_s, own_bytes, pss_bytes
 from tests.support.servers import ServerDied

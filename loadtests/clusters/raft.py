@@ -14,9 +14,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from loadtests.support.client import Outcome
+from loadtests.support.client import Outcome, Target
 from loadtests.support.interrupts import end_in_order
-from loadtests.support.measure import Job, Target, run_clients
+from loadtests.support.measure import Job, run_clients
 from loadtests.support.prepare import Signer, others, puts
 from tests.support.cluster import Cluster
 from tests.support.process_tree import cpu_s

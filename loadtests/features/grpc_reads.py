@@ -22,9 +22,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from loadtests.support import peers
-from loadtests.support.client import Outcome
+from loadtests.support.client import Outcome, Target
 from loadtests.support.interrupts import end_in_order
-from loadtests.support.measure import Job, Result, Target, Work, measure
+from loadtests.support.measure import Job, Result, Work, measure
 from loadtests.support.peers import Server
 from tests.support.grpc_client import OPTIONS, Client, credentials, grpc, pb
 from tests.support.ports import free_port

@@ -27,9 +27,10 @@ from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.domain.identities import AccessKey, IdentityRecord, ManagedPolicy, PolicyVersion, User
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 from loadtests.support import wrk
+from loadtests.support.client import Target
 from loadtests.support.conditions import settle
 from loadtests.support.interrupts import end_in_order
-from loadtests.support.measure import Job, Result, Target, watched
+from loadtests.support.measure import Job, Result, watched
 from loadtests.support.prepare import Signer
 from tests.support.identities import identities_of
 from tests.support.servers import RunningServer

@@ -24,10 +24,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from loadtests.support import engines_fill
+from loadtests.support.client import Target
 from loadtests.support.conditions import file_system
 from loadtests.support.engines_fill import fill, key_of
 from loadtests.support.interrupts import end_in_order
-from loadtests.support.measure import Job, Result, Target, measure, median_of
+from loadtests.support.measure import Job, Result, measure, median_of
 from loadtests.support.prepare import LIST_KEYS, Signer, others, puts
 from tests import ROOT
 from tests.support import engines

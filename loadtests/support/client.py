@@ -7,12 +7,14 @@ a time, so the number of connections is the concurrency.
 from __future__ import annotations
 
 import contextlib
+import functools
 import random
 import select
 import socket
+import ssl
 import time
 from array import array
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 RECEIVE_BYTES = 1 << 20
@@ -20,10 +22,24 @@ SMALL_BYTES = 64 << 10
 POLL_S = 1.0
 SILENCE_MAX_S = 30.0  # a run ends with errors if no response completes for this long
 ERRORS_MAX = 1_000
+TIMEOUT_S = 60.0  # of a blocking socket
+GROUP = "prime256v1"  # about as cheap as X25519, which most clients offer but Python 3.11 cannot select
 
 _LENGTH = b"\r\ncontent-length:"
 _CHUNKED = b"\r\ntransfer-encoding: chunked"
+_CLOSE = b"\r\nconnection: close"
 _LAST_CHUNK = b"0\r\n\r\n"
+
+
+@dataclass(frozen=True)
+class Target:
+    """Where the server listens. `pid` is its main process, or None if it runs on another machine."""
+
+    host: str
+    port: int
+    pid: int | None
+    tls: bool = False
+    system_group: bool = False  # offer the key exchange that the machine's OpenSSL prefers, which may be a slow one
 
 
 @dataclass
@@ -39,17 +55,46 @@ class Outcome:
     began_s: float = 0.0
     ended_s: float = 0.0
     cpu_s: float = 0.0
+    beside_bytes: int = 0  # transferred by requests that only load the server, and are not in `seconds`
+    closed: int = 0  # responses after which the server closed the connection, although it was not asked to
+
+
+def connect(target: Target, session: ssl.SSLSession | None = None) -> socket.socket:
+    """Return a blocking connection. With TLS, the first write performs the handshake."""
+    sock = socket.create_connection((target.host, target.port), TIMEOUT_S)
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    if not target.tls:
+        return sock
+    return _context(None if target.system_group else GROUP).wrap_socket(
+        sock, do_handshake_on_connect=False, session=session
+    )
+
+
+@functools.cache
+def _context(group: str | None) -> ssl.SSLContext:
+    """Return a context that, like wrk, spends no time on verifying the certificate."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    if group:
+        context.set_ecdh_curve(group)
+    return context
 
 
 class Load:
-    """A set of connections to one server, which `run` keeps busy with requests."""
+    """A set of connections to one server, which `run` keeps busy with requests.
 
-    def __init__(self, host: str, port: int, connections: int, *, is_head: bool) -> None:
-        self._address = (host, port)
-        self._is_head = is_head
+    With `reconnects`, each request has a new connection with a full TLS handshake. `chunks` are sent one by one
+    whenever the server says 100 Continue.
+    """
+
+    def __init__(
+        self, target: Target, connections: int, *, is_head: bool, reconnects: bool, chunks: Sequence[bytes]
+    ) -> None:
+        self._target, self._is_head, self._reconnects, self._chunks = target, is_head, reconnects, chunks
         self._epoll = select.epoll()
         self._buffer = memoryview(bytearray(RECEIVE_BYTES))
-        self._connections = {each.sock.fileno(): each for each in (self._connect() for _ in range(connections))}
+        opened = [self._connect(shakes_hands=not reconnects) for _ in range(connections)]
+        self._connections = {each.sock.fileno(): each for each in opened}
         self._turn_bytes = self._at = 0
 
     def run(self, requests: Iterator[bytes], body: bytes, duration_s: float, turn_bytes: int = 0) -> Outcome:
@@ -70,10 +115,12 @@ class Load:
             for fd, event in self._epoll.poll(POLL_S):
                 connection = self._connections[fd]
                 try:
-                    if event & select.EPOLLOUT:
+                    if event == select.EPOLLOUT or not self._receive(connection, outcome):
                         self._send(connection)
-                    if not event & ~select.EPOLLOUT or not self._receive(connection, outcome):
                         continue
+                    if self._reconnects or connection.is_closing:
+                        outcome.closed += not self._reconnects
+                        connection = self._reconnect(connection)
                 except (OSError, ValueError) as error:
                     outcome.errors += 1
                     outcome.first_error = outcome.first_error or repr(error)
@@ -121,7 +168,10 @@ class Load:
 
         Raises: OSError, or ValueError if the response is not valid HTTP.
         """
-        count = connection.sock.recv_into(self._buffer)
+        try:
+            count = connection.sock.recv_into(self._buffer)
+        except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            return False
         if not count:
             raise ConnectionResetError("the server closed the connection")
         if not connection.take(self._buffer[:count], is_head=self._is_head):
@@ -134,12 +184,13 @@ class Load:
             outcome.first_error = outcome.first_error or f"status {connection.status}: {connection.sample!r}"
         return True
 
-    def _connect(self) -> _Connection:
-        sock = socket.create_connection(self._address)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    def _connect(self, *, shakes_hands: bool = False) -> _Connection:
+        sock = connect(self._target)
+        if shakes_hands and isinstance(sock, ssl.SSLSocket):
+            sock.do_handshake()
         sock.setblocking(False)
         self._epoll.register(sock.fileno(), select.EPOLLIN)
-        return _Connection(sock)
+        return _Connection(sock, self._chunks)
 
     def _reconnect(self, connection: _Connection) -> _Connection:
         del self._connections[connection.sock.fileno()]
@@ -150,9 +201,10 @@ class Load:
 
 
 class _Connection:
-    def __init__(self, sock: socket.socket) -> None:
+    def __init__(self, sock: socket.socket, chunks: Sequence[bytes]) -> None:
         self.sock = sock
-        self.is_watched_for_writing = False
+        self._chunks = chunks
+        self.is_watched_for_writing = self.is_closing = False
         self.began_s = 0.0
         self.status = 0
         self.sample = b""  # the start of the response, for error messages
@@ -172,12 +224,14 @@ class _Connection:
         self.began_s = time.perf_counter()
 
     def send(self) -> bool:
-        """Send as many bytes as the socket accepts. Return whether the whole request has been sent."""
+        """Send as many bytes as the socket accepts. Return False if the rest must wait until it is writable."""
         while self._unsent:
             try:
                 count = self.sock.send(self._unsent[0])
-            except BlockingIOError:
+            except (BlockingIOError, ssl.SSLWantWriteError):
                 return False
+            except ssl.SSLWantReadError:
+                return True  # the handshake waits for the server
             self._unsent[0] = self._unsent[0][count:]
             if not self._unsent[0]:
                 del self._unsent[0]
@@ -193,9 +247,13 @@ class _Connection:
             return False
         self.status, self.sample = int(self._head[9:12]), self._head[:300]
         rest = memoryview(self._head)[end + 4 :]
+        if self.status == 100:
+            self.status, self._head, self._unsent = 0, b"", [memoryview(chunk) for chunk in self._chunks]
+            return self.take(rest, is_head=is_head)
+        head = self._head[: end + 2].lower()
+        self.is_closing = _CLOSE in head
         if is_head or self.status in (204, 304):
             return True
-        head = self._head[: end + 2].lower()
         self._left, self._tail = None, b""
         if _CHUNKED not in head:
             at = head.index(_LENGTH) + len(_LENGTH)

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import platform
+import shutil
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 from loadtests.support import wrk
@@ -50,6 +53,25 @@ def settle(at_most_s: float = 1.5, quiet_share: float = 0.05) -> None:
     until_s = time.monotonic() + at_most_s
     while time.monotonic() < until_s and busy_share(0.1) > quiet_share:
         pass
+
+
+@contextlib.contextmanager
+def space_returned(directory: Path, at_most_s: float = 7.0, kept_bytes: int = 32 << 20) -> Iterator[None]:
+    """After the block, wait until the disk has about as much free space as before."""
+    wanted_bytes = shutil.disk_usage(directory).free - kept_bytes
+    yield
+    until_s = time.monotonic() + at_most_s
+    while time.monotonic() < until_s and shutil.disk_usage(directory).free < wanted_bytes:
+        time.sleep(0.1)
+
+
+def evict(directory: Path) -> None:
+    """Drop the files below `directory` from the page cache. Inodes, directories and mapped pages stay cached."""
+    os.sync()  # dirty pages cannot be dropped
+    for folder, _, names in os.walk(directory):
+        for path in filter(Path.is_file, (Path(folder, name) for name in names)):
+            with contextlib.suppress(FileNotFoundError), open(path, "rb", buffering=0) as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def _processor() -> str:

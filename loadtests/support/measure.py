@@ -11,22 +11,13 @@ from dataclasses import dataclass
 from multiprocessing.connection import Connection
 from typing import Any, Protocol
 
-from loadtests.support.client import Load, Outcome
+from loadtests.support.client import Load, Outcome, Target
 from loadtests.support.interrupts import held
 from tests.support.process_tree import cpu_s, machine_cpu_s, pss_bytes
 
 PATIENCE_S = 120.0
 
 _FORK: Any = multiprocessing.get_context("fork")
-
-
-@dataclass(frozen=True)
-class Target:
-    """Where the server listens. `pid` is its main process, or None if it runs on another machine."""
-
-    host: str
-    port: int
-    pid: int | None
 
 
 class Work(Protocol):
@@ -45,7 +36,7 @@ class Job:
     """Prepared requests. With `repeats` they are sent in a loop until the time is up. Otherwise each is sent once.
 
     A request may include the start of its body, and `body` is sent after every request. See `Load.run` for
-    `turn_bytes`.
+    `turn_bytes`, and `Load` for `reconnects` and `chunks`.
     """
 
     operation: str
@@ -53,12 +44,39 @@ class Job:
     body: bytes
     repeats: bool
     turn_bytes: int = 0
+    reconnects: bool = False
+    chunks: Sequence[bytes] = ()
 
     def client(self, target: Target, number: int, clients: int, connections: int) -> Callable[[float], Outcome]:
-        load = Load(target.host, target.port, connections, is_head=self.operation == "HEAD")
+        is_head = self.operation == "HEAD"
+        load = Load(target, connections, is_head=is_head, reconnects=self.reconnects, chunks=self.chunks)
         mine = self.requests[number::clients] or self.requests
         source = itertools.cycle(mine) if self.repeats else iter(mine)
         return lambda duration_s: load.run(source, self.body, duration_s, self.turn_bytes)
+
+
+@dataclass(frozen=True)
+class Beside:
+    """A job that is measured while other jobs transfer objects of `size_bytes`. Each job needs its own process."""
+
+    measured: Job
+    connections: int
+    others: Sequence[Job]
+    connections_each: int
+    size_bytes: int
+
+    def client(self, target: Target, number: int, clients: int, connections: int) -> Callable[[float], Outcome]:
+        if number == len(self.others):
+            return self.measured.client(target, 0, 1, self.connections)
+        run = self.others[number].client(target, 0, 1, self.connections_each)
+
+        def unmeasured(duration_s: float) -> Outcome:
+            outcome = run(duration_s)
+            outcome.beside_bytes = len(outcome.seconds) * self.size_bytes
+            del outcome.seconds[:]
+            return outcome
+
+        return unmeasured
 
 
 @dataclass(frozen=True)
@@ -78,7 +96,9 @@ class Answers:
     p95_s: float
     p99_s: float
     counts: Sequence[int]
-    ran_out: bool = False  # every prepared request was sent before the time was up
+    ran_out: bool = False  # a client sent all of its prepared requests before the time was up
+    beside_bytes: int = 0  # see `Outcome` for this and the next
+    closed: int = 0
 
 
 @dataclass(frozen=True)
@@ -147,7 +167,9 @@ def run_clients(target: Target, work: Work, connections: int, processes: int, du
         p95_s=quantile(seconds, 0.95),
         p99_s=quantile(seconds, 0.99),
         counts=[len(outcome.seconds) + outcome.errors for outcome in outcomes],
-        ran_out=elapsed_s < duration_s,
+        ran_out=any(outcome.ended_s - outcome.began_s < duration_s for outcome in outcomes),
+        closed=sum(outcome.closed for outcome in outcomes),
+        beside_bytes=sum(outcome.beside_bytes for outcome in outcomes),
     )
 
 

@@ -20,20 +20,23 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import requests
 
 from bleepstore.version import __version__
+from loadtests.support import setups
+from loadtests.support.client import Target
 from loadtests.support.interrupts import held
-from loadtests.support.measure import Target
 from loadtests.support.prepare import Signer
+from loadtests.support.setups import PLAIN, Setup
+from tests import ROOT
 from tests.support.cluster import Cluster
 from tests.support.ports import free_port
 from tests.support.process_tree import tree
-from tests.support.servers import RunningServer
+from tests.support.servers import GUARD, RunningServer
 from tests.support.waiting import wait_until
 
 OURS = "bleepstore"
@@ -56,6 +59,14 @@ class Server:
     target: Target
     signer: Signer
     is_foreign: bool = False
+    setup: Setup = PLAIN
+    directory: Path | None = None  # holds all of the server's files
+    root: Signer | None = None  # set if `signer` is another user
+
+    def as_user(self, access_key: str, secret_key: str) -> Server:
+        return replace(
+            self, root=self.signer, signer=replace(self.signer, access_key=access_key, secret_key=secret_key)
+        )
 
     @property
     def processes(self) -> int | None:
@@ -76,22 +87,32 @@ def find(name: str) -> str | None:
 
 @contextmanager
 def bleepstore(
-    directory: Path, flags: Sequence[str] = (), workers: str = "auto", environ: Mapping[str, str] | None = None
+    directory: Path,
+    flags: Sequence[str] = (),
+    workers: str = "auto",
+    environ: Mapping[str, str] | None = None,
+    *,
+    setup: Setup = PLAIN,
+    checkout: Path = ROOT,
 ) -> Iterator[Server]:
-    """Run BleepStore with its defaults and the given flags and environment variables."""
+    """Run the BleepStore in `checkout` with its defaults and the given flags and environment variables."""
+    if not (checkout / "app" / "bleepstore").is_dir():
+        raise PeerFailed(f"{checkout} is not a checkout of BleepStore")
+    code = {"PYTHONPATH": f"{checkout}:{checkout}/app:{GUARD}"}
+    environ = {**code, **setups.bleepstore_environ(setup, directory), **(environ or {})}
     secret_key = secrets.token_hex(16)
     # RunningServer also passes --workers. This flag comes later and overrides it.
     arguments = ("--workers", workers, *flags)
     server = RunningServer(
-        directory / "data", args=arguments, environ=environ or {}, access_key=ACCESS_KEY, secret_key=secret_key
+        directory / "data", arguments, environ, access_key=ACCESS_KEY, secret_key=secret_key, scheme=setup.scheme
     )
     try:
         with held():
             server.start(wait=False)
         server.wait_until_ready()
-        description = " ".join([f"BleepStore {__version__}", *flags])
-        signer = Signer(server.endpoint, ACCESS_KEY, secret_key, REGION)
-        yield Server(OURS, description, Target(server.host, server.port, server.pid), signer)
+        description = " ".join(["BleepStore", __version__ if checkout == ROOT else f"in {checkout}", *flags])
+        ours = _local(OURS, description, server.port, server.pid, ACCESS_KEY, secret_key, setup=setup)
+        yield ours.as_user(*setups.bleepstore_user(server)) if setup.policy else ours
     finally:
         server.kill9()
 
@@ -107,7 +128,9 @@ def bleepstore_nodes(directory: Path, flags: Sequence[str] = (), workers: int = 
 
 
 @contextmanager
-def minio(directory: Path, program: str, drives: int = 1, environ: Mapping[str, str] | None = None) -> Iterator[Server]:
+def minio(
+    directory: Path, program: str, drives: int = 1, environ: Mapping[str, str] | None = None, *, setup: Setup = PLAIN
+) -> Iterator[Server]:
     """Run MinIO without its console. Several drives are directories on one disk, and have two parity blocks."""
     port, secret_key = free_port(), secrets.token_hex(16)
     environ = {
@@ -119,11 +142,17 @@ def minio(directory: Path, program: str, drives: int = 1, environ: Mapping[str, 
         data += f"{{1...{drives}}}"
         # Without MINIO_CI_CD, MinIO refuses drives that are on the root file system.
         environ |= {"MINIO_STORAGE_CLASS_STANDARD": "EC:2", "MINIO_CI_CD": "1"}
-    command = [program, "server", "--address", f"127.0.0.1:{port}", data]
+    if setup.sse:
+        environ["MINIO_KMS_SECRET_KEY"] = setups.master_key()
+    trusted = str(setups.certificate(directory / "certs")[0]) if setup.tls else None
+    command = [program, "server", "--address", f"127.0.0.1:{port}", "--certs-dir", str(directory / "certs"), data]
     with _process(command, directory, environ, port) as pid:
-        health = f"http://127.0.0.1:{port}/minio/health/cluster"
-        wait_until(lambda: requests.get(health).ok, "MinIO, which listens before it has read its drives")
-        yield _local("minio", f"MinIO {_go_version(program)}", port, pid, ACCESS_KEY, secret_key)
+        health = f"{setup.scheme}://127.0.0.1:{port}/minio/health/cluster"
+        wait_until(
+            lambda: requests.get(health, verify=trusted).ok, "MinIO, which listens before it has read its drives"
+        )
+        server = _local("minio", f"MinIO {_go_version(program)}", port, pid, ACCESS_KEY, secret_key, setup=setup)
+        yield server.as_user(*setups.minio_user(port, (ACCESS_KEY, secret_key), trusted)) if setup.policy else server
 
 
 @contextmanager
@@ -243,9 +272,11 @@ def foreign(text: str, region: str = REGION) -> Server:
     return Server(name, f"{name} at {url}", Target(parts.hostname, parts.port or 80, pid), signer, is_foreign=True)
 
 
-def _local(name: str, description: str, port: int, pid: int, access_key: str, secret_key: str) -> Server:
-    signer = Signer(f"http://127.0.0.1:{port}", access_key, secret_key, REGION)
-    return Server(name, description, Target("127.0.0.1", port, pid), signer)
+def _local(
+    name: str, description: str, port: int, pid: int, access_key: str, secret_key: str, *, setup: Setup = PLAIN
+) -> Server:
+    signer = Signer(f"{setup.scheme}://127.0.0.1:{port}", access_key, secret_key, REGION)
+    return Server(name, description, Target("127.0.0.1", port, pid, setup.tls), signer, setup=setup)
 
 
 @contextmanager

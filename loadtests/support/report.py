@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
+from loadtests.support.cases import DEPLOYED, Kind
 from loadtests.support.results import OTHERS_SHARE_MAX, Cell, Comparison, Spread
 
 NAME_WIDTH = 14
@@ -13,6 +14,14 @@ def text(comparison: Comparison) -> str:
     """Return the whole report, for a terminal of 150 columns."""
     parts = [_conditions(comparison), *map("\n".join, _blocks(comparison)), memory(comparison), _legend(comparison)]
     return "\n\n".join(parts)
+
+
+def markdown(comparisons: Sequence[Comparison]) -> str:
+    """Return Markdown tables: the figures of each setup, then the first server's ratios with a column for each setup."""
+    tables = [_figures(each) for each in comparisons]
+    if len(comparisons[0].servers) > 1:
+        tables.append(_ratios(comparisons))
+    return "\n\n".join(map(_table, tables))
 
 
 def ratio_text(spread: Spread | None) -> str:
@@ -32,6 +41,8 @@ def notes(comparison: Comparison, cell: Cell) -> str:
         told.append(f"others took {others:.0%}")
     if any(each.ran_out for each in cell.rounds):
         told.append("all requests sent early")
+    if closed := sum(each.closed for each in cell.rounds):
+        told.append(f"closed {closed} connections in {sum(each.requests for each in cell.rounds)} operations")
     return "; ".join(told)
 
 
@@ -41,8 +52,47 @@ def number(value: float | None, digits: int = 0) -> str:
 
 def megabytes_per_s(cell: Cell) -> float | None:
     """Return a cell's median throughput in MB per second, or None if it transferred no object data."""
-    rates = sorted(each.bytes / each.elapsed_s / 1e6 for each in cell.rounds if each.bytes and each.elapsed_s)
+    rates = sorted(each.bytes_per_s / 1e6 for each in cell.rounds if each.bytes_per_s)
     return rates[len(rates) // 2] if rates else None
+
+
+def _figures(comparison: Comparison) -> Iterator[list[str]]:
+    names = [server.name for server in comparison.servers]
+    figures = {"ops_per_s": "ops/s", "server_cpu_us": "CPU µs", "p99_ms": "p99 ms"}
+    yield [comparison.setup, *(f"{name}, {unit}" for unit in figures.values() for name in names)]
+    for case in comparison.cases():
+        cells = [comparison.cell(case, name) for name in names]
+        yield [DEPLOYED.get(case, case), *(_figure(cell, figure) for figure in figures for cell in cells)]
+
+
+def _figure(cell: Cell | None, figure: str) -> str:
+    if cell is None or (figure == "server_cpu_us" and cell.case.endswith(Kind.BESIDE)):  # mostly the large transfers'
+        return "–"
+    value = cell.median(figure)
+    return "failed" if cell.errors else number(value, 1 if (value or 0) < 100 else 0)
+
+
+def _ratios(comparisons: Sequence[Comparison]) -> Iterator[list[str]]:
+    yield [f"Operations per second, × {comparisons[0].base}: median (range)", *(each.setup for each in comparisons)]
+    for case in dict.fromkeys(case for each in comparisons for case in each.cases()):
+        rows = {"": "ops_per_s"}
+        if case.endswith(Kind.BESIDE):
+            rows |= {": p99, lower is better": "p99_ms", ": bytes per second of all clients": "bytes_per_s"}
+        for suffix, figure in rows.items():
+            yield [DEPLOYED.get(case, case) + suffix, *(_our_ratio(each, case, figure) for each in comparisons)]
+
+
+def _our_ratio(comparison: Comparison, case: str, figure: str) -> str:
+    ours, base = comparison.cell(case, comparison.servers[0].name), comparison.cell(case, comparison.base)
+    if ours is None or base is None:
+        return "–"
+    return "failed" if ours.errors or base.errors else _of(comparison, ours, figure).replace(" – ", "–")
+
+
+def _table(rows: Iterator[list[str]]) -> str:
+    header = next(rows)
+    lines = [f"| {' | '.join(row)} |" for row in (header, *rows)]
+    return "\n".join([lines[0], "|---|" + "---:|" * (len(header) - 1), *lines[1:]])
 
 
 def _conditions(comparison: Comparison) -> str:

@@ -22,6 +22,11 @@ class Round(Result):
     elapsed_s: float
     bytes: int
     ran_out: bool  # the prepared requests ran out before the time was up, so the rate covers a shorter time
+    closed: int = 0  # connections that the server closed after a response, so that our own client had to reconnect
+
+    @property
+    def bytes_per_s(self) -> float:
+        return self.bytes / self.elapsed_s if self.elapsed_s else 0.0
 
 
 @dataclass(frozen=True)
@@ -84,6 +89,10 @@ class Comparison:
     conditions: dict[str, str]
     servers: list[ServerFacts]
     cells: list[Cell] = field(default_factory=list)
+
+    @property
+    def setup(self) -> str:
+        return self.conditions.get("setup", "plain")
 
     def cell(self, case: str, server: str) -> Cell | None:
         return next((each for each in self.cells if (each.case, each.server) == (case, server)), None)

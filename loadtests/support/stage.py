@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import functools
 import hashlib
 import http.client
@@ -11,26 +12,54 @@ import os
 import random
 import re
 import secrets
-import socket
 import tarfile
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from loadtests.support.cases import BATCH_KEYS, FOLDER_KEYS, KIB, LISTINGS, MIB, PAGE_KEYS, PREFIXES, UNCACHED, Case
-from loadtests.support.measure import Job, Work, run_clients
+from bleepstore.auth.payload_mode import UNSIGNED_PAYLOAD
+from loadtests.support import conditions, sdk
+from loadtests.support.cases import (
+    BATCH_KEYS,
+    FOLDER_KEYS,
+    HANDSHAKE_KINDS,
+    KIB,
+    LISTINGS,
+    MIB,
+    PAGE_KEYS,
+    PREFIXES,
+    RANGE_BYTES,
+    RESUMED_KINDS,
+    SDK_OBJECTS,
+    UNCACHED,
+    Case,
+    Kind,
+)
+from loadtests.support.checks import Answer, StageFailed, ask, check_deny, check_object
+from loadtests.support.measure import Answers, Beside, Job, Work, run_clients
 from loadtests.support.multipart import PART_BYTES, Uploads
 from loadtests.support.peers import OURS, Server
+from loadtests.support.setups import BUCKET_PREFIX
 
 # Requests prepared per second of measurement. A faster server runs out early, and its rate covers the shorter time.
-PUTS_PER_S_MAX = {KIB: 20_000, 4 * KIB: 16_000, 64 * KIB: 5_000, MIB: 1_000, 8 * MIB: 200, 64 * MIB: 25}
+PUTS_PER_S_MAX = {
+    KIB: 20_000,
+    4 * KIB: 16_000,
+    64 * KIB: 5_000,
+    256 * KIB: 4_000,
+    MIB: 1_000,
+    8 * MIB: 200,
+    64 * MIB: 25,
+}
 PUTS_PER_S_LARGEST = 8
 DELETES_PER_S = 3_000
 COPIES_PER_S_MAX = 3_000
 FRESH_PER_S_MAX, FRESH_AGE_MAX_S = 20_000, 600
+SDK_READS_PER_S_MAX = {4 * KIB: 30_000, RANGE_BYTES: 20_000, 256 * KIB: 10_000, 8 * MIB: 1_000}
+HEADROOM = 3  # signing takes time, so once a case has run, only this multiple of its best rate is prepared
 UPLOADS_PER_S_MAX = 100
 BATCHES_PER_S_MAX = 1_000
 # The number of objects that are read in turn, by size. They are few enough to stay in the machine's memory.
-READ_KEYS = {KIB: 2_000, 4 * KIB: 1_000, 64 * KIB: 500, MIB: 64, 8 * MIB: 8, 64 * MIB: 8}
+READ_KEYS = {KIB: 2_000, 4 * KIB: 1_000, 64 * KIB: 500, 256 * KIB: 200, MIB: 64, 8 * MIB: 8, 64 * MIB: 8}
 READ_KEYS_LARGEST = 3
 LIST_PAGES = 200
 KEPT_BYTES_MAX = 16 * KIB  # objects up to this size stay after the round that wrote them; larger ones are deleted
@@ -39,14 +68,10 @@ FILL_TIMEOUT_S = 3_600.0
 STAMP_BYTES = 16  # each body starts with this many random bytes, so that no server can deduplicate bodies
 TURN_BYTES = 4_099  # large bodies are also rotated by this much, so that all blocks differ; odd, for a long period
 LARGE_BYTES = 8 * MIB
-ANSWER_TIMEOUT_S = 60.0
+BESIDE_CONNECTIONS = 2  # for the large downloads, and as many for the large uploads
 
 
 Place = tuple[str, Sequence[tuple[str, str]]]  # a path and the parameters of its query
-
-
-class StageFailed(RuntimeError):
-    """The server rejected a request or returned a wrong response. The message includes the response."""
 
 
 @dataclass(frozen=True)
@@ -69,13 +94,18 @@ class Stage:
         self.server = server
         self._run = secrets.token_hex(4)
         self._filled: dict[str, list[str]] = {}  # keys, by bucket
+        self._best_per_s: dict[Case, float] = {}
 
     def prepare(self, case: Case, duration_s: float) -> Prepared:
         """Return the work for one round of a case, signed now. Signatures in the header are valid for 15 minutes."""
         match case.operation:
+            case "GET" if case.kind == Kind.BESIDE:
+                return self._beside(case, duration_s)
+            case "GET" | "RANGE" if case.is_sdk_read:
+                return Prepared(*self._sdk_reads(case, duration_s))
             case "GET" if case.is_uncached:
                 bucket, keys = self._data_set(*UNCACHED[case.label])
-                if case.is_batched and self.server.name == OURS:
+                if case.kind == Kind.BATCHED and self.server.name == OURS:
                     return Prepared(self._batches(bucket, keys, duration_s), bucket, operations=BATCH_KEYS)
                 return Prepared(self._reads(case, [(f"/{bucket}/{key}", []) for key in keys], duration_s), bucket)
             case "GET" | "HEAD" | "TAGS":
@@ -86,7 +116,7 @@ class Stage:
                 bucket = self._bucket("idle")
                 return Prepared(self._reads(case, [(f"/{bucket}", [("location", "")])], duration_s), bucket)
             case "PUT":
-                per_s = PUTS_PER_S_MAX.get(case.size_bytes, PUTS_PER_S_LARGEST)
+                per_s = self._per_s(case, PUTS_PER_S_MAX.get(case.size_bytes, PUTS_PER_S_LARGEST))
                 return self._puts(case, self._fresh_keys(case, per_s * duration_s))
             case "DELETE":
                 return self._deletes(case, self._fresh_keys(case, DELETES_PER_S * duration_s))
@@ -94,8 +124,9 @@ class Stage:
                 return self._copies(case, self._fresh_keys(case, COPIES_PER_S_MAX * duration_s))
             case "UPLOAD":
                 bucket, keys = self._bucket("uploads"), self._fresh_keys(case, UPLOADS_PER_S_MAX * duration_s)
-                parts = case.size_bytes // PART_BYTES
-                return Prepared(Uploads(self.server.signer, bucket, keys, parts, _body(PART_BYTES)), bucket, keys)
+                parts, body = case.size_bytes // PART_BYTES, _body(PART_BYTES)
+                chunks = sdk.chunks(body) if case.kind == Kind.SDK else ()
+                return Prepared(Uploads(self.server.signer, bucket, keys, parts, body, chunks), bucket, keys)
             case "LIST":
                 bucket = self._listed("prefixes" if case.label == "folder" else case.label)
                 pages = [(f"/{bucket}", page) for page in self._pages(case, bucket)]
@@ -104,15 +135,18 @@ class Stage:
 
     def check(self, case: Case) -> None:
         """Send one of the case's requests, and check the response's status and content."""
-        if case.operation == "UPLOAD":
-            return  # its client checks every response
-        prepared = self.prepare(case, 0.0)
+        prepared = self.prepare(replace(case, kind=Kind.SDK) if case.is_sdk_read else case, 0.0)
         job = prepared.work
+        if isinstance(job, Uploads):
+            self._run_all(replace(job, keys=job.keys[:1]), 1)
+            self._read_back(prepared, job.body * job.parts if job.chunks else b"")
+            self._delete_written(prepared)
+            return
         if not isinstance(job, Job):
             raise TypeError("a job of prepared requests")
-        status, headers, content = self._ask(job.requests[0] + job.body, case.method)
-        self.clean(case, prepared, [1])
+        status, headers, content = answer = self._ask(b"".join([job.requests[0], job.body, *job.chunks]))
         looks = {
+            "RANGE": len(content) == RANGE_BYTES,
             "GET": _sizes(headers, content) == [case.size_bytes] * prepared.operations,
             "HEAD": headers.get("Content-Length") == str(case.size_bytes),
             "COPY": b"<ETag>" in content,
@@ -124,34 +158,52 @@ class Stage:
         }
         if not 200 <= status < 300 or not looks.get(case.operation, True):
             raise StageFailed(f"{case.name} was answered with {status} and {len(content)} bytes: {content[:300]!r}")
+        if case.operation == "PUT":
+            self._read_back(prepared, job.body or _body(case.size_bytes))
+        elif case.operation == "RANGE":
+            at = _range_start(0) - STAMP_BYTES
+            check_object(self.server, answer, _body(LARGE_BYTES - STAMP_BYTES)[at : at + RANGE_BYTES])
+        elif case.is_sdk_read:
+            check_object(self.server, answer, _body(case.size_bytes - STAMP_BYTES))
+        self._delete_written(prepared)
 
-    def clean(self, case: Case, prepared: Prepared, counts: Sequence[int]) -> None:
-        """Finish a round, and delete the objects that it wrote if they are large. See `Answers` for `counts`."""
-        if case.is_uncached:  # the objects that this round read last are still cached, so the next starts after them
+    def clean(self, case: Case, prepared: Prepared, answers: Answers) -> None:
+        """Finish a round, and delete the objects that it wrote if they are large."""
+        if answers.requests:
+            self._best_per_s[case] = max(self._best_per_s.get(case, 0.0), answers.requests / answers.elapsed_s)
+        if case.is_uncached or case.is_sdk_read:
+            # The objects that this round read last are still cached, so the next round starts after them.
             keys = self._filled[prepared.bucket]
-            at = max(counts) * len(counts) * prepared.operations % len(keys)
+            readers = 1 if case.kind == Kind.BESIDE else len(answers.counts)
+            at = max(answers.counts) * readers * prepared.operations % len(keys)
             keys[:] = keys[at:] + keys[:at]
-        if case.operation not in ("PUT", "COPY", "UPLOAD") or case.size_bytes <= KEPT_BYTES_MAX:
-            return
-        clients = len(counts)
-        sent = [key for number, count in enumerate(counts) for key in prepared.keys[number::clients][:count]]
-        self._send_each("DELETE", prepared.bucket, sent)
+        if case.kind == Kind.BESIDE:
+            self._delete_written(replace(prepared, bucket=self._bucket("puts")))
+        elif case.size_bytes > KEPT_BYTES_MAX:
+            self._delete_written(prepared)
+
+    def evict(self) -> None:
+        """Drop the server's files from the page cache."""
+        if self.server.directory is None:
+            raise StageFailed(f"the page cache of {self.server.name} cannot be emptied, because its files are unknown")
+        conditions.evict(self.server.directory)
 
     def leave(self) -> None:
         """Delete all our objects and buckets from a server that was not started for the comparison."""
         for bucket in self._filled:
-            while keys := self._page(bucket):
-                self._send_each("DELETE", bucket, keys)
-            self._ask(self.server.signer.head("DELETE", f"/{bucket}"), "DELETE")
+            self._delete_below(bucket, "")
+            self._ask(self.server.signer.head("DELETE", f"/{bucket}"))
 
     def few_requests(self) -> None:
-        """Create a bucket and send one PUT, GET, HEAD and DELETE. Idle memory is measured after these."""
+        """Create a bucket and send one PUT, GET, HEAD and DELETE. This also checks that the setup is in force."""
         bucket = self._bucket("idle")
+        if self.server.setup.policy:
+            check_deny(self.server, bucket)
         for method, body in (("PUT", b"x" * KIB), ("GET", b""), ("HEAD", b""), ("DELETE", b"")):
             length = len(body) if body else None
-            status, _, content = self._ask(self.server.signer.head(method, f"/{bucket}/idle", length) + body, method)
-            if not 200 <= status < 300:
-                raise StageFailed(f"{method} was answered with {status}: {content[:300]!r}")
+            answer = self._expect(self.server.signer.head(method, f"/{bucket}/idle", length) + body)
+            if method == "GET":
+                check_object(self.server, answer, b"x" * KIB)
 
     # -- work --------------------------------------------------------------------------------------------------------
 
@@ -161,8 +213,8 @@ class Stage:
         In a fresh case no two requests are identical. This imitates an SDK, which gives each request its own invocation
         id and signature.
         """
-        if not case.is_fresh:
-            head = functools.partial(self.server.signer.head, case.method, in_header=case.in_header)
+        if case.kind in (Kind.PRESIGNED, Kind.HEADER):
+            head = functools.partial(self.server.signer.head, case.method, in_header=case.kind == Kind.HEADER)
             return Job(case.operation, [head(path, query=query) for path, query in places], b"", repeats=True)
         head = functools.partial(self.server.signer.head, case.method, in_header=True)
         requests = []
@@ -172,6 +224,34 @@ class Stage:
             headers = [("amz-sdk-invocation-id", f"{number:032x}")]
             requests.append(head(path, query=query, headers=headers, age_s=age_s))
         return Job(case.operation, requests, b"", repeats=False)
+
+    def _sdk_reads(self, case: Case, duration_s: float) -> tuple[Job, str]:
+        """Return GETs that go through a data set in turn, and its bucket. Each pass is signed with another time."""
+        size_bytes = LARGE_BYTES if case.operation == "RANGE" else case.size_bytes
+        bucket, keys = self._data_set(size_bytes, SDK_OBJECTS[size_bytes], has_checksums=True)
+        count = max(int(self._per_s(case, SDK_READS_PER_S_MAX[case.size_bytes]) * duration_s), 4 * case.clients)
+        closes = case.kind in HANDSHAKE_KINDS + RESUMED_KINDS
+        requests = []
+        for number in range(min(count, len(keys)) if case.kind == Kind.COLD else count):
+            passes, place = divmod(number, len(keys))
+            start = _range_start(number)
+            headers = [("range", f"bytes={start}-{start + RANGE_BYTES - 1}")] if case.operation == "RANGE" else []
+            path, age_s = f"/{bucket}/{keys[place]}", passes % FRESH_AGE_MAX_S
+            requests.append(sdk.get(self.server.signer, path, headers, age_s=age_s, closes=closes))
+        return Job("GET", requests, b"", repeats=False, reconnects=closes), bucket
+
+    def _beside(self, case: Case, duration_s: float) -> Prepared:
+        small, bucket = self._sdk_reads(case, duration_s)
+        downloads, _ = self._sdk_reads(Case("GET", "8MiB", BESIDE_CONNECTIONS, Kind.SDK), duration_s)
+        keys = self._fresh_keys(case, PUTS_PER_S_MAX[LARGE_BYTES] * duration_s)
+        uploads = self._put_job(self._bucket("puts"), keys, LARGE_BYTES, Kind.SDK)
+        return Prepared(
+            Beside(small, case.clients, (downloads, uploads), BESIDE_CONNECTIONS, LARGE_BYTES), bucket, keys
+        )
+
+    def _per_s(self, case: Case, most: int) -> float:
+        """Return the number of requests to prepare for each second."""
+        return min(most, HEADROOM * self._best_per_s.get(case, most))
 
     def _batches(self, bucket: str, keys: Sequence[str], duration_s: float) -> Job:
         """Return requests for tar archives that go through the keys in turn. Each signs the hash of its list."""
@@ -187,22 +267,36 @@ class Stage:
 
     def _puts(self, case: Case, keys: Sequence[str]) -> Prepared:
         bucket = self._bucket("puts")
-        return Prepared(self._put_job(bucket, keys, case.size_bytes, in_header=case.in_header), bucket, keys)
+        return Prepared(self._put_job(bucket, keys, case.size_bytes, case.kind), bucket, keys)
 
-    def _put_job(self, bucket: str, keys: Sequence[str], size_bytes: int, *, in_header: bool = False) -> Job:
-        """Return PUTs of these keys. With `in_header` they sign the body's hash, as the SDKs do over plain HTTP."""
+    def _put_job(self, bucket: str, keys: Sequence[str], size_bytes: int, kind: Kind = Kind.PRESIGNED) -> Job:
+        """Return PUTs of these keys."""
+        if kind == Kind.SDK:
+            heads = [sdk.put(self.server.signer, f"/{bucket}/{key}", size_bytes) for key in keys]
+            return Job("PUT", heads, b"", repeats=False, chunks=sdk.chunks(_body(size_bytes)))
+        head = functools.partial(self.server.signer.head, "PUT", length=size_bytes, in_header=kind != Kind.PRESIGNED)
         rest = _body(size_bytes - STAMP_BYTES)
         requests = []
         for key in keys:
             stamp = os.urandom(STAMP_BYTES)
-            signed = {"in_header": True, "payload_hash": hashlib.sha256(stamp + rest).hexdigest()} if in_header else {}
-            requests.append(self.server.signer.head("PUT", f"/{bucket}/{key}", size_bytes, **signed) + stamp)  # type: ignore[arg-type]
+            digest = hashlib.sha256(stamp + rest).hexdigest() if kind == Kind.HEADER else UNSIGNED_PAYLOAD
+            requests.append(head(f"/{bucket}/{key}", payload_hash=digest) + stamp)
         return Job("PUT", requests, rest, repeats=False, turn_bytes=TURN_BYTES if size_bytes >= LARGE_BYTES else 0)
+
+    def _checksummed_job(self, bucket: str, keys: Sequence[str], size_bytes: int) -> Job:
+        """Return PUTs that store a CRC32 with each object, as those of an SDK do."""
+        head = functools.partial(self.server.signer.head, "PUT", length=size_bytes, in_header=True)
+        rest = _body(size_bytes - STAMP_BYTES)
+        requests = []
+        for key in keys:
+            stamp = os.urandom(STAMP_BYTES)
+            requests.append(head(f"/{bucket}/{key}", headers=[(sdk.CRC32, sdk.crc32(stamp + rest))]) + stamp)
+        return Job("PUT", requests, rest, repeats=False)
 
     def _deletes(self, case: Case, keys: Sequence[str]) -> Prepared:
         bucket = self._bucket("deletes")
         self._fill(bucket, keys, case.size_bytes)
-        head = functools.partial(self.server.signer.head, "DELETE", in_header=case.in_header)
+        head = functools.partial(self.server.signer.head, "DELETE", in_header=case.kind == Kind.HEADER)
         return Prepared(Job("DELETE", [head(f"/{bucket}/{key}") for key in keys], b"", repeats=False), bucket)
 
     def _copies(self, case: Case, keys: Sequence[str]) -> Prepared:
@@ -242,24 +336,24 @@ class Stage:
         """Return the bucket and keys of the objects of this size. The first call writes the objects."""
         return self._stored(f"objects-{size_bytes}", READ_KEYS.get(size_bytes, READ_KEYS_LARGEST), size_bytes)
 
-    def _data_set(self, size_bytes: int, count: int) -> tuple[str, list[str]]:
+    def _data_set(self, size_bytes: int, count: int, *, has_checksums: bool = False) -> tuple[str, list[str]]:
         """Return the bucket and keys of an uncached case, in another order than they were written.
 
         The first call writes the objects and reads them once, because some servers' writes bypass the page cache.
         """
-        name = f"uncached-{size_bytes}"
+        name = f"{'sdk' if has_checksums else 'uncached'}-{size_bytes}"
         is_new = not self._filled[self._bucket(name)]
-        bucket, keys = self._stored(name, count, size_bytes)
+        bucket, keys = self._stored(name, count, size_bytes, has_checksums=has_checksums)
         if is_new:
             random.Random(0).shuffle(keys)
-            self._send_each("GET", bucket, keys)
+            self._send_each("GET", [(f"/{bucket}/{key}", []) for key in keys])
         return bucket, keys
 
-    def _stored(self, name: str, count: int, size_bytes: int) -> tuple[str, list[str]]:
+    def _stored(self, name: str, count: int, size_bytes: int, *, has_checksums: bool = False) -> tuple[str, list[str]]:
         bucket = self._bucket(name)
         if not self._filled[bucket]:
             self._filled[bucket] = self._keys(count)
-            self._fill(bucket, self._filled[bucket], size_bytes)
+            self._fill(bucket, self._filled[bucket], size_bytes, has_checksums=has_checksums)
         return bucket, self._filled[bucket]
 
     def _listed(self, label: str) -> str:
@@ -274,32 +368,51 @@ class Stage:
             self._fill(bucket, keys, STAMP_BYTES)
         return bucket
 
-    def _fill(self, bucket: str, keys: Sequence[str], size_bytes: int) -> None:
+    def _fill(self, bucket: str, keys: Sequence[str], size_bytes: int, *, has_checksums: bool = False) -> None:
         connections = FILL_CONNECTIONS if size_bytes <= MIB else 4
+        puts = self._checksummed_job if has_checksums else self._put_job
         for at in range(0, len(keys), FILL_KEYS_AT_ONCE):
-            job = self._put_job(bucket, keys[at : at + FILL_KEYS_AT_ONCE], size_bytes)
-            done = run_clients(self.server.target, job, connections, FILL_PROCESSES, FILL_TIMEOUT_S)
-            if done.errors:
-                raise StageFailed(f"{done.errors} objects could not be written: {done.first_error}")
+            self._run_all(puts(bucket, keys[at : at + FILL_KEYS_AT_ONCE], size_bytes), connections)
 
-    def _send_each(self, method: str, bucket: str, keys: Sequence[str]) -> None:
-        job = Job(method, [self.server.signer.head(method, f"/{bucket}/{key}") for key in keys], b"", repeats=False)
-        if keys:
-            run_clients(self.server.target, job, min(FILL_CONNECTIONS, len(keys)), FILL_PROCESSES, FILL_TIMEOUT_S)
+    def _send_each(self, method: str, places: Sequence[Place]) -> None:
+        requests = [self.server.signer.head(method, path, query=query) for path, query in places]
+        self._run_all(Job(method, requests, b"", repeats=False), min(FILL_CONNECTIONS, len(places)))
+
+    def _run_all(self, work: Work, connections: int) -> None:
+        done = run_clients(self.server.target, work, connections, FILL_PROCESSES, FILL_TIMEOUT_S)
+        if done.errors:
+            raise StageFailed(f"{done.errors} requests failed outside the measurement: {done.first_error}")
 
     def _bucket(self, name: str) -> str:
-        """Return a bucket's full name. The first call creates the bucket."""
-        bucket = f"compare-{self._run}-{name}"
+        """Return a bucket's full name. The first call creates the bucket, with the settings of the server's setup."""
+        bucket = f"{BUCKET_PREFIX}{self._run}-{name}"
         if bucket not in self._filled:
-            status, _, content = self._ask(self.server.signer.head("PUT", f"/{bucket}", 0), "PUT")
-            if status != 200:
-                raise StageFailed(f"the bucket could not be created: {status} {content[:300]!r}")
+            head = functools.partial(self.server.signer.head, "PUT", f"/{bucket}")
+            self._expect(head(0))
             self._filled[bucket] = []
+            for setting, body in self.server.setup.bucket_settings().items():
+                md5 = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
+                self._expect(head(len(body), [(setting, "")], [("content-md5", md5)], in_header=True) + body)
         return bucket
 
-    def _page(self, bucket: str) -> list[str]:
-        content = self._ask(self.server.signer.head("GET", f"/{bucket}", query=[("list-type", "2")]), "GET")[2]
-        return re.findall("<Key>([^<]+)</Key>", content.decode())
+    def _read_back(self, prepared: Prepared, ending: bytes) -> None:
+        request = self.server.signer.head("GET", f"/{prepared.bucket}/{prepared.keys[0]}")
+        check_object(self.server, self._ask(request), ending)
+
+    def _delete_written(self, prepared: Prepared) -> None:
+        if prepared.keys:
+            self._delete_below(prepared.bucket, prepared.keys[0].partition("/")[0] + "/")
+
+    def _delete_below(self, bucket: str, prefix: str) -> None:
+        """Delete the objects with this prefix. Versions are deleted by id, because a delete marker frees no space."""
+        query = [("versions", "") if self.server.setup.versions else ("list-type", "2"), ("prefix", prefix)]
+        while True:
+            page = self._expect(self.server.signer.head("GET", f"/{bucket}", query=query)).content.decode()
+            paths = [f"/{bucket}/{key}" for key in re.findall("<Key>([^<]+)</Key>", page)]
+            if not paths:
+                return
+            versions = [[("versionId", each)] for each in re.findall("<VersionId>([^<]+)</VersionId>", page)]
+            self._send_each("DELETE", list(zip(paths, versions or [[]] * len(paths), strict=True)))
 
     def _fresh_keys(self, case: Case, wanted: float) -> list[str]:
         """Return `wanted` new keys, but at least four for each client."""
@@ -312,13 +425,21 @@ class Stage:
         random.Random(count).shuffle(keys)
         return keys
 
-    def _ask(self, request: bytes, method: str) -> tuple[int, http.client.HTTPMessage, bytes]:
-        target = self.server.target
-        with socket.create_connection((target.host, target.port), timeout=ANSWER_TIMEOUT_S) as sock:
-            sock.sendall(request)
-            response = http.client.HTTPResponse(sock, method=method)
-            response.begin()
-            return response.status, response.headers, response.read()
+    def _ask(self, request: bytes) -> Answer:
+        return ask(self.server.target, request)
+
+    def _expect(self, request: bytes) -> Answer:
+        """Send a request that must succeed."""
+        answer = self._ask(request)
+        if not 200 <= answer.status < 300:
+            asked = re.split(rb"\?| HTTP/", request)[0].decode()
+            raise StageFailed(f"{self.server.name} answered {asked} with {answer.status}: {answer.content[:300]!r}")
+        return answer
+
+
+def _range_start(number: int) -> int:
+    """Return the offset of a range. A large prime scatters the offsets, so that they are not aligned to any block."""
+    return (number + 1) * 1_000_003 % (LARGE_BYTES - RANGE_BYTES)
 
 
 def _sizes(headers: http.client.HTTPMessage, content: bytes) -> list[int]:

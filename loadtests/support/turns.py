@@ -8,11 +8,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from loadtests.support import conditions, results, wrk
-from loadtests.support.cases import Case
-from loadtests.support.measure import Answers, Job, run_clients, watched
+from loadtests.support.cases import KIB, SYSTEM_KINDS, Case, Kind
+from loadtests.support.checks import StageFailed
+from loadtests.support.client import Target
+from loadtests.support.measure import Answers, Beside, Job, run_clients, watched
 from loadtests.support.peers import Server
 from loadtests.support.results import Cell, Comparison, Round
-from loadtests.support.stage import Prepared, Stage, StageFailed
+from loadtests.support.stage import Prepared, Stage
 from tests.support.process_tree import pss_bytes
 
 CLIENT_PROCESSES = 2
@@ -27,13 +29,14 @@ class Turns:
     duration_s: float
     wrk_program: str | None
     say: Callable[[str], None]
+    settles: bool = True  # wait for an idle machine before each measurement
 
     def take(self, servers: Sequence[Server], chosen: Sequence[Case], comparison: Comparison, path: Path) -> None:
         """Measure the cases, and add the results to `comparison`, which has the same servers in the same order.
 
         Writes the results so far to `path` after each case.
 
-        Raises: StageFailed if a server fails even simple requests.
+        Raises: StageFailed if a server fails even simple requests, or if its setup is not in force.
         """
         stages = [Stage(server) for server in servers]
         try:
@@ -55,7 +58,7 @@ class Turns:
                         stage.leave()
 
     def _case(self, stages: Sequence[Stage], case: Case, comparison: Comparison) -> None:
-        client = "wrk" if self._is_for_wrk(case) else "own"
+        client = "wrk" if self._is_for_wrk(stages[0], case) else "own"
         cells = [Cell(case.name, stage.server.name, client, []) for stage in stages]
         comparison.cells += cells
         for number in range(self.rounds):
@@ -67,41 +70,62 @@ class Turns:
         """Measure one round. If that fails, return a round with an error."""
         try:
             if is_first:
-                stage.check(case)
-                warm_up = stage.prepare(case, WARM_UP_S)
-                stage.clean(case, warm_up, self._own(stage, case, warm_up, WARM_UP_S).counts)
+                with self._space_returned(stage, case):
+                    stage.check(case)
+                    warm_up = stage.prepare(case, WARM_UP_S)
+                    stage.clean(case, warm_up, self._own(stage, case, warm_up, WARM_UP_S))
             prepared = stage.prepare(case, self.duration_s)
-            conditions.settle()
-            result, answers = watched(stage.server.target, lambda: self._answers(stage, case, prepared))
-            stage.clean(case, prepared, answers.counts)
+            if case.kind == Kind.COLD:
+                stage.evict()
+            if self.settles:
+                conditions.settle()
+            with self._space_returned(stage, case):
+                result, answers = watched(stage.server.target, lambda: self._answers(stage, case, prepared))
+                stage.clean(case, prepared, answers)
         except (StageFailed, RuntimeError, OSError) as error:
             return Round(0, 1, str(error), 0.0, 0.0, 0.0, 0.0, None, 0.0, None, None, 0.0, 0, ran_out=False)
-        moved = answers.requests * case.moved_bytes
-        return Round(**vars(result), elapsed_s=answers.elapsed_s, bytes=moved, ran_out=answers.ran_out)
+        moved = answers.requests * case.moved_bytes + answers.beside_bytes
+        return Round(
+            **vars(result), elapsed_s=answers.elapsed_s, bytes=moved, ran_out=answers.ran_out, closed=answers.closed
+        )
+
+    def _space_returned(self, stage: Stage, case: Case) -> contextlib.AbstractContextManager[None]:
+        """Servers remove deleted data in the background. Wait for that, or it would slow down the next measurement."""
+        writes_much = case.kind == Kind.BESIDE or (case.method != "GET" and case.size_bytes > 64 * KIB)
+        if self.settles and writes_much and stage.server.directory:
+            return conditions.space_returned(stage.server.directory)
+        return contextlib.nullcontext()
 
     def _answers(self, stage: Stage, case: Case, prepared: Prepared) -> Answers:
         """Run the clients. In the result, a request for many objects counts once for each of them."""
-        if self.wrk_program is None or not self._is_for_wrk(case) or not isinstance(prepared.work, Job):
+        if self.wrk_program is None or not self._is_for_wrk(stage, case) or not isinstance(prepared.work, Job):
             answers = self._own(stage, case, prepared, self.duration_s)
         else:
-            least = case.size_bytes * prepared.operations if case.operation == "GET" else 0
-            target = stage.server.target
+            least = case.size_bytes * prepared.operations if case.operation in ("GET", "RANGE") else 0
+            target = _target(stage, case)
             answers = wrk.run(
                 self.wrk_program, target, prepared.work, case.clients, CLIENT_PROCESSES, self.duration_s, least
             )
         return replace(answers, requests=answers.requests * prepared.operations)
 
     def _own(self, stage: Stage, case: Case, prepared: Prepared, duration_s: float) -> Answers:
+        if isinstance(prepared.work, Beside):
+            jobs = len(prepared.work.others) + 1
+            return run_clients(stage.server.target, prepared.work, jobs, jobs, duration_s)
         processes = case.clients if case.operation == "UPLOAD" else CLIENT_PROCESSES
-        return run_clients(stage.server.target, prepared.work, case.clients, processes, duration_s)
+        return run_clients(_target(stage, case), prepared.work, case.clients, processes, duration_s)
 
-    def _is_for_wrk(self, case: Case) -> bool:
-        return self.wrk_program is not None and case.is_for_wrk
+    def _is_for_wrk(self, stage: Stage, case: Case) -> bool:
+        return self.wrk_program is not None and case.is_for_wrk(tls=stage.server.target.tls)
 
 
 def pss_mb(server: Server) -> float | None:
     """Return the memory of all the server's processes in MB, or None if it runs on another machine."""
     return None if server.target.pid is None else pss_bytes(server.target.pid) / 1e6
+
+
+def _target(stage: Stage, case: Case) -> Target:
+    return replace(stage.server.target, system_group=case.kind in SYSTEM_KINDS)
 
 
 def _brief(cell: Cell) -> str:

@@ -71,10 +71,11 @@ end
 
 -- wrk reports the percentiles and the duration in microseconds.
 function done(summary, latency, requests)
-  local counts, elapsed_s, all_out = {}, 0, true
+  local counts, elapsed_s, all_out, any_out = {}, 0, true, false
   for _, thread in ipairs(threads) do
     table.insert(counts, thread:get("sent"))
     all_out = all_out and thread:get("ran_out")
+    any_out = any_out or thread:get("ran_out")
     elapsed_s = math.max(elapsed_s, thread:get("ended_s") - thread:get("began_s"))
   end
   local errors = summary.errors
@@ -82,7 +83,7 @@ function done(summary, latency, requests)
   file:write(string.format(
     '{"requests": %d, "bytes": %.0f, "elapsed_s": %.6f, "ran_out": %s, "p50_us": %.0f, "p95_us": %.0f, "p99_us": %.0f,' ..
     ' "connect": %d, "read": %d, "write": %d, "status": %d, "timeout": %d, "counts": [%s]}\n',
-    summary.requests, summary.bytes, all_out and elapsed_s or summary.duration / 1e6, tostring(all_out),
+    summary.requests, summary.bytes, all_out and elapsed_s or summary.duration / 1e6, tostring(any_out),
     latency:percentile(50), latency:percentile(95), latency:percentile(99),
     errors.connect, errors.read, errors.write, errors.status, errors.timeout, table.concat(counts, ", ")))
   file:close()

@@ -1,26 +1,42 @@
 """Run wrk as the client. It needs only a few microseconds per request, so it is rarely the bottleneck.
 
-wrk.lua reads the prepared requests from files and writes the results as JSON. wrk hangs on responses to HEAD, which
-have no body, and it copies every request body twice. Our own client therefore sends HEAD requests and large bodies.
+wrk.lua reads the prepared requests from files and writes the results as JSON. Our own client takes over where wrk is
+unsuitable. wrk hangs on responses to HEAD, cannot wait for 100 Continue, and always offers its previous TLS session. It
+copies every request body twice, and skips requests when a TLS write blocks. It also reads only 8 KiB at a time, which
+slows down large downloads over plain HTTP.
 """
 
 from __future__ import annotations
 
 import json
 import math
+import os
 import resource
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from loadtests.support.measure import Answers, Job, Target
+from loadtests.support.client import Target
+from loadtests.support.measure import Answers, Job
 
 SCRIPT = Path(__file__).with_name("wrk.lua")
 TIMEOUT_S = 30  # per request
 PATIENCE_S = 120.0
 LENGTH_DIGITS = 8
+GROUP = "X25519"  # the key exchange that most clients offer
+# wrk has no option for the key exchange, so it gets its own OpenSSL configuration. That allows only what it needs.
+OPENSSL_CONF = f"""openssl_conf = init
+[init]
+ssl_conf = ssl
+[ssl]
+system_default = client
+[client]
+MinProtocol = TLSv1.3
+SignatureAlgorithms = ECDSA+SHA256
+Groups = {GROUP}
+"""
 
 
 def find() -> str | None:
@@ -42,18 +58,23 @@ def run(
     A response that is not 2xx counts as an error. If the responses average fewer than `answer_bytes_min` bytes, all of
     them count as errors. Raises: RuntimeError if wrk fails or hangs.
     """
-    if job.turn_bytes or job.operation == "HEAD":
+    if job.turn_bytes or job.chunks or job.operation == "HEAD":
         raise ValueError("a job for our own client")
     threads = min(threads, connections)
     seconds = max(1, math.ceil(duration_s))
     with tempfile.TemporaryDirectory(prefix="wrk-") as name:
         folder = Path(name)
         write_requests(folder, job, threads)
+        url = f"{'https' if target.tls else 'http'}://{target.host}:{target.port}/"
         command = [
             program, f"-t{threads}", f"-c{connections}", f"-d{seconds}s", f"--timeout={TIMEOUT_S}s", "--latency",
-            f"--script={SCRIPT}", f"http://{target.host}:{target.port}/", "--", name, "repeat" if job.repeats else "once",
+            f"--script={SCRIPT}", url, "--", name, "repeat" if job.repeats else "once",
         ]  # fmt: skip
-        cpu_s = _run(command, seconds + PATIENCE_S)
+        environ = dict(os.environ)
+        if target.tls and not target.system_group:
+            (folder / "openssl.cnf").write_text(OPENSSL_CONF)
+            environ["OPENSSL_CONF"] = str(folder / "openssl.cnf")
+        cpu_s = _run(command, environ, seconds + PATIENCE_S)
         return answers((folder / "summary.json").read_text(), cpu_s, answer_bytes_min)
 
 
@@ -93,11 +114,11 @@ def answers(summary: str, cpu_s: float, answer_bytes_min: int = 0) -> Answers:
     )
 
 
-def _run(command: Sequence[str], patience_s: float) -> float:
+def _run(command: Sequence[str], environ: Mapping[str, str], patience_s: float) -> float:
     """Run a command. Return the processor time that it took, in seconds."""
     before_s = _children_cpu_s()
     try:
-        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=patience_s)
+        done = subprocess.run(command, env=environ, capture_output=True, text=True, check=False, timeout=patience_s)
     except subprocess.TimeoutExpired as error:
         raise RuntimeError("wrk hangs") from error
     if done.returncode:

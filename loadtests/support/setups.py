@@ -1,0 +1,128 @@
+"""The setups in which servers are measured: with or without TLS, a user's policy, versioning and encryption."""
+
+from __future__ import annotations
+
+import base64
+import json
+import secrets
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from tests.server.certificates import LOOPBACK, self_signed
+from tests.support.servers import RunningServer
+
+BUCKET_PREFIX, DENIED_FOLDER = "compare-", "private"
+USER = "bench"
+POLICY = {
+    "Version": "2012-10-17",
+    "Statement": [
+        {"Effect": "Allow", "Action": ["s3:*"], "Resource": [f"arn:aws:s3:::{BUCKET_PREFIX}*"]},
+        {
+            "Effect": "Deny",
+            "Action": ["s3:GetObject", "s3:PutObject"],
+            "Resource": [f"arn:aws:s3:::{BUCKET_PREFIX}*/{DENIED_FOLDER}/*"],
+        },
+    ],
+}
+HELP = "plain, or any of tls,policy,versions,sse; 'deployed' stands for the first three"
+
+_XMLNS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
+_VERSIONING = f"<VersioningConfiguration {_XMLNS}><Status>Enabled</Status></VersioningConfiguration>"
+_ENCRYPTION = (
+    f"<ServerSideEncryptionConfiguration {_XMLNS}><Rule><ApplyServerSideEncryptionByDefault>"
+    "<SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"
+)
+
+
+@dataclass(frozen=True)
+class Setup:
+    """The features that are switched on."""
+
+    tls: bool = False  # with an ECDSA P-256 certificate
+    policy: bool = False  # the caller is an IAM user with POLICY instead of root
+    versions: bool = False
+    sse: bool = False  # SSE-S3, as the default of each bucket
+
+    @property
+    def name(self) -> str:
+        return ",".join(feature for feature, is_on in asdict(self).items() if is_on) or "plain"
+
+    @property
+    def scheme(self) -> str:
+        return "https" if self.tls else "http"
+
+    def bucket_settings(self) -> dict[str, bytes]:
+        """Return the documents to PUT to a new bucket, by subresource."""
+        wanted = (("versioning", _VERSIONING, self.versions), ("encryption", _ENCRYPTION, self.sse))
+        return {name: document.encode() for name, document, is_on in wanted if is_on}
+
+
+PLAIN = Setup()
+DEPLOYED = Setup(tls=True, policy=True, versions=True)
+ENCRYPTED = Setup(tls=True, policy=True, versions=True, sse=True)
+
+
+def setup(text: str) -> Setup:
+    """Parse a setup's name, as HELP describes it. Raises: ValueError."""
+    features = set(text.replace("deployed", DEPLOYED.name).split(",")) - {"plain"}
+    if not features <= set(asdict(PLAIN)):
+        raise ValueError(f"a setup is {HELP}: not {text!r}")
+    return Setup(**dict.fromkeys(features, True))
+
+
+def certificate(directory: Path) -> tuple[Path, Path]:
+    """Return the files of a certificate for 127.0.0.1 and of its key, as MinIO names them. Writes them if needed."""
+    public, private = directory / "public.crt", directory / "private.key"
+    if not public.exists():
+        directory.mkdir(exist_ok=True)
+        key, begin, rest = self_signed(directory, LOOPBACK).read_text().partition("-----BEGIN CERTIFICATE")
+        private.write_text(key)
+        public.write_text(begin + rest)
+    return public, private
+
+
+def master_key() -> str:
+    """Return a new master key with its name, in the format that both BleepStore and MinIO accept."""
+    return f"bench:{base64.b64encode(secrets.token_bytes(32)).decode()}"
+
+
+def bleepstore_environ(chosen: Setup, directory: Path) -> dict[str, str]:
+    """Return the variables that BleepStore needs for a setup. The certificate is written to `directory`."""
+    environ = {"BLEEPSTORE_ENCRYPTION_KEYS": master_key()} if chosen.sse else {}
+    if chosen.tls:
+        public, private = certificate(directory)
+        environ |= {"BLEEPSTORE_SERVER_TLS_CERT_FILE": str(public), "BLEEPSTORE_SERVER_TLS_KEY_FILE": str(private)}
+    return environ
+
+
+def bleepstore_user(server: RunningServer) -> tuple[str, str]:
+    """Create the user with POLICY through the IAM API. Return the user's access key and secret key."""
+    import boto3
+
+    iam = boto3.client(
+        "iam", "us-east-1", endpoint_url=server.endpoint, verify=server.environ.get("BLEEPSTORE_SERVER_TLS_CERT_FILE"),
+        aws_access_key_id=server.access_key, aws_secret_access_key=server.secret_key,
+    )  # fmt: skip
+    iam.create_user(UserName=USER)
+    policy = iam.create_policy(PolicyName=USER, PolicyDocument=json.dumps(POLICY))["Policy"]
+    iam.attach_user_policy(UserName=USER, PolicyArn=policy["Arn"])
+    key = iam.create_access_key(UserName=USER)["AccessKey"]
+    iam.close()
+    return key["AccessKeyId"], key["SecretAccessKey"]
+
+
+def minio_user(port: int, root: tuple[str, str], trusted: str | None) -> tuple[str, str]:
+    """Create the user with POLICY through MinIO's admin API, and return its keys. `trusted` is the TLS certificate."""
+    import urllib3
+    from minio import MinioAdmin
+    from minio.credentials import StaticProvider
+
+    secret_key = secrets.token_hex(16)
+    with urllib3.PoolManager(ca_certs=trusted) as pool:
+        admin = MinioAdmin(
+            endpoint=f"127.0.0.1:{port}", credentials=StaticProvider(*root), secure=bool(trusted), http_client=pool
+        )
+        admin.user_add(USER, secret_key)
+        admin.policy_add(USER, policy=POLICY)
+        admin.policy_set(USER, user=USER)
+    return USER, secret_key
