@@ -30,6 +30,11 @@ def forgets_denials_of_identities(patch: pytest.MonkeyPatch) -> None:
         return found
 
     patch.setattr(identity_policies, "_ruling", deaf)
+    patch.setattr(
+        identity_policies,
+        "verdict_of",
+        lambda policies, who, action, arn, values: deaf(policies, who, action, values, ()).verdict(arn),
+    )
 
 
 def forgets_denials_in_answers_from_memory(patch: pytest.MonkeyPatch) -> None:

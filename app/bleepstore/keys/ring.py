@@ -11,7 +11,7 @@ from typing import Final
 
 from bleepstore.domain.errors import InternalError
 from bleepstore.keys.base import KeyUnavailable, MasterKeys, Wrapped
-from bleepstore.keys.sealing import WrongKey, seal, unseal
+from bleepstore.keys.sealing import Sealer, WrongKey
 
 _WRAPPED: Final = re.compile(r"[A-Za-z0-9+/]{80}")  # base64 of a nonce, a data key and a tag: 12 + 32 + 16 bytes
 
@@ -19,14 +19,14 @@ _WRAPPED: Final = re.compile(r"[A-Za-z0-9+/]{80}")  # base64 of a nonce, a data 
 class KeyRing(MasterKeys):
     def __init__(self, keys: Mapping[str, bytes]) -> None:
         """Create a key ring from `keys`, which maps names to 32-byte master keys. The first key is the default."""
-        self._keys = dict(keys)
+        self._keys = {name: Sealer(key) for name, key in keys.items()}
         self.names: Sequence[str] = tuple(keys)
 
     def wrap(self, data_key: bytes, key_id: str, context: str) -> Wrapped:
         name = key_id or self.names[0]
         if name not in self._keys:
             raise _unknown_key(name)
-        return Wrapped(seal(self._keys[name], data_key, _associated_data(name, context)), name)
+        return Wrapped(self._keys[name].seal(data_key, _associated_data(name, context)), name)
 
     def recognises(self, wrapped: Wrapped) -> bool:
         return _WRAPPED.fullmatch(wrapped.text) is not None
@@ -60,7 +60,7 @@ class KeyRing(MasterKeys):
     def _opened_by(self, name: str, wrapped: Wrapped, context: str) -> bytes | None:
         key = self._keys.get(name)
         try:
-            return None if key is None else unseal(key, wrapped.text, _associated_data(wrapped.key_id, context))
+            return None if key is None else key.unseal(wrapped.text, _associated_data(wrapped.key_id, context))
         except WrongKey:
             return None
 

@@ -55,10 +55,12 @@ class FastPath:
         """Return whether this request may bypass WSGI and Flask. If not, the server must pass it to the WSGI app."""
         return routed.rule.operation in HOT_OPERATIONS
 
-    def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | BlobResponse | None:
+    def repeat(
+        self, routed: Routed, headers: Headers, remote_address: str, is_secure: bool
+    ) -> CachedResponse | BlobResponse | None:
         """Return the response to a plain read. If the result is None, the caller must call `respond`."""
         try:
-            return self._pipeline.repeat(routed, headers, remote_address)
+            return self._pipeline.repeat(routed, headers, remote_address, is_secure)
         except Exception:  # An event loop callback cannot report it. `respond` does the same steps, and logs the error.
             return None
 

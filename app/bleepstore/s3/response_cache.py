@@ -1,14 +1,14 @@
 """Serves plain reads of a whole object or its tags without running their views.
 
 A response's serialised headers are attached to the object's entry in the metadata engine's cache, and are evicted with
-it. Access decisions are never cached.
+it. Access decisions, data keys and decrypted bytes are never cached.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NoReturn, cast
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature
@@ -16,12 +16,14 @@ from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.objects.read import open_at_once
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
-from bleepstore.domain.errors import S3Error
+from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.names import new_request_id
-from bleepstore.domain.types import Described, Lookup, Version
+from bleepstore.domain.principals import Principal
+from bleepstore.domain.types import Body, Described, Lookup, Version
 from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
+from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.outcome import CachedResponse, Counts, HandledOutcome, Outcome, Recorder, RequestTracker
-from bleepstore.s3.plain_reads import is_plain, plain_response
+from bleepstore.s3.plain_reads import depends_on_caller, is_plain, plain_response
 from bleepstore.s3.request import Headers, S3Request, S3Response, Target
 from bleepstore.s3.response import BlobResponse, SentBody, add_encrypted_at_rest, add_vary, describe
 from bleepstore.s3.routing.routed import TAGS_FORM, Routed
@@ -29,6 +31,7 @@ from bleepstore.s3.routing.rule import Needs, Rule
 from bleepstore.s3.settings import Settings
 
 if TYPE_CHECKING:
+    from bleepstore.auth.authz.identity import IamIdentity
     from bleepstore.s3.access.rate_limits import RequestLimits
 
 Authenticate = Callable[[str, Target, Headers, ParsedSignature | None], Authenticated]
@@ -55,11 +58,13 @@ class ResponseCache:
         self._counts = counts
         self._limits = limits
 
-    def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | BlobResponse | None:
+    def repeat(
+        self, routed: Routed, headers: Headers, peer: str, is_secure: bool
+    ) -> CachedResponse | BlobResponse | None:
         """Return the response to a plain read, without switching greenlets.
 
         The headers come from the cache, or from the metadata alone (plain_reads.py). The client is authenticated and
-        authorised as in `Pipeline.handle()`.
+        authorised as in `Pipeline.handle()`. `peer` and `is_secure` describe the connection, which may be a proxy's.
 
         Return None if the request is rejected, if it needs its view, or if it has no cache key (`routed.form`). The
         server must then call `Pipeline.handle()` to get the response or the error.
@@ -77,10 +82,13 @@ class ResponseCache:
             return None
         described = None if found.described is None else found.described.get(form)
         body = version.content.inline if needs_content else (described and described.document) or b""
+        is_sealed = needs_content and version.encryption is not None
         if (
             (described is None and not is_plain(found.bucket, version, form))
-            # If the blob could not be opened, `handle()` would count the request against its rate limit again.
-            or (body is None and (version.content.blob is None or self._limits is not None))
+            # If the read failed, `handle()` would count the request against its rate limit again.
+            or (self._limits is not None and (body is None or is_sealed))
+            or (body is None and version.content.blob is None)
+            or (is_sealed and not self._store.keys.has_ring)
             or (headers.get("origin") and (settings.cors_origins or documents.CORS in found.bucket.documents))
         ):
             return None
@@ -88,18 +96,23 @@ class ResponseCache:
             principal = self._authenticate(rule.method, target, headers, parsed_signature).principal
         except S3Error:
             return None
-        if settings.enforces_access and not access.permits(principal, rule.action, found.bucket, version, key):
+        if settings.enforces_access and not (
+            access.permits(principal, rule.action, found.bucket, version, key)
+            or self._meets_conditions(routed, headers, principal, found, peer, is_secure)
+        ):
             return None
         described = described or self._describe_plain(found, version, rule, form, body)
-        if settings.proxies is not None:
-            remote_address = settings.proxies.client(headers, remote_address)
+        remote_address = peer if settings.proxies is None else settings.proxies.client(headers, peer)
         if described is None or (
             self._limits is not None and not self._limits.admits(principal, remote_address, started)
         ):
             return None
         facts = new_request_id(), rule.method, rule.operation, bucket, key, principal, remote_address, 200, "", 0, 0
-        if body is None:
-            return self._open_blob(version, described, HandledOutcome(*facts, started, has_bucket=True))
+        if body is None or is_sealed:
+            opened = open_at_once(self._store, version)
+            if body is None or not isinstance(opened, bytes):
+                return self._tracked(opened, version, described, HandledOutcome(*facts, started, has_bucket=True))
+            body = opened
         seconds = time.perf_counter() - started
         metric_offset = described.place
         if metric_offset > 0 and seconds <= QUICK_S:
@@ -121,34 +134,49 @@ class ResponseCache:
             return
         known = self._store.metadata.known(found.bucket.name, request.key, inline=request.rule.needs is Needs.CONTENT)
         version = found.version
-        # Lock headers depend on the caller's permissions, and encrypted bytes must be decrypted for each response.
-        is_uncacheable = version is not None and (version.lock is not None or version.encryption is not None)
-        if known is not found or response.status != 200 or is_uncacheable:
+        if known is not found or response.status != 200 or (version is not None and depends_on_caller(version)):
             return
         outcome.status = 200
         body_bytes = 0 if request.method == "HEAD" else response.content_length or 0
         _describe(found, form, response, self._metric_offset(outcome, body_bytes))
 
+    def _meets_conditions(
+        self, routed: Routed, headers: Headers, principal: Principal, found: Lookup, peer: str, is_secure: bool
+    ) -> bool:
+        """Authorise a read again, now with the request's values for the conditions and variables in policies."""
+        if principal.member is not None and cast("IamIdentity", principal.member).own_policies.is_long:
+            return False  # their evaluation switches greenlets
+        if (proxies := self._settings.proxies) is not None:
+            peer, is_secure = proxies.client(headers, peer), proxies.is_secure(headers, peer, is_secure=is_secure)
+        target, rule = routed.target, routed.rule
+        request = S3Request(
+            rule.method, target, routed.query, headers, _no_payload, principal, "", rule, self._store,
+            remote_address=peer, is_secure=is_secure, looked_up=found, is_signed=not principal.is_anonymous,
+        )  # fmt: skip
+        return access.permits(principal, rule.action, found.bucket, found.version, target.key, PolicyContext(request))
+
     def _describe_plain(
         self, found: Lookup, version: Version, rule: Rule, form: str, body: bytes | None
     ) -> Described | None:
-        """Build and cache the headers that the view would return. `body` is None if the bytes are in a blob."""
+        """Build and cache the headers that the view would return. `body` is the stored bytes, or None for a blob."""
         response = plain_response(found.bucket, version, form)
         if self._store.encrypted_at_rest:
             add_encrypted_at_rest(response)
         add_vary(response, found, self._settings.cors_origins)
         if body is None:
             return _describe(found, form, response, 0)
-        if rule.method == "GET" and not is_intact(body, version):
+        is_get = rule.method == "GET"
+        if is_get and not is_intact(body, version):
             return None  # the view reports the damage. Intact bytes stay in memory, so one check is enough.
         labels = HandledOutcome(
             "", rule.method, rule.operation, version.bucket, version.key, status=200, has_bucket=True
         )
-        return _describe(found, form, response, self._metric_offset(labels, len(body)))
+        return _describe(found, form, response, self._metric_offset(labels, version.size_bytes if is_get else 0))
 
-    def _open_blob(self, version: Version, described: Described, outcome: HandledOutcome) -> BlobResponse | None:
+    def _tracked(
+        self, body: Body | None, version: Version, described: Described, outcome: HandledOutcome
+    ) -> BlobResponse | None:
         """Return a response with the open blob, or None. Sending may wait for the disk, so the request is tracked."""
-        body = open_at_once(self._store, version)
         if body is None:
             return None
         tracker = RequestTracker(outcome, self._counts, self._record)
@@ -161,6 +189,10 @@ class ResponseCache:
         offset = self._counts.cached_offset(outcome, body_bytes)
         self._values = self._counts.values
         return offset
+
+
+def _no_payload() -> NoReturn:
+    raise InternalError
 
 
 def _describe(found: Lookup, form: str, response: S3Response, metric_offset: int) -> Described | None:

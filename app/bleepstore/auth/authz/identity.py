@@ -62,11 +62,6 @@ class IamIdentity:
             return own is Verdict.ALLOWED
         is_own_bucket = bucket.owner_id == principal.id
         has_policy = resource.has_policy(bucket)
-        if is_own_bucket and not has_policy:
-            if own is not Verdict.ALLOWED:
-                return False
-            if version is not None and version.owner_id == principal.id:
-                return True  # the account owns the bucket and the object, so ACLs do not matter
         if not is_own_bucket and not resource.pays(principal, bucket, context):
             return False
         by_policy = resource.by_policy(principal, action, bucket, version, key, context) if has_policy else None
@@ -78,6 +73,8 @@ class IamIdentity:
             return False
         if by_policy:
             return True
+        if is_own_bucket and version is not None and version.owner_id == principal.id:
+            return True  # the account owns the bucket and the object, so ACLs do not matter
         return resource.permits(
             self._account_of(principal), action, self._bucket_for_account(principal, bucket), version, key, context
         )

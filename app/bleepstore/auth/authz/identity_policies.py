@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from bleepstore.domain.policy.model import Policy, PolicyEvaluator, Verdict
+from bleepstore.domain.policy.model import Policy, PolicyEvaluator, Verdict, verdict_of
 from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.policy.replicas import ReplicaSender
 from bleepstore.domain.principals import Principal
@@ -50,7 +50,12 @@ class IdentityPolicies:
         The parameter `late` lists the prefixes of the condition keys whose values are not known yet. These keys are
         assumed to have the values that are most favourable to the caller.
         """
-        return self.ruling(principal, action, values, late)(arn, None)
+        if self.is_long or (late and self.asks_request):
+            return self.ruling(principal, action, values, late)(arn, None)
+        for limit in self.limits:
+            if verdict_of(limit, principal, action, arn, values) is not Verdict.ALLOWED:
+                return Verdict.DENIED
+        return Verdict.ALLOWED if self.policies is None else verdict_of(self.policies, principal, action, arn, values)
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Decide:
         """Return a function that evaluates the policies for `action` on one resource.

@@ -32,10 +32,17 @@ from bleepstore.domain.acl import Acl
 from bleepstore.domain.config.public_access import DOCUMENT as BLOCK_DOCUMENT, block_of
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Version
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.domain.policy import abac, model, parser, patterns
     from bleepstore.domain.policy.model import Policy, Verdict
     from bleepstore.domain.policy.patterns import Values
+else:  # most servers have no policies
+    abac = LazyModule("bleepstore.domain.policy.abac")
+    model = LazyModule("bleepstore.domain.policy.model")
+    parser = LazyModule("bleepstore.domain.policy.parser")
+    patterns = LazyModule("bleepstore.domain.policy.patterns")
 
 ACL_DOCUMENT = "acl"
 OWNERSHIP_DOCUMENT = "ownership_controls"
@@ -146,10 +153,8 @@ def policy_on_keys(
         return lambda _key, _values: None
     if _is_blocked(principal, bucket, policy):
         return lambda _key, _values: False
-    from bleepstore.domain.policy.model import Verdict
-
     needs_version = ACTIONS.get(action) in OBJECT_REQUIREMENTS
-    decisions = {Verdict.DENIED: False, Verdict.ALLOWED: not needs_version, Verdict.SILENT: None}
+    decisions = {model.Verdict.DENIED: False, model.Verdict.ALLOWED: not needs_version, model.Verdict.SILENT: None}
     ruling = policy.ruling(principal, action, values_of(bucket, None, context, on_object=True), late)
     return lambda key, values: decisions[ruling.verdict(f"{bucket.name}/{key}", values)]
 
@@ -216,21 +221,20 @@ def denies(
     A Deny overrides every other permission. If the bucket policy is public and RestrictPublicBuckets is set, every
     action counts as denied for callers outside the bucket owner's account.
     """
-    from bleepstore.domain.policy.model import Verdict
-
     if principal.member is not None and principal.member.denies(principal, action, bucket, key, context, version):
         return True
     policy = bucket_policy(bucket)
-    return policy is not None and _verdict(policy, principal, action, bucket, version, key, context) is Verdict.DENIED
+    return (
+        policy is not None
+        and _verdict(policy, principal, action, bucket, version, key, context) is model.Verdict.DENIED
+    )
 
 
 def allows(principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext) -> bool:
     """Return whether the bucket policy or the caller's own policies allow `action`, ignoring ownership and ACLs."""
-    from bleepstore.domain.policy.model import Verdict
-
     if principal.member is not None:
         return principal.member.allows(principal, action, bucket, key, context)
-    return policy_verdict(principal, action, bucket, key, context) is Verdict.ALLOWED
+    return policy_verdict(principal, action, bucket, key, context) is model.Verdict.ALLOWED
 
 
 def initiator_may(principal: Principal, action: str, bucket: Bucket, key: str, context: RequestContext) -> bool:
@@ -300,12 +304,7 @@ def has_policy(bucket: Bucket) -> bool:
 
 def bucket_policy(bucket: Bucket) -> Policy | None:
     text = bucket.documents.get(POLICY_DOCUMENT)
-    if text is None:
-        return None
-    # Imported lazily, because most servers have no policies.
-    from bleepstore.domain.policy import parser
-
-    return parser.load(text)
+    return None if text is None else parser.load(text)
 
 
 def by_policy(
@@ -317,8 +316,6 @@ def by_policy(
     context: RequestContext | None,
 ) -> bool | None:
     """Return whether the bucket policy allows the action, or None if the policy does not decide."""
-    from bleepstore.domain.policy.model import Verdict
-
     policy = None if _is_above_policy(principal, action, bucket) else bucket_policy(bucket)
     if policy is None:
         return None
@@ -328,9 +325,9 @@ def by_policy(
     also = ALSO_NEEDS.get(action)
     if also is not None and not permits(principal, also, bucket, version, key, context):
         return False
-    if verdict is Verdict.DENIED:
+    if verdict is model.Verdict.DENIED:
         return False
-    if verdict is Verdict.SILENT:
+    if verdict is model.Verdict.SILENT:
         return None
     if ACTIONS.get(action) in OBJECT_REQUIREMENTS:
         # A bucket policy cannot grant access to objects that the bucket owner does not own.
@@ -352,10 +349,8 @@ def policy_verdict(
     principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext
 ) -> Verdict:
     """Return the bucket policy's verdict on an action, without considering a specific object version."""
-    from bleepstore.domain.policy.model import Verdict
-
     policy = bucket_policy(bucket)
-    return Verdict.SILENT if policy is None else _verdict(policy, principal, action, bucket, None, key, context)
+    return model.Verdict.SILENT if policy is None else _verdict(policy, principal, action, bucket, None, key, context)
 
 
 def _verdict(
@@ -367,14 +362,11 @@ def _verdict(
     key: str | None,
     context: RequestContext | None,
 ) -> Verdict:
-    from bleepstore.domain.policy.model import Verdict
-    from bleepstore.domain.policy.patterns import no_values
-
     if _is_blocked(principal, bucket, policy):
-        return Verdict.DENIED
+        return model.Verdict.DENIED
     resource = bucket.name if key is None else f"{bucket.name}/{key}"
     if context is None or not policy.asks_request:
-        return policy.verdict(principal, action, resource, no_values)
+        return policy.verdict(principal, action, resource, patterns.no_values)
     values = values_of(bucket, version, context, on_object=key is not None)
     return policy.verdict(principal, action, resource, values, context.late_keys())
 
@@ -399,8 +391,6 @@ def values_of(
 
     In a decision `on_object`, the keys of a listing have no value, even if the request selects its objects by a prefix.
     """
-    from bleepstore.domain.policy import abac
-
     if on_object:
         context = ContextOverride(context, _NO_LISTING)
     documents = {} if bucket is None else bucket.documents

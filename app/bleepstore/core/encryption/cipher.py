@@ -3,8 +3,8 @@
 Each blob has its own key, derived from the object's data key and a random salt. A frame's number is its nonce, so
 frames cannot be reordered. The metadata row records the blob's length, so truncation is detected.
 
-Blobs are encrypted and decrypted in worker threads. For a small object that is stored inline in the metadata,
-`seal_inline` and `open_inline` do the work in the calling thread.
+Blobs are encrypted in worker threads, and decrypted there unless they are in the page cache. For a small object that is
+stored inline in the metadata, `seal_inline` and `open_inline` do the work in the calling thread.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ import base64
 import hmac
 import os
 import secrets
-from collections.abc import Iterator
+from binascii import a2b_base64
+from collections.abc import Callable, Iterator, Sequence
 from io import BytesIO
 from typing import Final
 
@@ -22,7 +23,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from bleepstore import runtime
 from bleepstore.core.bodies import close
-from bleepstore.domain.digests import Digests
+from bleepstore.domain.digests import Digests, checksum_of
 from bleepstore.domain.encryption import CRC, FRAME_BYTES, TAG_BYTES, Seal, plain_bytes, sealed_bytes
 from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.types import BlobRef, Body, FileSpan
@@ -31,9 +32,10 @@ from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
 from bleepstore.util import syscalls
 
 SALT_BYTES: Final = 16
-READ_FRAMES: Final = CHUNK_MAX_BYTES // FRAME_BYTES  # frames that a reader decrypts at a time
+AT_ONCE_BYTES: Final = 4 * FRAME_BYTES  # the hub's chunks stay in the CPU's cache until they are sent
 LEAD_BYTES: Final = 16_384
 _SEALED_FRAME: Final = FRAME_BYTES + TAG_BYTES
+_DAMAGED: Final = "The encrypted bytes of the object are damaged."
 
 _BUFFERS: Final = Buffers()  # writers collect plaintext here, so that its MD5 can be computed while it is encrypted
 
@@ -49,6 +51,13 @@ class Cipher:
     def seal(self, number: int, frame: Buffer, into: Buffer) -> None:
         """Encrypt a frame into `into`, which must be TAG_BYTES longer than the frame."""
         self._aead.encrypt_into(number.to_bytes(12, "big"), frame, None, into)
+
+    def open_frame(self, number: int, sealed: Buffer) -> bytes:
+        """Decrypt one frame. Raises: DamagedData."""
+        try:
+            return self._aead.decrypt(number.to_bytes(12, "big"), sealed, None)
+        except InvalidTag:
+            raise DamagedData(_DAMAGED) from None
 
     def open(self, frames: Iterator[Buffer], number: int, size: int) -> bytes:
         """Decrypt consecutive frames and return `size` bytes of plaintext.
@@ -68,7 +77,7 @@ class Cipher:
                     try:
                         self._aead.decrypt_into(number.to_bytes(12, "big"), sealed, None, into)
                     except (InvalidTag, ValueError):
-                        raise DamagedData("The encrypted bytes of the object are damaged.") from None
+                        raise DamagedData(_DAMAGED) from None
                 number += 1
         return room.getvalue()
 
@@ -80,31 +89,38 @@ def seal_inline(data_key: bytes, plain: bytes) -> tuple[bytes, Seal]:
     for number in range(-(-len(plain) // FRAME_BYTES)):
         at = number * _SEALED_FRAME
         cipher.seal(number, view[number * FRAME_BYTES :][:FRAME_BYTES], sealed[at : at + _SEALED_FRAME])
-    digests = Digests((CRC,))
-    digests.update_others(sealed)
-    return bytes(sealed), Seal(base64.b64encode(salt).decode(), digests.checksum(CRC))
+    return bytes(sealed), Seal(base64.b64encode(salt).decode(), checksum_of(CRC, sealed))
 
 
 def open_inline(data_key: bytes, seal: Seal, sealed: bytes) -> bytes:
     """Decrypt a small object that is stored inline in the metadata. Raises: InternalError if its bytes are damaged."""
-    cipher = Cipher(data_key, base64.b64decode(seal.salt))
+    cipher = Cipher(data_key, a2b_base64(seal.salt))
+    if 0 < len(sealed) <= _SEALED_FRAME:
+        return cipher.open_frame(0, sealed)
     return cipher.open(_frames(sealed, len(sealed)), 0, plain_bytes(len(sealed)))
 
 
-def _frames(body: Body, length: int) -> Iterator[Buffer]:
+def _frames_of_file(
+    read: Callable[[int, Sequence[memoryview], int], int], fd: int, start: int, end: int
+) -> Iterator[Buffer]:
+    """Read the frames in a range of a file. They share one buffer, so each is valid only until the next is requested."""
+    frame = memoryview(bytearray(min(_SEALED_FRAME, end - start)))
+    for at in range(start, end, _SEALED_FRAME):
+        yield frame[: read(fd, (frame[: end - at],), at)]
+
+
+def _frames(body: Body, length: int, done_bytes: int = 0) -> Iterator[Buffer]:
     """Split a body of `length` encrypted bytes into frames. A truncated body yields a short or empty frame.
 
-    Frames from a file share one buffer, so each is valid only until the next is requested.
+    The first `done_bytes` of a file are skipped.
     """
     if isinstance(body, FileSpan):
-        frame = memoryview(bytearray(min(_SEALED_FRAME, length)))
         # Start with a short read, which makes the kernel read ahead in the background. A long first read would block
         # until all of its data had been read.
-        os.preadv(body.fd, [frame[:LEAD_BYTES]], body.offset)
+        os.pread(body.fd, LEAD_BYTES, body.offset + done_bytes)
         if length > CHUNK_MAX_BYTES:
             syscalls.advise_sequential(body.fd)
-        for at in range(0, length, _SEALED_FRAME):
-            yield frame[: os.preadv(body.fd, [frame[: length - at]], body.offset + at)]
+        yield from _frames_of_file(os.preadv, body.fd, body.offset + done_bytes, body.offset + length)
         return
     rest = b""
     for chunk in (body,) if isinstance(body, bytes) else body:
@@ -214,46 +230,53 @@ class _Writer(RoomWriter):
         _BUFFERS.give_back(buffer)
 
 
-def opened(
-    storage: ObjectStorage, ref: BlobRef, data_key: bytes, seal: Seal, size_bytes: int, start: int, length: int
-) -> Body:
-    """Open an encrypted blob, and return the range [start, start + length) of its plaintext.
+class DecryptingReader:
+    """Reads the range [start, start + length) of an encrypted blob's plaintext, whose whole size is `size_bytes`.
 
-    `size_bytes` is the size of the whole plaintext. Only the frames that overlap the range are read.
-
-    A range of up to CHUNK_MAX_BYTES is decrypted immediately and returned as bytes. A longer range is returned as an
-    iterator that decrypts on demand.
-
-    Raises: BlobMissing, InternalError, and any error of `ObjectStorage.read`.
-    """
-    first, end = start // FRAME_BYTES, -(-(start + length) // FRAME_BYTES)
-    at = first * _SEALED_FRAME
-    sealed_length = min(end * _SEALED_FRAME, sealed_bytes(size_bytes)) - at
-    cipher = Cipher(data_key, base64.b64decode(seal.salt))
-    skip = start - first * FRAME_BYTES
-    body = storage.read(ref, at, sealed_length)
-    if length > CHUNK_MAX_BYTES:
-        return _DecryptingReader(body, sealed_length, cipher, first, skip, length)
-    try:
-        return cipher.open(_frames(body, sealed_length), first, plain_bytes(sealed_length))[skip : skip + length]
-    finally:
-        close(body)
-
-
-class _DecryptingReader:
-    """An iterator that decrypts a range of an encrypted blob, and yields `length` bytes of plaintext in total.
-
-    `body` supplies the encrypted frames that overlap the range.
+    Only the frames that overlap the range are read. A range of up to CHUNK_MAX_BYTES is decrypted when it is opened,
+    and its body is bytes. The body of a longer range is the reader itself, an iterator that decrypts on demand.
     """
 
-    def __init__(self, body: Body, sealed_length: int, cipher: Cipher, number: int, skip: int, length: int) -> None:
-        self._body = body
-        self._frames = _frames(body, sealed_length)  # `sealed_length` is the size of `body`
-        self._cipher = cipher
-        self._number = number  # the next frame's index in the blob
-        self._in_frames = plain_bytes(sealed_length)  # plaintext bytes in the frames not yet decrypted
-        self._skip = skip  # plaintext bytes to drop, because the range may begin in the middle of a frame
+    def __init__(self, data_key: bytes, seal: Seal, size_bytes: int, start: int, length: int) -> None:
+        self._cipher = Cipher(data_key, a2b_base64(seal.salt))
+        # The next frame's index in the blob, and the plaintext bytes to drop from its beginning.
+        self._number, self._skip = divmod(start, FRAME_BYTES)
         self._left = length
+        self._sealed_start = self._number * _SEALED_FRAME
+        sealed_end = min(-(-(start + length) // FRAME_BYTES) * _SEALED_FRAME, sealed_bytes(size_bytes))
+        self._sealed_length = sealed_end - self._sealed_start
+        self._in_frames = plain_bytes(self._sealed_length)  # plaintext bytes in the frames not yet decrypted
+        self._body: Body = b""
+        self._cached_frames: Iterator[Buffer] | None = None  # None after the first frame that was not in the page cache
+        self._frames: Iterator[Buffer] | None = None
+
+    def open(self, storage: ObjectStorage, ref: BlobRef) -> Body:
+        """Return the body. This blocks. Raises: BlobMissing, DamagedData, and any error of `ObjectStorage.read`."""
+        self._body = self._body or storage.read(ref, self._sealed_start, self._sealed_length)
+        if self._left > CHUNK_MAX_BYTES:
+            return self
+        try:
+            return self._decrypt(_frames(self._body, self._sealed_length), self._in_frames)
+        finally:
+            self.close()
+
+    def open_at_once(self, storage: ObjectStorage, ref: BlobRef) -> Body | None:
+        """Return the body, or None if opening the blob would block. Raises: DamagedData.
+
+        If a short range is not in the page cache, the result is the reader, and `open` can still turn it into bytes.
+        """
+        body = None if storage.verifies_reads else storage.read_at_once(ref, self._sealed_start, self._sealed_length)
+        if body is None:
+            return None
+        self._body = body
+        if isinstance(body, bytes):
+            return self.open(storage, ref)
+        if isinstance(body, FileSpan):
+            self._cached_frames = _frames_of_file(syscalls.read_cached, body.fd, body.offset, body.offset + body.length)
+        if self._left > CHUNK_MAX_BYTES or (plain := self.next_at_once(self._in_frames)) is None:
+            return self
+        self.close()
+        return plain
 
     def __iter__(self) -> Iterator[bytes]:
         return self
@@ -261,13 +284,28 @@ class _DecryptingReader:
     def __next__(self) -> bytes:
         if not self._left:
             raise StopIteration
-        size = min(READ_FRAMES * FRAME_BYTES, self._in_frames)
-        plain = self._cipher.open(self._frames, self._number, size)
-        self._number += READ_FRAMES
+        if self._frames is None:
+            self._cached_frames = None
+            self._frames = _frames(self._body, self._sealed_length, self._number * _SEALED_FRAME - self._sealed_start)
+        return self._decrypt(self._frames, CHUNK_MAX_BYTES)
+
+    def next_at_once(self, max_bytes: int = AT_ONCE_BYTES) -> bytes | None:
+        """Return the next chunk from the page cache, or b"" at the end. After None, iterate in a thread instead."""
+        if self._cached_frames is None:
+            return None
+        try:
+            return self._decrypt(self._cached_frames, max_bytes)
+        except (OSError, DamagedData):  # a partly cached frame looks truncated, so only a blocking read can tell
+            self._cached_frames = None
+            return None
+
+    def _decrypt(self, frames: Iterator[Buffer], max_bytes: int) -> bytes:
+        """Return the next chunk. If that fails, the reader's position does not change."""
+        size = min(max_bytes, self._in_frames)
+        plain = self._cipher.open(frames, self._number, size)[self._skip : self._skip + self._left]
+        self._number += size // FRAME_BYTES
         self._in_frames -= size
-        if self._skip or size > self._left:
-            plain = plain[self._skip : self._skip + self._left]
-            self._skip = 0
+        self._skip = 0
         self._left -= len(plain)
         return plain
 

@@ -28,9 +28,13 @@ from bleepstore.domain.errors import (
     SlowDown,
 )
 from bleepstore.domain.names import key_name
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.keys import base
     from bleepstore.keys.base import MasterKeys, Wrapped
+else:
+    base = LazyModule("bleepstore.keys.base")
 
 CACHED_MAX: Final = 1_000
 CACHE_TTL_S: Final = 300.0  # short, so that disabling a master key in the service soon takes effect here
@@ -68,6 +72,7 @@ class Keys:
         by_default: bool = False,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
+        self._ring = None if ring is None or ring.is_remote else ring
         self._of_kind = {SSE_S3: ring or kms, SSE_KMS: kms or ring}
         self._all = [each for each in (ring, kms, former_kms) if each is not None]
         # Each service has its own threads, so a service that hangs delays only the requests that need its keys.
@@ -105,11 +110,9 @@ class Keys:
         """
         if encryption.kind == SSE_C:
             return _unwrap_sse_c(customer_key, encryption.wrapped_key)
-        from bleepstore.keys.base import KeyUnavailable, Wrapped
-
         if not self._all:
             raise S3NotImplemented(_NO_KEYS)
-        wrapped, context = Wrapped(encryption.wrapped_key, encryption.key_id), encryption.context
+        wrapped, context = base.Wrapped(encryption.wrapped_key, encryption.key_id), encryption.context
         cached = self._cache.get((*wrapped, context))
         if cached is not None and cached.until_s > self._monotonic():
             return cached.data_key
@@ -123,17 +126,30 @@ class Keys:
                 # Report this error in preference to others: the provider may have the master key, so a retry may
                 # succeed.
                 failure = error
-            except (KeyUnavailable, InternalError) as error:
+            except (base.KeyUnavailable, InternalError) as error:
                 failure = failure or error
             else:
                 if provider.is_remote:
                     self._add_to_cache(wrapped, context, data_key)
                 return data_key
-        raise failure or KeyUnavailable(
+        raise failure or base.KeyUnavailable(
             f"The master key {wrapped.key_id} belongs to a key ring or service that this server does not have. The "
             "operator can add it with encryption.keys or encryption.former_kms.",
             KeyId=wrapped.key_id,
         )
+
+    @property
+    def has_ring(self) -> bool:
+        return self._ring is not None
+
+    def unwrap_at_once(self, encryption: Encryption) -> bytes | None:
+        """Return the result of `unwrap` if the key ring has it. Otherwise return None, without calling a service."""
+        if self._ring is None:
+            return None
+        try:
+            return self._ring.unwrap(base.Wrapped(encryption.wrapped_key, encryption.key_id), encryption.context)
+        except S3Error:
+            return None
 
     def _call(self, provider: MasterKeys, function: Callable[[], T]) -> T:
         """Call a method of a master key provider, in a thread if the provider is a remote service."""
@@ -142,9 +158,7 @@ class Keys:
         try:
             return self._threads[id(provider)].offload(function)
         except OSError as error:  # a timeout or broken connection that a third-party provider did not handle
-            from bleepstore.keys.base import unreachable
-
-            raise unreachable(type(provider).__name__, error) from error
+            raise base.unreachable(type(provider).__name__, error) from error
 
     def _add_to_cache(self, wrapped: Wrapped, context: str, data_key: bytes) -> None:
         self._cache[(*wrapped, context)] = _CachedKey(data_key, self._monotonic() + CACHE_TTL_S)

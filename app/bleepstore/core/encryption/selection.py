@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+
 from bleepstore.core.store import Store
 from bleepstore.domain import encryption
 from bleepstore.domain.encryption import DOCUMENT, SSE_KMS, SSE_S3, Configuration, Encryption, EncryptionSpec
 from bleepstore.domain.errors import AccessDenied, InternalError, S3NotImplemented
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
+
+CONFIGURATIONS_MAX = 64  # parsed configurations to cache, by their text
+
+_load_configuration = lru_cache(maxsize=CONFIGURATIONS_MAX)(encryption.load_configuration)
 
 
 def configuration(bucket: Bucket) -> Configuration | None:
@@ -16,7 +22,7 @@ def configuration(bucket: Bucket) -> Configuration | None:
     if text is None:
         return None
     try:
-        return encryption.load_configuration(text)
+        return _load_configuration(text)
     except (ValueError, TypeError) as error:
         raise InternalError("The bucket's encryption configuration cannot be read.") from error
 
@@ -63,7 +69,7 @@ def choose_encryption(store: Store, bucket: Bucket, requested: EncryptionSpec | 
     elif requested.kind == found.kind == SSE_KMS and not requested.key_id:
         spec = requested._replace(key_id=found.key_id)
     # A server without master keys accepts SSE-S3 if the operator has declared that the storage is encrypted at rest.
-    is_left_to_storage = spec == EncryptionSpec(SSE_S3) and store.encrypted_at_rest and not store.keys.has(SSE_S3)
+    is_left_to_storage = store.encrypted_at_rest and spec == EncryptionSpec(SSE_S3) and not store.keys.has(SSE_S3)
     return None if is_left_to_storage else spec
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import closing
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core.integrity import damage
@@ -14,6 +14,12 @@ from bleepstore.core.store import Store
 from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
 from bleepstore.domain.types import BlobRef, Body, Part, Version
 from bleepstore.storage.base import CHUNK_MAX_BYTES
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.core.encryption import cipher
+else:
+    cipher = LazyModule("bleepstore.core.encryption.cipher")  # most servers encrypt nothing
 
 # Each copy of a range verifies a local blob up to this size. Doing so for larger blobs would take quadratic time.
 EVERY_COPY_MAX_BYTES: Final = 64 << 20
@@ -24,13 +30,15 @@ class OpenBody(NamedTuple):
     """A response body that is ready to be read, together with the thread pool in which its blocking reads run.
 
     If `is_slow` is true, each chunk is prefetched in the background while the previous chunk is being sent.
-    The reader calls `on_damage` if the body raises DamagedData.
+    The reader calls `on_damage` if the body raises DamagedData. It needs no thread for as long as `next_at_once`
+    returns a chunk instead of None.
     """
 
     body: Body
     threads: runtime.Threads = runtime.DISK
     is_slow: bool = False
     on_damage: Callable[[DamagedData], object] = lambda _: None
+    next_at_once: Callable[[], bytes | None] = lambda: None
 
 
 class StoredBlob:
@@ -60,6 +68,10 @@ class StoredBlob:
         reader = VerifyingReader(body, expected_of(self._row), self._remember)
         return OpenBody(reader, self._storage.threads, False, self._repair_or_report)
 
+    def decrypted_later(self, reader: cipher.DecryptingReader) -> OpenBody:
+        """Wrap the reader of an encrypted blob that is already open."""
+        return OpenBody(reader, self._storage.threads, True, self._repair_or_report, reader.next_at_once)
+
     def verify(self) -> None:
         """Read and verify the whole blob. Concurrent callers share one successful read. Raises: as `open`."""
         ref, verified = self._ref, self._store.verified
@@ -88,11 +100,12 @@ class StoredBlob:
         if seal is not None:  # decryption verifies every frame
             if data_key is None:
                 raise InternalError
-            from bleepstore.core.encryption.cipher import opened
-
-            threads = storage.threads_for(ref)
-            plain = threads.offload(opened, storage, ref, data_key, seal, size_bytes, start, length)
-            return OpenBody(plain, threads, True, self._repair_or_report)
+            reader = cipher.DecryptingReader(data_key, seal, size_bytes, start, length)
+            plain = reader.open_at_once(storage, ref)
+            threads = storage.threads_for(ref) if plain is None else storage.threads
+            if plain is None or (plain is reader and length <= CHUNK_MAX_BYTES):
+                plain = threads.offload(reader.open, storage, ref)
+            return OpenBody(plain, threads, True, self._repair_or_report, reader.next_at_once)
         if not is_whole and (self._is_due_for_copied_range() if is_copy else self._may_resume_damage(start + length)):
             self.verify()
         body = None if storage.verifies_reads else storage.read_at_once(ref, start, length)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator, Sequence
+from typing import TYPE_CHECKING
 
+from bleepstore import runtime
 from bleepstore.core.bodies import close, close_iterator
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import is_intact
@@ -13,9 +15,16 @@ from bleepstore.core.iterate import parts_of
 from bleepstore.core.objects.blobs import OpenBody, StoredBlob
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
+from bleepstore.domain.encryption import Encryption
 from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
 from bleepstore.domain.types import Body, FileSpan, Manifest, Part, Version
 from bleepstore.storage.base import CHUNK_MAX_BYTES
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.core.encryption import cipher
+else:
+    cipher = LazyModule("bleepstore.core.encryption.cipher")  # most servers encrypt nothing
 
 PARTS_PAGE = 100  # part rows read ahead while a large object is sent
 
@@ -57,7 +66,9 @@ def open_content(
 
 
 def open_at_once(store: Store, version: Version) -> Body | None:
-    """Open the whole of an unencrypted version with one blob. Return None if that would block, or would fail."""
+    """Open the whole of a version that has one blob, or is encrypted. Return None if that would block, or would fail."""
+    if version.encryption is not None:
+        return _decrypt_at_once(store, version, version.encryption)
     ref = version.content.blob
     assert ref is not None
     storage = store.storage.holder(ref)
@@ -102,9 +113,10 @@ class Chunks:
     """
 
     def __init__(self, first: OpenBody, rest: Iterator[OpenBody]) -> None:
-        self._body, self._threads, self._is_slow, self._on_damage = first
+        self._body, self._threads, self._is_slow, self._on_damage, self._next_at_once = first
         self._ahead: Callable[[], bytes] | None = None  # waits for the prefetched chunk of a slow body
         self._rest = rest
+        self._unyielded_bytes = 0
         self._offset = 0
 
     def __iter__(self) -> Iterator[bytes]:
@@ -120,7 +132,7 @@ class Chunks:
             if chunk:
                 return chunk
             self._close_body()
-            self._body, self._threads, self._is_slow, self._on_damage = next(self._rest)
+            self._body, self._threads, self._is_slow, self._on_damage, self._next_at_once = next(self._rest)
             self._offset = 0
 
     def _chunk(self) -> bytes:
@@ -135,6 +147,12 @@ class Chunks:
         if isinstance(body, bytes):
             self._body = b""
             return body
+        if self._unyielded_bytes >= CHUNK_MAX_BYTES:
+            self._unyielded_bytes = 0
+            runtime.yield_now()
+        if (ready := self._next_at_once()) is not None:
+            self._unyielded_bytes += len(ready)
+            return ready
         wait, self._ahead = self._ahead, None
         next_chunk: bytes = self._threads.offload(next, body, b"") if wait is None else wait()
         if next_chunk and self._is_slow:
@@ -174,6 +192,22 @@ class UnverifiedFile(Chunks):
             raise
 
 
+def _decrypt_at_once(store: Store, version: Version, encryption: Encryption) -> Body | None:
+    ref, inline, seal = version.content.blob, version.content.inline, encryption.seal
+    if seal is None or (data_key := store.keys.unwrap_at_once(encryption)) is None:
+        return None
+    try:
+        if ref is None:
+            return None if inline is None else cipher.open_inline(data_key, seal, inline)
+        if store.tiered is not None:  # a cold copy would come too late
+            return None
+        reader = cipher.DecryptingReader(data_key, seal, version.size_bytes, 0, version.size_bytes)
+        body = reader.open_at_once(store.storage.holder(ref), ref)
+    except DamagedData:
+        return None
+    return _body_of(StoredBlob(store, version, ref, version).decrypted_later(reader)) if body is reader else body
+
+
 def _body_of(opened: OpenBody) -> Body:
     if isinstance(opened.body, bytes | FileSpan):
         return opened.body
@@ -187,9 +221,7 @@ def _plain_inline(version: Version, inline: bytes, data_key: bytes | None) -> by
         return inline
     if data_key is None or version.encryption.seal is None:
         raise InternalError
-    from bleepstore.core.encryption.cipher import open_inline  # imported lazily: most servers encrypt nothing
-
-    return open_inline(data_key, version.encryption.seal, inline)
+    return cipher.open_inline(data_key, version.encryption.seal, inline)
 
 
 def _part_bodies(store: Store, manifest: Manifest, start: int, length: int, open_part: _OpenPart) -> Iterator[OpenBody]:

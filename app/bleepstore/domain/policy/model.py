@@ -10,7 +10,6 @@ from __future__ import annotations
 import enum
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
-from functools import cache
 from typing import Final
 
 from bleepstore.domain.policy.conditions import Condition
@@ -144,6 +143,15 @@ class Statement:
             self.actions.holds(action) or (isinstance(principal, ReplicaSender) and self._names_stand_in(action))
         )
 
+    def applies_to(self, resource: str, values: Values) -> bool:
+        """Return whether the statement covers the resource, and all its conditions are true."""
+        if not self.resources.asked_by(values)(resource):
+            return False
+        for condition in self.conditions:  # noqa: SIM110 - most have none, and a generator costs more than the rest
+            if not condition.holds(values):
+                return False
+        return True
+
     def _names_stand_in(self, action: str) -> bool:
         return not (self.denies or self.actions.negated) and STAND_INS.get(action) in self.actions.texts
 
@@ -272,8 +280,7 @@ class Policy:
         """Return a `PolicyEvaluator` that checks, resource by resource, whether the caller may perform `action`."""
         lower = action.lower()
         applicable = [each for each in self.statements if each.is_about(principal, lower)]
-        # Several statements may use the same value, and long values are slow to decode.
-        return PolicyEvaluator(applicable, cache(values) if self.asks_request and len(applicable) > 1 else values, late)
+        return PolicyEvaluator(applicable, self._remembering(values), late)
 
     def verdict(
         self, principal: Principal, action: str, resource: str, values: Values, late: tuple[str, ...] = ()
@@ -283,7 +290,9 @@ class Policy:
         `late` lists the prefixes of condition keys whose values are not known yet. Those keys are assumed to have the
         values that are most favourable to the caller.
         """
-        return self.ruling(principal, action, values, late).verdict(resource)
+        if late:
+            return self.ruling(principal, action, values, late).verdict(resource)
+        return verdict_of((self,), principal, action, resource, self._remembering(values))
 
     def might_allow(self, principal: Principal, action: str) -> bool:
         """Return whether any statement could allow the action on some object.
@@ -294,3 +303,37 @@ class Policy:
         return any(
             not statement.denies and statement.is_about(principal, action.lower()) for statement in self.statements
         )
+
+    def _remembering(self, values: Values) -> Values:
+        """Several statements may use the same value, and long values are slow to decode."""
+        return _RememberedValues(values).__getitem__ if self.asks_request and len(self.statements) > 1 else values
+
+
+def verdict_of(policies: Iterable[Policy], principal: Principal, action: str, resource: str, values: Values) -> Verdict:
+    """Return the combined verdict of policies on one resource, when the values of all condition keys are known.
+
+    A `PolicyEvaluator` gives the same result, but its preparation pays only for several resources.
+    """
+    lower, is_allowed = action.lower(), False
+    for policy in policies:
+        for each in policy.statements:
+            if (
+                (each.denies or not is_allowed)
+                and each.is_about(principal, lower)
+                and each.applies_to(resource, values)
+            ):
+                if each.denies:
+                    return Verdict.DENIED
+                is_allowed = True
+    return Verdict.ALLOWED if is_allowed else Verdict.SILENT
+
+
+class _RememberedValues(dict[str, tuple[str, ...] | None]):
+    """The values of one request's condition keys. `functools.cache` takes longer to set up than a policy to evaluate."""
+
+    def __init__(self, values: Values) -> None:
+        self._values = values
+
+    def __missing__(self, name: str) -> tuple[str, ...] | None:
+        found = self[name] = self._values(name)
+        return found

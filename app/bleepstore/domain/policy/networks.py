@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import NamedTuple
 
+_ADDRESSES_MAX = 128  # parsed client addresses to cache
 _BITS = {4: 32, 6: 128}
 _LENGTH_DIGITS_MAX = 3
 _FIXED_BITS_MIN = {4: 8, 6: 32}  # by IP version; AWS considers a network with a shorter prefix public
@@ -43,14 +45,20 @@ class Networks:
 
     def contain(self, text: str) -> bool:
         """Return whether `text` is an address in one of the networks."""
-        try:
-            address = ipaddress.ip_address(text.partition("%")[0])
-        except ValueError:
-            return False
-        # A listener for both IPv4 and IPv6 reports IPv4 clients as IPv4-mapped IPv6 addresses.
-        mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
-        version, number = (address.version, int(address)) if mapped is None else (4, int(mapped))
+        version, number = _read_address(text)
         return any(family == version and number >> bits in starts for (family, bits), starts in self._starts.items())
+
+
+@lru_cache(maxsize=_ADDRESSES_MAX)
+def _read_address(text: str) -> tuple[int, int]:
+    """Return an address's IP version and its value as an integer. The version is 0 if the address is invalid."""
+    try:
+        address = ipaddress.ip_address(text.partition("%")[0])
+    except ValueError:
+        return 0, 0
+    # A listener for both IPv4 and IPv6 reports IPv4 clients as IPv4-mapped IPv6 addresses.
+    mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
+    return (address.version, int(address)) if mapped is None else (4, int(mapped))
 
 
 def read_network(text: str) -> Network | None:

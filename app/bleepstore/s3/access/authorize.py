@@ -23,9 +23,13 @@ from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.parsing.headers import is_form
 from bleepstore.s3.request import S3Request
 from bleepstore.s3.routing.rule import Needs
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.domain.policy.patterns import Values
+    from bleepstore.s3.access import policy_context
+else:
+    policy_context = LazyModule("bleepstore.s3.access.policy_context")
 
 # Operations whose headers can set the object's ACL and tags.
 _WRITES = frozenset({"PutObject", "PostObject", "CopyObject", "CreateMultipartUpload", "RenameObject"})
@@ -58,13 +62,9 @@ class PolicyContext:
         self._request = request
 
     def policy_value(self, name: str, version: Version | None) -> tuple[str, ...] | None:
-        from bleepstore.s3.access import policy_context
-
         return policy_context.value(self._request, name, version)
 
     def late_keys(self) -> tuple[str, ...]:
-        from bleepstore.s3.access import policy_context
-
         return policy_context.late_keys(self._request)
 
     def bucket_name(self) -> str:

@@ -330,7 +330,7 @@ class Connection:
         service = self._service
         if service.fast_path is None or service.is_stopping or not head.keeps_alive or head.minor_version == 0:
             return None
-        return service.fast_path.repeat(routed, head.fields, self._peer[0])
+        return service.fast_path.repeat(routed, head.fields, self._peer[0], service.tls is not None)
 
     def _send_cached(self, cached: CachedResponse) -> bool:
         """Send a cached response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
