@@ -123,14 +123,15 @@ class PublishRequest(Request):
         self._new = new
         self._condition = condition
         # Compute the columns in the caller's thread, so that the writer holds the write lock only briefly.
-        is_simple = condition is None and (content.is_inline or content.blob is not None) and new.lock is None
+        is_simple = condition is None and (content.is_inline or content.blob is not None)
         self._columns = values.columns_of(new) if is_simple else None
 
     @property
     def is_simple_by_root(self) -> bool:
         """Whether root writes inline bytes or one blob, without a condition or Object Lock, and not as a replica."""
         new = self._new
-        return self._columns is not None and not new.is_replica and quotas.counted(new.writer, new.owner_id) is None
+        is_plain = self._columns is not None and new.lock is None and not new.is_replica
+        return is_plain and quotas.counted(new.writer, new.owner_id) is None
 
     def execute_simple(self, writer: SimpleWrites) -> object | None:
         return None if self._columns is None else writer.publish(self._new, self._columns, self.op_id)

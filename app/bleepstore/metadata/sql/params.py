@@ -71,7 +71,8 @@ def columns_of(new: NewVersion) -> tuple[Value, ...]:
         rows.dump_attributes(new.attributes),
         rows.dump_tags(new.tags),
         rows.dump_acl(new.acl),
-        encryption.dump(new.encryption),
+        None if new.lock is None else object_lock.dump(new.lock),
+        None if new.encryption is None else encryption.dump(new.encryption),
         new.writer,
         *((None, None, None) if checksum is None else (checksum.algorithm, checksum.value, checksum.type)),
     )

@@ -76,9 +76,10 @@ BEGIN: Final = Step(
 )
 END: Final = Step("DELETE FROM bucket_usage WHERE bucket_id = (SELECT bucket_id FROM plan)")
 
-# Counts simple writes, for which the numbers of objects and of versions change by the same amount.
+# Counts simple writes. The last parameter is the number of versions that have become noncurrent.
 COUNT_SIMPLE: Final = """
-UPDATE bucket_usage SET objects = objects + ?2, versions = versions + ?2, size_bytes = size_bytes + ?3 WHERE bucket_id = ?1
+UPDATE bucket_usage SET objects = objects + ?2, versions = versions + ?2 + ?4, size_bytes = size_bytes + ?3
+WHERE bucket_id = ?1
 """
 
 COUNT_USER: Final = """

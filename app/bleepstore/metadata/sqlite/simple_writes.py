@@ -6,8 +6,11 @@ There are three kinds of simple write:
     remove             delete an object from a bucket that never had versioning
     set_replication    change the replication state of a current object
 
-A publish or a remove qualifies if its object key has no rows. Unless versioning is enabled or the object is a replica,
-the key may also have just a current object with the version id "null" and no Object Lock. That row is then deleted.
+A publish or a remove qualifies if its object key has no rows. Except for replicas, it also qualifies in these cases:
+
+ * Versioning is enabled, and the key has a current object whose version id is not "null". That row becomes noncurrent.
+ * Versioning is not enabled, and the key has just a current object with the version id "null" and no Object Lock. That
+   row is deleted.
 
 All other writes use the general-purpose SQL in metadata/sql/, which defines the correct behaviour. A simple
 write has the same effect, but uses fewer and shorter statements and binds their values by position. It runs inside a
@@ -26,6 +29,7 @@ import apsw
 
 from bleepstore.domain import quotas
 from bleepstore.domain.config.names import LIFECYCLE
+from bleepstore.domain.names import is_same_version_id, version_id_after
 from bleepstore.domain.types import NULL_VERSION, NewVersion, Published, Removal, Removed, Version, Versioning
 from bleepstore.domain.types.objects import ReplicationChange
 from bleepstore.metadata.sql import rows
@@ -47,6 +51,9 @@ row.sequence, row.version_id, row.modified_ms, row.is_inline, row.blob, row.uplo
 FROM (SELECT 1) LEFT JOIN versions AS row
 ON row.bucket_id = ?1 AND row.key = ?2 AND row.is_current AND NOT row.is_marker
 """  # noqa: S608 - constants
+_IS_NONCURRENT: Final = (
+    "SELECT 1 FROM versions WHERE bucket_id = ?1 AND key = ?2 AND version_id = ?3 AND NOT is_current"
+)
 _CURRENT: Final = f"""
 SELECT {rows.VERSION_COLUMNS} FROM versions AS version WHERE bucket_id = ?1 AND key = ?2 AND {LISTED} AND version_id = ?3
 """  # noqa: S608 - constants
@@ -54,13 +61,14 @@ _HAS_LIFECYCLE: Final = f"SELECT 1 FROM bucket_documents WHERE bucket_id = ?1 AN
 _RECHECK: Final = "INSERT INTO reminders (bucket_id, due_ms, key) VALUES (?1, 0, ?2) ON CONFLICT DO NOTHING"
 _SET_ATTRIBUTES: Final = "UPDATE versions SET attributes = ?2 WHERE sequence = ?1"
 _CONDEMNED: Final = "SELECT 1 FROM condemned WHERE blob = ?1"
+_SUPERSEDE: Final = "UPDATE versions SET is_current = 0 WHERE sequence = ?1"
 _DROP_BYTES: Final = "DELETE FROM inline_data WHERE sequence = ?1"
 _DROP_ROW: Final = "DELETE FROM versions WHERE sequence = ?1"
 _GARBAGE: Final = "INSERT INTO garbage (id, kind, ref, created_ms) VALUES (?1, ?2, ?3, ?4)"
 _INSERT: Final = """
 INSERT INTO versions (sequence, bucket_id, modified_ms, key, owner_id, size_bytes, etag, is_inline, blob, attributes, tags,
-acl, encryption, writer, checksum_algorithm, checksum_value, checksum_type, version_id, is_current, is_marker)
-VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, ?18, 1, 0)
+acl, lock, encryption, writer, checksum_algorithm, checksum_value, checksum_type, version_id, is_current, is_marker)
+VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, ?18, ?19, 1, 0)
 """
 _INSERT_BYTES: Final = "INSERT INTO inline_data (sequence, bytes) VALUES (?1, ?2)"
 _LOG: Final = "INSERT INTO changes (sequence, op_id, kind, bucket, key, version_id, committed_ms) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)"
@@ -68,14 +76,15 @@ _SAVE_SEQUENCE: Final = "UPDATE plan SET sequence = ?1"
 
 
 class _Bucket(Account):
-    """A bucket that the transaction writes to, with the unsaved changes to its object count and total size."""
+    """A bucket that the transaction writes to, with the unsaved changes to its usage counters."""
 
-    __slots__ = ("has_lifecycle", "id", "versioning")
+    __slots__ = ("has_lifecycle", "id", "superseded", "versioning")
 
     def __init__(self, id_: int, versioning: Versioning) -> None:
         super().__init__()
         self.id = id_
         self.versioning = versioning
+        self.superseded = 0  # versions that have become noncurrent
         self.has_lifecycle: bool | None = None  # read when it is first needed
 
 
@@ -103,8 +112,8 @@ class SimpleWriter:
             self._execute(_SAVE_SEQUENCE, (self._sequence,))
             self._settled = self._sequence
             for bucket in self._buckets.values():
-                if bucket.objects or bucket.size_bytes:
-                    self._execute(COUNT_SIMPLE, (bucket.id, bucket.objects, bucket.size_bytes))
+                if bucket.objects or bucket.size_bytes or bucket.superseded:
+                    self._execute(COUNT_SIMPLE, (bucket.id, bucket.objects, bucket.size_bytes, bucket.superseded))
             for user_id, user in self._users.items():
                 if user.objects or user.size_bytes:
                     self._execute(COUNT_USER, (user_id, user.objects, user.size_bytes))
@@ -135,20 +144,20 @@ class SimpleWriter:
             return s3_error("no_such_bucket")
         bucket_id, versioning = bucket.id, bucket.versioning
         is_versioned = versioning is Versioning.ENABLED
-        if new.is_replica and not is_versioned:
-            return None
         execute, key, content = self._execute, new.key, new.content
-        has_hidden, old_sequence, version_id, modified_ms, is_inline, blob, upload_id, old_bytes, lock, old_writer = (
+        has_hidden, old_sequence, old_id, modified_ms, is_inline, blob, upload_id, old_bytes, lock, old_writer = (
             execute(_ROW, (bucket_id, key)).get
         )
-        if (
-            has_hidden
-            or lock is not None
-            or (old_sequence is not None and (is_versioned or version_id != NULL_VERSION))
+        supersedes = is_versioned and old_sequence is not None
+        if (new.is_replica and not is_versioned) or not (
+            self._can_supersede(bucket_id, new, old_id, has_hidden)
+            if supersedes
+            else not has_hidden and lock is None and old_id in (None, NULL_VERSION)
         ):
             return None
         if content.blob is not None and execute(_CONDEMNED, (content.blob,)).get is not None:
             return s3_error("blob_condemned")
+        old_bytes = 0 if supersedes else old_bytes  # a noncurrent version keeps its bytes
         objects, size_bytes = (1, new.size_bytes) if old_sequence is None else (0, new.size_bytes - old_bytes)
         if bucket.limits is not None and not bucket.admits(size_bytes, objects):
             return quotas.error_for(None)
@@ -161,16 +170,17 @@ class SimpleWriter:
         bucket.size_bytes += size_bytes
         sequence = self._sequence + 1
         now_ms = new.created_ms
-        if old_sequence is None:
-            modified_ms = now_ms
-        else:
-            # A key's modification time never decreases, even if the clock goes back.
-            modified_ms = max(now_ms, modified_ms)
+        # A key's modification time never decreases, even if the clock goes back.
+        modified_ms = now_ms if old_sequence is None else max(now_ms, modified_ms)
+        if supersedes:
+            execute(_SUPERSEDE, (old_sequence,))
+            bucket.superseded += 1
+        elif old_sequence is not None:
             ref = blob or upload_id
             if ref is not None and ref != content.blob:
                 execute(_GARBAGE, (sequence * 2, "manifest" if blob is None else "blob", ref, now_ms))
             self._drop(old_sequence, is_inline)
-        version_id = new.version_id if is_versioned else NULL_VERSION
+        version_id = version_id_after(old_id, new.version_id) if is_versioned else NULL_VERSION
         execute(_INSERT, (sequence, bucket_id, modified_ms, *columns, version_id))
         if new.is_replica:
             self._schedule_recheck(bucket, key)
@@ -233,6 +243,14 @@ class SimpleWriter:
         self._schedule_recheck(bucket, key)
         self._sequence += 1
         return version._replace(attributes=attributes)
+
+    def _can_supersede(self, bucket_id: int, new: NewVersion, current_id: str, has_hidden: int) -> bool:
+        """Return whether `new` simply goes on top of the current version, and does not repeat an earlier request."""
+        if new.is_replica or current_id in (NULL_VERSION, new.version_id):
+            return False
+        if is_same_version_id(current_id, new.version_id):
+            return False
+        return not has_hidden or self._execute(_IS_NONCURRENT, (bucket_id, new.key, new.version_id)).get is None
 
     def _schedule_recheck(self, bucket: _Bucket, key: str) -> None:
         """Have the bucket's lifecycle rules evaluate a key again, as `REMIND_OF_CHANGE` does."""

@@ -10,6 +10,8 @@ import apsw
 import pytest
 
 from bleepstore.domain.errors import S3Error
+from bleepstore.domain.object_lock import Lock
+from bleepstore.domain.quotas import Limits
 from bleepstore.domain.types import (
     Attributes,
     BlobRef,
@@ -28,6 +30,7 @@ from bleepstore.domain.types import (
 from bleepstore.domain.types.objects import ReplicationChange
 from bleepstore.metadata.sql.execution import PublishRequest, RemoveRequest, Request, UpdateRequest
 from bleepstore.metadata.sql.mutation import Outcome
+from bleepstore.metadata.sql.schema import ROOT_ID
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite.scenarios import BUCKET, OWNER, made_store, new_version, running_writer
 from tests.unit.metadata.sqlite.test_group_commit import as_one_group, keys_in
@@ -131,6 +134,8 @@ def replicate_anything(store: SqliteStore, seed: int) -> list[object]:
             new = NewVersion(*at, OWNER, chance.randrange(1, 999), 5, "e", content, attributes, is_replica=is_replica)
             if is_replica and chance.random() < 0.2:
                 new = new._replace(size_bytes=0, etag="", content=Content())  # a delete marker
+            elif step % 3 == 0:
+                new = new._replace(lock=Lock(legal_hold=True))
             written.append(at)
             answers.append(store.publish(new, None, f"op{step}"))
         except S3Error as error:
@@ -138,8 +143,46 @@ def replicate_anything(store: SqliteStore, seed: int) -> list[object]:
     return answers
 
 
+def overwrite_anything(store: SqliteStore, seed: int) -> list[object]:
+    """Have users with quotas add versions to a few keys, with locks, repeated requests and a clock that goes back."""
+    chance = random.Random(seed)
+    answers: list[object] = []
+    store.register_consumer("somebody")
+    buckets = ("expiring", "limited")
+    for name in buckets:
+        store.create_bucket(NewBucket(name, OWNER, "r", 1, versioning=Versioning.ENABLED), "op")
+    store.put_document("expiring", "lifecycle", "[]", "op")
+    store.put_document("limited", "quota", "[200,2]", "op")
+    store.limit_user("ann", Limits(100, 2))
+    sent: list[NewVersion] = []
+    for step in range(400):
+        bucket, key, at_ms = chance.choice(buckets), chance.choice("abc"), step + chance.choice([1, 1, 30])
+        version_id, op_id, body = f"{at_ms:016d}{step:x>16}", f"op{step}", chance.choice([b"", b"bytes"])
+        try:
+            match chance.randrange(10):
+                case 0:
+                    store.set_versioning(bucket, Versioning.ENABLED if step % 4 else Versioning.SUSPENDED, op_id)
+                case 1:
+                    answers.append(store.remove(Removal(bucket, key, None, version_id, OWNER, at_ms), None, op_id))
+                case 2 if sent:
+                    answers.append(store.publish(chance.choice(sent[-9:]), None, op_id))
+                case _:
+                    content = chance.choice([Content(BlobRef(f"blob{step}")), Content(is_inline=True, inline=body)])
+                    new = NewVersion(
+                        bucket, key, version_id, ROOT_ID, at_ms, len(body), "e", content,
+                        Attributes(replication=chance.choice(["", "PENDING a:P"])),
+                        lock=chance.choice([None, None, Lock("COMPLIANCE", at_ms + 20)]),
+                        writer=chance.choice([None, "ann", "bob"]),
+                    )  # fmt: skip
+                    sent.append(new)
+                    answers.append(store.publish(new, None, op_id))
+        except S3Error as error:
+            answers.append((error.code, error.message))
+    return answers
+
+
 @pytest.mark.ci
-@pytest.mark.parametrize("scenario", [do_anything, replicate_anything])
+@pytest.mark.parametrize("scenario", [do_anything, replicate_anything, overwrite_anything])
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(1, 8))])
 def test_simple_and_general_writes_produce_the_same_rows_and_results(
     tmp_path: Path, seed: int, scenario: Callable[[SqliteStore, int], list[object]]
@@ -185,6 +228,15 @@ def test_first_versions_and_their_replication_states_are_simple_writes(store: Sq
         assert isinstance(first, Published)
         assert isinstance(writer.submit(UpdateRequest(BUCKET, "k", first.version_id, change, "op")), Version)
         assert isinstance(writer.submit(PublishRequest(replica, None, "op")), Published)
+
+
+def test_further_versions_are_simple_writes_and_are_counted_within_one_group(store: SqliteStore) -> None:
+    store.set_versioning(BUCKET, Versioning.ENABLED, "op")
+    versions = [new_version("k", b"body")._replace(version_id=each, lock=Lock(legal_hold=True)) for each in "abc"]
+    with running_writer(store.path) as writer:
+        answers = as_one_group(store.path, writer, [PublishRequest(each, None, "op") for each in versions])
+    assert [type(answer) for answer in answers] == [Published] * 3
+    assert store.verify() == []
 
 
 def test_a_failing_simple_write_rolls_back_only_its_own_request(store: SqliteStore) -> None:
