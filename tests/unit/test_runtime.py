@@ -100,6 +100,41 @@ def in_gevent(body: str) -> str:
     return done.stdout.strip()
 
 
+def test_a_full_pool_runs_jobs_in_order_and_skips_those_of_killed_callers() -> None:
+    printed = in_gevent("""
+pool, done = runtime.Threads(1), []
+first = gevent.spawn(pool.offload, hold, ())
+waiting = [gevent.spawn(pool.offload, done.append, n) for n in range(4)]
+run_hub_until(begun.is_set)
+first.kill()
+waiting[1].kill()
+print(done)
+go_on.set()
+gevent.joinall(waiting)
+print(done, pool.begin(len, done)(), _thread._count())
+pool.close()
+run_hub_until(lambda: _thread._count() == 0)
+""")
+    assert printed.splitlines() == ["[]", "[0, 2, 3] 3 1"]
+
+
+def test_a_pool_reuses_its_thread_and_keeps_nothing_of_a_failed_job() -> None:
+    printed = in_gevent("""
+import gc, weakref
+gc.disable()
+for _ in range(3):
+    argument = set()
+    alive = weakref.ref(argument)
+    try:
+        runtime.offload(lambda each: each.pop(), argument)
+    except KeyError:
+        del argument
+    run_hub_until(lambda: alive() is None)
+print(_thread._count())
+""")
+    assert printed == "1"
+
+
 def test_the_hub_keeps_running_while_greenlets_wait_for_the_thread() -> None:
     printed = in_gevent("""
 def slow(tickets):

@@ -14,16 +14,16 @@ import _thread
 import select
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from typing import Any, TypeVar
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.runtime.gevent_hub import GeventHub
+from bleepstore.runtime.thread_pool import ThreadPool
 from bleepstore.runtime.work_queue import QueueThread, Ticket as Ticket
 
 T = TypeVar("T")
 R = TypeVar("R")
-
-Outcome = tuple[R | None, BaseException | None]
 
 DISK_THREADS = 16
 SCAN_THREADS = 4
@@ -52,7 +52,7 @@ class Threads:
     def __init__(self, threads_max: int, wait_max_s: float | None = None) -> None:
         self.threads_max = threads_max
         self._wait_max_s = wait_max_s
-        self._pool: Any = None  # created when it is first needed, in the hub's thread
+        self._pool: ThreadPool | None = None  # created when it is first needed, in the hub's thread
         self._free_threads: Any = None
 
     def offload(self, function: Callable[..., R], *args: Any) -> R:
@@ -65,18 +65,18 @@ class Threads:
         if _gevent is None or not _gevent.is_hub_thread():
             return function(*args)
         if self._pool is None:
-            self._pool = _gevent.ThreadPool(self.threads_max)
+            self._pool = ThreadPool(_gevent, self.threads_max)
             self._free_threads = _gevent.Semaphore(self.threads_max)
         if self._wait_max_s is None:
-            outcome: Outcome[R] = self._pool.apply(_attempt, (function, args))
-            return _unwrap(outcome)
+            result: R = self._pool.run(partial(function, *args))
+            return result
         if not self._free_threads.acquire(timeout=self._wait_max_s):
             raise SlowDown("A service that this request needs is slow to respond. Please reduce your request rate.")
         try:
-            outcome = self._pool.apply(_attempt, (function, args))
+            result = self._pool.run(partial(function, *args))
         finally:
             self._free_threads.release()
-        return _unwrap(outcome)
+        return result
 
     def begin(self, function: Callable[..., R], *args: Any) -> Callable[[], R] | None:
         """Start the function in a pool thread, without waiting for it to finish.
@@ -91,13 +91,12 @@ class Threads:
         """
         if _gevent is None or not _gevent.is_hub_thread() or self._pool is None or self._wait_max_s is not None:
             return None
-        begun = self._pool.spawn(_attempt, function, args)
-        return lambda: _unwrap(begun.get())
+        return partial(self._pool.wait, self._pool.begin(partial(function, *args)))
 
     def close(self) -> None:
         """End the pool's threads. Nothing may be running in them."""
         if self._pool is not None:
-            self._pool.kill()
+            self._pool.close()
             self._pool = None
 
 
@@ -346,25 +345,3 @@ def _taken_lock() -> Any:
     lock = _thread.allocate_lock()
     lock.acquire()
     return lock
-
-
-def _attempt(function: Callable[..., R], args: tuple[Any, ...]) -> Outcome[R]:
-    """Call a function and return (result, exception).
-
-    The exception is returned instead of raised, because gevent's thread pool would print its traceback.
-    """
-    try:
-        return function(*args), None
-    except BaseException as error:
-        return None, error
-
-
-def _unwrap(outcome: Outcome[R]) -> R:
-    result, error = outcome
-    if error is not None:
-        try:
-            raise error
-        finally:
-            # Break the reference cycle between the exception and its frames.
-            del error, outcome
-    return result  # type: ignore[return-value]

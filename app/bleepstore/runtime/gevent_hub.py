@@ -21,12 +21,11 @@ class GeventHub:
         import gevent
         from gevent.event import Event
         from gevent.lock import Semaphore
-        from gevent.threadpool import ThreadPool
 
         from bleepstore.runtime.greenlet_pool import GreenletPool
 
         self._api = gevent
-        self.ThreadPool, self.Semaphore = ThreadPool, Semaphore
+        self.Semaphore = Semaphore
         self.Timeout = gevent.Timeout
         self._event_class = Event
         self.hub = gevent.get_hub()
@@ -147,7 +146,8 @@ class GeventHub:
 
     def _wake(self) -> None:
         completed = self._completed
-        while completed:
+        # Tickets that complete meanwhile ring the bell again. They wait, so that the loop polls its sockets first.
+        for _ in range(len(completed)):
             for ticket in completed.popleft():
                 ticket.is_done = True
                 greenlet = ticket.greenlet
