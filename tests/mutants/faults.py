@@ -256,7 +256,7 @@ def headers_set_internal_metadata() -> None:
 
 def _end_quietly(is_chunked: bool) -> None:
     """Treat the end of the connection as the end of the body, as Gunicorn's own gevent workers do."""
-    receive, read_into, read = wire.BodyReader.receive, wire.BodyReader.read_into, wire.BodyReader.read
+    receive, read_into = wire.BodyReader.receive, wire.BodyReader.read_into
 
     def quiet(self: wire.BodyReader, max_bytes: int) -> bytes:
         try:
@@ -275,16 +275,7 @@ def _end_quietly(is_chunked: bool) -> None:
             self._failure, self._rest, self._chunks = None, 0, None
             return None
 
-    def quiet_read(self: wire.BodyReader, max_bytes: int) -> bytes:
-        try:
-            return read(self, max_bytes)
-        except IncompleteBody:
-            if self.is_chunked != is_chunked:
-                raise
-            self._failure, self._rest = None, 0
-            return b""
-
-    _put(wire.BodyReader, receive=quiet, read_into=quiet_into, read=quiet_read)
+    _put(wire.BodyReader, receive=quiet, read_into=quiet_into)
 
 
 def short_bodies_end_quietly() -> None:

@@ -150,8 +150,6 @@ class Sender:
         self._clock.now_s += self._pause_s
         return next(self._pieces, b"")
 
-    read = receive
-
     def wait(self) -> bool:
         return True
 

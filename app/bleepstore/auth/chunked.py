@@ -23,7 +23,7 @@ import enum
 import hashlib
 import hmac
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from bleepstore.auth.canonical import sign
 from bleepstore.domain.errors import IncompleteBody, MalformedTrailerError, SignatureDoesNotMatch
@@ -35,6 +35,8 @@ LINE_MAX_BYTES = 256  # a signed chunk header is 99 bytes long, and the longest 
 _EMPTY_SHA256 = hashlib.sha256().hexdigest()
 _SIZE = re.compile(rb"[0-9a-fA-F]{1,16}").fullmatch
 _TRAILER = re.compile(rb"([!#$%&'*+\-.^_`|~0-9A-Za-z]++):[ \t]*+([!-~](?:[ -~\t]*[!-~])?)[ \t]*").fullmatch
+# What follows the data of an unsigned body's only chunk. Its trailer line is shorter than LINE_MAX_BYTES.
+_USUAL_END = re.compile(rb"\r\n0\r\n([-0-9a-z]{1,64}):([!-~]{1,128})\r\n\r\n").fullmatch
 _SIGNATURE_TRAILER = "x-amz-trailer-signature"
 
 
@@ -123,7 +125,8 @@ class ChunkedDecoder:
         self._left = 0  # bytes of this chunk that have not arrived yet
         self._decoded = 0
         self._claimed = b""  # the current chunk's signature, as sent by the client
-        self._hash = hashlib.sha256()
+        if signer is not None:
+            self._hash = hashlib.sha256()
         self._trailers: dict[str, str] = {}
         self._skips_blank = False  # true after a trailer line that ended with a bare LF
 
@@ -137,18 +140,50 @@ class ChunkedDecoder:
         Raises: SignatureDoesNotMatch, MalformedTrailerError, IncompleteBody (broken framing, or a payload that is
         longer or shorter than declared). After an error the body cannot be used, and `finish` raises as well.
         """
+        return self._whole_body(received) or b"".join([received[begin:end] for begin, end in self._spans(received)])
+
+    def feed_in_place(self, received: memoryview) -> int:
+        """Like `feed`, but move the payload bytes to the start of `received`, and return their number."""
+        count = 0
+        for begin, end in self._spans(received):
+            if begin != count:
+                received[count : count + end - begin] = received[begin:end]
+            count += end - begin
+        return count
+
+    def finish(self) -> Mapping[str, str]:
+        """Return the trailers by lower-case name. Raises: IncompleteBody, unless the body is complete and verified."""
+        if self._state is not _State.END:
+            raise IncompleteBody
+        return self._trailers
+
+    def _whole_body(self, received: bytes) -> bytes | None:
+        """Decode a complete body of one unsigned chunk and one trailer, which is how SDKs send a small object.
+
+        For any other input, return None and change nothing.
+        """
+        size = self._decoded_length
+        if not size or self._decoded or self._partial_line or self._signer or self._state is not _State.SIZE:
+            return None
+        header = b"%x\r\n" % size
+        end = _USUAL_END(received, len(header) + size) if size < len(received) and received.startswith(header) else None
+        if end is None or self._expected_trailers != {name := end[1].decode()} or name == _SIGNATURE_TRAILER:
+            return None
+        self._trailers[name], self._state = end[2].decode(), _State.END
+        return received[len(header) : end.start()]
+
+    def _spans(self, received: bytes | memoryview) -> Iterator[tuple[int, int]]:
+        """Decode `received`, and yield where each run of payload bytes begins and ends."""
         state, self._state = self._state, _State.BROKEN
         if state is _State.BROKEN:
             raise IncompleteBody(_FRAMING)
-        payload = []
         pace = Yielder()  # let other requests run, because a body of tiny chunks needs many iterations
         at, end = 0, len(received)
         while at < end:
             if state is _State.DATA:
-                data = received[at : at + self._left]
-                at += len(data)
-                payload.append(data)
-                state = self._read_data(data)
+                begin, at = at, min(end, at + self._left)
+                state = self._read_data(memoryview(received)[begin:at])
+                yield begin, at
                 continue
             if state is _State.END:
                 raise IncompleteBody("The body has extra bytes after the last chunk.")
@@ -158,25 +193,18 @@ class ChunkedDecoder:
             state = self._read_line(state, line)
             pace.pause()
         self._state = state
-        return payload[0] if len(payload) == 1 else b"".join(payload)
 
-    def finish(self) -> Mapping[str, str]:
-        """Return the trailers by lower-case name. Raises: IncompleteBody, unless the body is complete and verified."""
-        if self._state is not _State.END:
-            raise IncompleteBody
-        return self._trailers
-
-    def _line(self, received: bytes, at: int) -> tuple[bytes | None, int]:
+    def _line(self, received: bytes | memoryview, at: int) -> tuple[bytes | None, int]:
         """Return the next line, including its LF, and the position after it. Raises: IncompleteBody (line too long).
 
         If `received` ends in the middle of the line, buffer the partial line and return (None, len(received)).
         """
-        line_feed = received.find(b"\n", at, at + LINE_MAX_BYTES)
-        after = line_feed + 1 if line_feed >= 0 else min(len(received), at + LINE_MAX_BYTES)
-        line = self._partial_line + received[at:after]
-        if len(line) > LINE_MAX_BYTES or (line_feed < 0 and after < len(received)):
+        text, line_feed, _ = bytes(received[at : at + LINE_MAX_BYTES]).partition(b"\n")
+        after = at + len(text) + len(line_feed)
+        line = self._partial_line + text + line_feed
+        if len(line) > LINE_MAX_BYTES or (not line_feed and after < len(received)):
             raise IncompleteBody("A line of the chunked body is too long.")
-        if line_feed < 0:
+        if not line_feed:
             self._partial_line = line
             return None, after
         self._partial_line = b""
@@ -220,7 +248,7 @@ class ChunkedDecoder:
         self._verify(_EMPTY_SHA256)
         return _State.TRAILER
 
-    def _read_data(self, data: bytes) -> _State:
+    def _read_data(self, data: memoryview) -> _State:
         """Count and hash part of a chunk's data. Verify the chunk's signature once the chunk is complete."""
         self._left -= len(data)
         if self._signer is not None:

@@ -76,7 +76,7 @@ class Digests:
             self._updates.append(digest.update)
 
     def update(self, chunk: Chunk) -> None:
-        self.update_md5(chunk)
+        self._md5.update(chunk)
         self.update_others(chunk)
 
     def update_md5(self, chunk: Chunk) -> None:
@@ -131,7 +131,7 @@ def is_checksum(algorithm: str, value: str) -> bool:
     A composite checksum, which ends in "-N", is not accepted.
     """
     try:
-        return len(base64.b64decode(value, validate=True)) == DIGEST_BYTES[algorithm]
+        return len(binascii.a2b_base64(value, strict_mode=True)) == DIGEST_BYTES[algorithm]
     except (binascii.Error, ValueError):
         return False
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
+from contextlib import suppress
+from copy import deepcopy
 from itertools import pairwise
 
 import pytest
@@ -67,8 +69,21 @@ PLAIN = b"".join(CHUNKS)
 
 
 def decode(decoder: ChunkedDecoder, pieces: Sequence[bytes]) -> tuple[bytes, dict[str, str]]:
-    plain = b"".join([decoder.feed(piece) for piece in pieces])
-    return plain, dict(decoder.finish())
+    """Decode a body, and check that decoding it in place gives the same result or the same error."""
+    twin = deepcopy(decoder, {id(each): each.copy() for each in vars(decoder).values() if hasattr(each, "hexdigest")})
+    try:
+        found = b"".join([decoder.feed(piece) for piece in pieces]), dict(decoder.finish())
+    except S3Error as error:
+        with pytest.raises(type(error)):
+            decode_in_place(twin, pieces)
+        raise
+    assert decode_in_place(twin, pieces) == found
+    return found
+
+
+def decode_in_place(decoder: ChunkedDecoder, pieces: Sequence[bytes]) -> tuple[bytes, dict[str, str]]:
+    rooms = [memoryview(bytearray(piece)) for piece in pieces]
+    return b"".join([room[: decoder.feed_in_place(room)] for room in rooms]), dict(decoder.finish())
 
 
 def cut(encoded: bytes, points: Sequence[int]) -> list[bytes]:
@@ -82,6 +97,20 @@ def test_a_whole_body_is_decoded(mode: str) -> None:
     for length in (None, len(PLAIN)):
         assert decode(decoder(mode, length), [body(mode, CHUNKS)]) == (PLAIN, trailers)
     assert decode(decoder(mode, 0), [body(mode, ())]) == (b"", trailers)
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_the_shortcut_for_a_single_chunk_agrees_with_the_general_decoder(mode: str) -> None:
+    whole = body("unsigned-trailer", [b"data"])
+    changed = [
+        [whole[:at] + new + whole[at + dropped :]]
+        for at in range(len(whole) + 1)
+        for new in (b"", b"0", b"X", b" ", b"\n")
+        for dropped in (0, 1)
+    ]
+    for pieces in (*changed, [whole, whole], [b"1", whole], [b"1\r\nx\r\n", whole]):
+        with suppress(S3Error):
+            decode(decoder(mode, 4), pieces)
 
 
 @pytest.mark.parametrize("mode", MODES)

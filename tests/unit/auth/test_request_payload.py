@@ -59,9 +59,6 @@ class BytesWire:
     def wait(self) -> bool:
         return not self.is_consumed
 
-    def read(self, max_bytes: int) -> bytes:
-        return self.receive(max_bytes)
-
     def read_into(self, room: memoryview) -> int | None:
         piece = self.receive(len(room))
         room[: len(piece)] = piece

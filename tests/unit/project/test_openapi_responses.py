@@ -66,9 +66,6 @@ class Body:
     def wait(self) -> bool:
         return not self.is_consumed
 
-    def read(self, max_bytes: int) -> bytes:
-        return self.receive(max_bytes)
-
     def read_into(self, room: memoryview) -> int | None:
         received = self.receive(len(room))
         room[: len(received)] = received

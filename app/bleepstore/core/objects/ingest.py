@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from bleepstore.core.encryption.cipher import SealedStorage
 
 HELPER_MIN_BYTES = 8 << 20  # for bodies of this size or more, a helper thread computes the MD5
+HASHED_MIN_BYTES = 1 << 18  # collected before hashing, if they have arrived: each digest's update hands over the GIL
 YIELD_AFTER_BYTES = 8 << 20  # a thread reads this much from one client, and is then free to serve another
 
 
@@ -71,9 +72,7 @@ def receive_body(
     expected = payload.expected
     stored_algorithm = algorithm or expected.checksum_algorithm or DEFAULT_ALGORITHM
     sent = expected.checksum_algorithm
-    digests = Digests(
-        (stored_algorithm,) if sent is None else (stored_algorithm, sent), sha256=expected.payload_sha256 is not None
-    )
+    digests = Digests({stored_algorithm, sent or stored_algorithm}, expected.payload_sha256 is not None)
 
     chunks: list[bytes] = []
     may_be_small = inline_max_bytes > 0 and (declared is None or declared <= inline_max_bytes)
@@ -240,10 +239,11 @@ class _BlobReceiver:
     ) -> None:
         payload, digests = self._payload, self._digests
         until_bytes = digests.size_bytes + YIELD_AFTER_BYTES
-        while digests.size_bytes < until_bytes:
+        has_more = True
+        while has_more and digests.size_bytes < until_bytes:
             room = writer.room()
-            count = payload.read_into(room)
-            if count is None:
+            count, has_more = _collect(payload, room)
+            if not count:
                 return
             chunk = room[:count]
             if helper is not None:
@@ -260,8 +260,19 @@ class _BlobReceiver:
             self._writer.discard()
 
 
+def _collect(payload: Payload, room: memoryview) -> tuple[int, bool]:
+    """Read about HASHED_MIN_BYTES or more into `room`. Return the count, and False if the input has run dry."""
+    count, least = 0, min(len(room), HASHED_MIN_BYTES)
+    while count < least:
+        more = payload.read_into(room[count:])
+        if more is None:
+            return count, False
+        count += more
+    return count, True
+
+
 def _received_body(
     digests: Digests, content: Content, algorithm: str, sent: Checksum | None, seal: Seal | None
 ) -> ReceivedBody:
-    checksum = Checksum(algorithm, digests.checksum(algorithm))
+    checksum = sent if sent and sent.algorithm == algorithm else Checksum(algorithm, digests.checksum(algorithm))
     return ReceivedBody(digests.size_bytes, digests.md5_hex(), content, checksum, sent, seal)

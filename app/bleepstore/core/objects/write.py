@@ -72,10 +72,10 @@ def put_object(
 
     Raises: any error of `ingest.receive_body` or `MetadataStore.publish`.
     """
-    limits = store.limits
-    if payload.size_bytes is not None and payload.size_bytes >= QUOTA_PRECHECK_MIN_BYTES:
+    limits, size_bytes = store.limits, payload.size_bytes
+    if size_bytes is not None and size_bytes >= QUOTA_PRECHECK_MIN_BYTES:
         bucket = bucket or store.metadata.bucket(new.bucket)
-        require_room(store, bucket, new.key, counted(new.writer, new.owner_id), payload.size_bytes)
+        require_room(store, bucket, new.key, counted(new.writer, new.owner_id), size_bytes)
     received = ingest.receive_body(
         store,
         store.storage_for(new.bucket, new.attributes.storage_class),
@@ -118,23 +118,11 @@ def publish(
     blob is deleted immediately if the commit is rejected.
     """
     now_ms = store.now_ms()
+    lock = lock_for_new_object(new.lock, new.object_lock, now_ms)
     version = NewVersion(
-        bucket=new.bucket,
-        key=new.key,
-        version_id=store.new_object_id(),
-        owner_id=new.owner_id,
-        created_ms=now_ms,
-        size_bytes=size_bytes,
-        etag=etag,
-        content=content,
-        attributes=new.attributes,
-        tags=new.tags,
-        acl=new.acl,
-        checksum=checksum,
-        lock=lock_for_new_object(new.lock, new.object_lock, now_ms),
-        encryption=encryption,
-        writer=new.writer,
-    )
+        new.bucket, new.key, store.new_object_id(), new.owner_id, now_ms, size_bytes, etag, content, new.attributes,
+        new.tags, new.acl, checksum, lock=lock, encryption=encryption, writer=new.writer,
+    )  # fmt: skip
     try:
         bucket = bucket_of(store, new.bucket)
         state = replication_state(bucket, new.key, new.tags, encryption)

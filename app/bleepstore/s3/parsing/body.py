@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import binascii
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Protocol
 
 from bleepstore import runtime
@@ -33,13 +34,14 @@ TRAILER = "x-amz-trailer"
 LENGTH_DIGITS_MAX = 18
 HASHED_IN_PLACE_BYTES = 65_536
 _CHUNK_MAX_BYTES = 1 << 20
-# The maximum bytes decoded in one step. It is small enough that they are still in the CPU cache when they are copied.
+# The maximum bytes decoded in one step. It is small enough that they are still in the CPU cache when they are moved.
 DECODED_MAX_BYTES = 1 << 18
+CHECKSUM_FORMS_MAX = 32  # cached combinations of the headers that declare a checksum's algorithm
 
 _CHECKSUM_PREFIX = "x-amz-checksum-"
 _CHECKSUM_HEADERS = (_CHECKSUM_PREFIX, ANNOUNCED_ALGORITHM, TRAILER)
-# Suffixes of x-amz-checksum-* headers that carry an option rather than a checksum.
-_CHECKSUM_OPTIONS = frozenset({"algorithm", "mode", "type"})
+# The x-amz-checksum-* headers that carry an option rather than a checksum.
+_CHECKSUM_OPTIONS = frozenset(_CHECKSUM_PREFIX + option for option in ("algorithm", "mode", "type"))
 
 
 class Wire(Protocol):
@@ -69,9 +71,6 @@ class Wire(Protocol):
         Raises: the errors of `receive`.
         """
 
-    def read(self, max_bytes: int) -> bytes:
-        """Like `read_into`, but return the bytes, or b"" if none have arrived."""
-
     @property
     def is_consumed(self) -> bool:
         """Whether the whole body has been received."""
@@ -99,7 +98,9 @@ class RequestPayload:
         "_is_ended",
         "_mode",
         "_seed",
+        "_size_bytes",
         "_wire",
+        "is_absent",
         "received_bytes",
     )
 
@@ -113,11 +114,8 @@ class RequestPayload:
         self._decoded = 0
         self._is_ended = False
         self.received_bytes = 0  # includes the framing of aws-chunked
-
-    @property
-    def is_absent(self) -> bool:
-        """Whether the request has neither Content-Length nor chunked encoding. False for "Content-Length: 0"."""
-        return self._wire.length is None and not self._wire.is_chunked
+        self._size_bytes = None if self._mode.is_streaming else wire.length
+        self.is_absent = wire.length is None and not wire.is_chunked  # false for "Content-Length: 0"
 
     @property
     def size_bytes(self) -> int | None:
@@ -125,8 +123,8 @@ class RequestPayload:
 
         Raises: MissingContentLength, InvalidArgument (the decoded length is not a number).
         """
-        if not self._mode.is_streaming:
-            return self._wire.length
+        if self._size_bytes is not None or not self._mode.is_streaming:
+            return self._size_bytes
         text = self._headers.get(DECODED_LENGTH)
         if text is None:
             # pyarrow and the C++ SDK declare no length. The chunked transfer coding marks the end of the body instead.
@@ -135,7 +133,8 @@ class RequestPayload:
             raise MissingContentLength
         if not (text.isascii() and text.isdigit()) or len(text) > LENGTH_DIGITS_MAX:
             raise InvalidArgument.about(DECODED_LENGTH, text[:128], f"{DECODED_LENGTH} must be a number of bytes.")
-        return int(text)
+        self._size_bytes = int(text)
+        return self._size_bytes
 
     @property
     def expected(self) -> Expected:
@@ -144,7 +143,8 @@ class RequestPayload:
         Raises: InvalidDigest, InvalidRequest for checksums that are invalid or contradict each other.
         """
         if self._expected is None:
-            self._expected = Expected(*self.expected_of_message[:2], *_read_checksum(self._headers, self._mode))
+            headers, mode = self._headers, self._mode
+            self._expected = Expected(_content_md5(headers), mode.sha256, *_read_checksum(headers, mode))
         return self._expected
 
     @property
@@ -224,18 +224,18 @@ class RequestPayload:
         return self._chunks().finish() if self._mode.is_streaming else {}
 
     def _decode_into(self, room: memoryview) -> int | None:
-        received = self._wire.read(min(len(room), DECODED_MAX_BYTES))
+        received = self._wire.read_into(room[:DECODED_MAX_BYTES])
         if not received:
             return None
-        self.received_bytes += len(received)
-        chunk = self.decode(received)
-        room[: len(chunk)] = chunk  # it fits, because decoding only removes bytes
-        return len(chunk)
+        self.received_bytes += received
+        count = self._chunks().feed_in_place(room[:received])
+        self._decoded += count
+        return count
 
     def _chunks(self) -> ChunkedDecoder:
         if self._decoder is None:
             mode = self._mode
-            expected_trailers = frozenset(_trailer_names(self._headers)) if mode.has_trailer else frozenset()
+            expected_trailers = frozenset(_trailer_names(self._headers.get(TRAILER)) if mode.has_trailer else ())
             if (self._seed is not None) != mode.has_signatures:
                 # Without a seed signature, chunk signatures cannot be verified and any bytes would be accepted.
                 raise InternalError
@@ -320,23 +320,30 @@ def _read_checksum(headers: Headers, mode: PayloadMode) -> tuple[str | None, str
     """Return (algorithm, value) for the declared checksum. The value is None if it will arrive in a trailer."""
     if not headers.beginning_with(_CHECKSUM_HEADERS):
         return None, None
-    given = [
-        (_algorithm(_CHECKSUM_PREFIX + name), value)
-        for name, value in headers.with_prefix(_CHECKSUM_PREFIX)
-        if name not in _CHECKSUM_OPTIONS
-    ]
-    trailers = [_algorithm(name) for name in _trailer_names(headers)]
-    if trailers and not mode.has_trailer:
+    names = headers.beginning_with(_CHECKSUM_PREFIX)
+    algorithm = _declared_algorithm(names, headers.get(TRAILER), headers.get(ANNOUNCED_ALGORITHM), mode.has_trailer)
+    if algorithm is None or not names:
+        return algorithm, None
+    value = next((headers.values[name] for name in names if name not in _CHECKSUM_OPTIONS), None)
+    if value is not None and not is_checksum(algorithm, value):
+        raise InvalidRequest(f"Value for {header_name(algorithm)} header is invalid.")
+    return algorithm, value
+
+
+@lru_cache(CHECKSUM_FORMS_MAX)
+def _declared_algorithm(
+    names: tuple[str, ...], trailer: str | None, announced: str | None, has_trailer: bool
+) -> str | None:
+    """Return the algorithm that the x-amz-checksum-* headers `names` or the trailer use. Raises: InvalidRequest."""
+    given = [_algorithm(name) for name in names if name not in _CHECKSUM_OPTIONS]
+    trailers = [_algorithm(name) for name in _trailer_names(trailer)]
+    if trailers and not has_trailer:
         raise InvalidRequest(f"{TRAILER} needs an x-amz-content-sha256 that announces a trailer.")
-    algorithms = [algorithm for algorithm, _ in given] + trailers
+    algorithms = given + trailers
     if len(algorithms) > 1:
         raise InvalidRequest("Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
-    _check_announced(headers.get(ANNOUNCED_ALGORITHM), algorithms)
-    for algorithm, value in given:
-        if not is_checksum(algorithm, value):
-            raise InvalidRequest(f"Value for {header_name(algorithm)} header is invalid.")
-        return algorithm, value
-    return (trailers[0] if trailers else None), None
+    _check_announced(announced, algorithms)
+    return algorithms[0] if algorithms else None
 
 
 def _check_announced(announced: str | None, algorithms: list[str]) -> None:
@@ -353,8 +360,8 @@ def _check_announced(announced: str | None, algorithms: list[str]) -> None:
         raise InvalidRequest(f"Value for {ANNOUNCED_ALGORITHM} header is invalid.")
 
 
-def _trailer_names(headers: Headers) -> list[str]:
-    return [name for part in (headers.get(TRAILER) or "").split(",") if (name := part.strip(" \t").lower())]
+def _trailer_names(header: str | None) -> list[str]:
+    return [name for part in (header or "").split(",") if (name := part.strip(" \t").lower())]
 
 
 def _algorithm(name: str) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Sequence
+from functools import lru_cache
 from itertools import chain, repeat
 from typing import Protocol
 
@@ -34,6 +35,7 @@ RDMA_TOKEN = "x-amz-rdma-token"
 MINIO_HEADERS = ("x-minio-", RDMA_TOKEN)  # the prefixes of the headers that s3/minio_headers.py checks
 USER_METADATA_MAX_BYTES = 2048  # names and values together
 WEBSITE_REDIRECT_MAX = 2048
+USUAL_ATTRIBUTES_MAX = 32  # cached pairs of Content-Type and Content-Encoding
 DEFAULT_CONTENT_TYPE = "binary/octet-stream"
 DEFAULT_STORAGE_CLASS = "STANDARD"
 # The storage classes that S3 accepts for general purpose buckets. Classes that AWS offers only for other bucket types
@@ -68,6 +70,7 @@ ATTRIBUTE_HEADERS = (
     "x-amz-storage-class",
     "x-amz-website-redirect-location",
 )
+_USUAL_HEADERS = frozenset({"content-type", "content-encoding"})
 RESPONSE_OVERRIDES = {
     "response-cache-control": "Cache-Control",
     "response-content-disposition": "Content-Disposition",
@@ -85,12 +88,10 @@ def read_attributes(headers: Headers, own_classes: Collection[str] = ()) -> Attr
     `own_classes` lists the storage classes that this server accepts in addition to the standard S3 ones.
     Raises: InvalidArgument (a value is not valid in a response header), MetadataTooLarge, InvalidStorageClass.
     """
-    if not headers.beginning_with(ATTRIBUTE_HEADERS):
-        return _DEFAULT_ATTRIBUTES
-    stored = [("Content-Type", _sendable(headers, "content-type") or DEFAULT_CONTENT_TYPE)]
-    encoding = _without_framing(_sendable(headers, "content-encoding"))
-    if encoding:
-        stored.append(("Content-Encoding", encoding))
+    usual = _usual_attributes(headers.get("content-type", ""), headers.get("content-encoding", ""))
+    if _USUAL_HEADERS.issuperset(headers.beginning_with(ATTRIBUTE_HEADERS)):
+        return usual
+    stored = list(usual.headers)
     for lower, name in _STORED:
         value = _sendable(headers, lower)
         if value:
@@ -101,12 +102,19 @@ def read_attributes(headers: Headers, own_classes: Collection[str] = ()) -> Attr
     return Attributes(tuple(stored), _user_metadata(headers), storage_class, _website_redirect(headers))
 
 
-_DEFAULT_ATTRIBUTES = Attributes((("Content-Type", DEFAULT_CONTENT_TYPE),))
+@lru_cache(USUAL_ATTRIBUTES_MAX)
+def _usual_attributes(content_type: str, encoding: str) -> Attributes:
+    _require_sendable("content-type", content_type)
+    _require_sendable("content-encoding", encoding)
+    stored = [("Content-Type", content_type or DEFAULT_CONTENT_TYPE)]
+    if encoding := _without_framing(encoding):
+        stored.append(("Content-Encoding", encoding))
+    return Attributes(tuple(stored))
 
 
-def _without_framing(encoding: str | None) -> str | None:
+def _without_framing(encoding: str) -> str:
     """Return Content-Encoding without aws-chunked, which describes the transfer and not the object."""
-    if encoding is None or "aws-chunked" not in encoding.lower():
+    if "aws-chunked" not in encoding.lower():
         return encoding
     tokens = (token.strip() for token in encoding.split(","))
     return ",".join(token for token in tokens if token.lower() != "aws-chunked")
@@ -184,6 +192,8 @@ def checksum_algorithm(headers: Headers) -> str | None:
 
     Raises: InvalidRequest.
     """
+    if not headers.beginning_with("x-amz-checksum-"):
+        return None
     for name, _ in headers.with_prefix("x-amz-checksum-"):
         if name not in _CHECKSUM_OPTIONS and not is_supported(name.upper()):
             raise InvalidRequest(f"The header x-amz-checksum-{name} names no checksum algorithm.")

@@ -80,8 +80,6 @@ class ReceivedBody:
         received, self._rest = self._rest[:max_bytes], self._rest[max_bytes:]
         return bytes(received)
 
-    read = receive
-
     def wait(self) -> bool:
         return not self.is_consumed
 

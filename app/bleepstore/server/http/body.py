@@ -6,10 +6,9 @@ If the client expects 100 Continue, that response is not sent until the applicat
 from __future__ import annotations
 
 import io
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from copy import copy
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from bleepstore.domain.errors import IncompleteBody, RequestTimeout, S3Error
 from bleepstore.server.http.chunks import BodySource, ChunkedDecoder
@@ -21,6 +20,8 @@ from bleepstore.server.http.transport import Transport
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
+
+T = TypeVar("T")
 
 LOW_WATER_BYTES = 1 << 18  # the hub waits for this many bytes, or the rest of the body, before a thread reads
 FAST_BYTES = 1 << 16  # after reading this many more bytes, a thread that finds no input may wait BRIEF_WAIT_MS once
@@ -74,16 +75,18 @@ class BodyReader:
                 received = self._transport.take(wanted)
                 self._rest -= len(received)
                 return received
-        with self._translating_errors():
-            if self.awaits_continue:
-                self._send_continue()
-            if self.is_consumed:
-                return b""
-            if self._chunks:
-                return self._chunks.receive(max_bytes)
-            received = self._source.receive(min(max_bytes, self._rest))
-            self._rest -= len(received)
-            return received
+        return self._translating_errors(self._receive, max_bytes)
+
+    def _receive(self, max_bytes: int) -> bytes:
+        if self.awaits_continue:
+            self._send_continue()
+        if self.is_consumed:
+            return b""
+        if self._chunks:
+            return self._chunks.receive(max_bytes)
+        received = self._source.receive(min(max_bytes, self._rest))
+        self._rest -= len(received)
+        return received
 
     # Threads receive, hash and write a large body, while the gevent hub only waits for input.
 
@@ -92,14 +95,16 @@ class BodyReader:
 
         Raises the same errors as `receive()`.
         """
-        with self._translating_errors():
-            if self.awaits_continue:
-                self._send_continue()
-            self._transport.is_fragmented = False
-            rest = self._chunks.advance(self._source.fill) if self._chunks else self._rest
-            if rest:
-                self._source.wait(min(rest, LOW_WATER_BYTES))
-            return rest > 0
+        return self._translating_errors(self._wait)
+
+    def _wait(self) -> bool:
+        if self.awaits_continue:
+            self._send_continue()
+        self._transport.is_fragmented = False
+        rest = self._chunks.advance(self._source.fill) if self._chunks else self._rest
+        if rest:
+            self._source.wait(min(rest, LOW_WATER_BYTES))
+        return rest > 0
 
     def read_into(self, room: memoryview) -> int | None:
         """Copy the available bytes of the body into the buffer `room`, waiting at most BRIEF_WAIT_MS.
@@ -111,17 +116,14 @@ class BodyReader:
         """
         if self.is_consumed or self._transport.is_fragmented:
             return None
-        with self._translating_errors():
+        return self._translating_errors(self._read_into, room)
+
+    def _read_into(self, room: memoryview) -> int | None:
+        count = self._take_into(room)
+        if not count and not self.is_consumed and self._wait_briefly():
             count = self._take_into(room)
-            if not count and not self.is_consumed and self._wait_briefly():
-                count = self._take_into(room)
         self._fast_bytes += count
         return count or None
-
-    def read(self, max_bytes: int) -> bytes:
-        """Like `read_into`, but return the available bytes instead of copying them. Return b"" if there are none."""
-        room = memoryview(bytearray(max_bytes))
-        return bytes(room[: self.read_into(room) or 0])
 
     def _take_into(self, room: memoryview) -> int:
         if self._chunks:
@@ -143,9 +145,8 @@ class BodyReader:
         self._transport.set_low_water(min(rest, LOW_WATER_BYTES) or 1)
         return self._transport.poll_input(BRIEF_WAIT_MS)
 
-    @contextmanager
-    def _translating_errors(self) -> Iterator[None]:
-        """Convert network errors to S3 errors. After one error, every later use of this context raises it again.
+    def _translating_errors(self, read: Callable[..., T], *args: object) -> T:
+        """Call `read`, and convert network errors to S3 errors. After one error, every later call raises it again.
 
         The reader stores a copy of the error, because the original's traceback refers to the reader and to the buffer
         being filled. That reference cycle would keep both alive until the next garbage collection.
@@ -153,7 +154,7 @@ class BodyReader:
         if self._failure is not None:
             raise copy(self._failure)
         try:
-            yield
+            return read(*args)
         except TooSlow as error:
             self._failure = RequestTimeout()
             raise RequestTimeout from error
@@ -212,9 +213,6 @@ class NoBody:
 
     def read_into(self, room: memoryview) -> int | None:
         return None
-
-    def read(self, max_bytes: int) -> bytes:
-        return b""
 
     def can_be_finished(self, rest_max_bytes: int) -> bool:
         return True

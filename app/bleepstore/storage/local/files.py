@@ -67,14 +67,13 @@ def files(directory: str) -> Iterator[tuple[str, int, int]]:
 
 
 def set_direct(fd: int, *, is_direct: bool) -> None:
-    """Turn direct I/O, which bypasses the page cache, on or off for an open file.
+    """Turn direct I/O, which bypasses the page cache, on or off for an open file that has no other status flag.
 
     Raises: OSError if the file system does not support direct I/O.
     """
     # Passing O_DIRECT to `open()` would be simpler, but on a file system that rejects the flag, `open()` creates the
     # file and then fails.
-    flags = fcntl.fcntl(fd, fcntl.F_GETFL)
-    fcntl.fcntl(fd, fcntl.F_SETFL, flags | syscalls.O_DIRECT if is_direct else flags & ~syscalls.O_DIRECT)
+    fcntl.fcntl(fd, fcntl.F_SETFL, syscalls.O_DIRECT if is_direct else 0)
 
 
 def try_write(path: str, fd: int) -> None:

@@ -23,18 +23,18 @@ def new_object(request: S3Request, source_key: bytes | None = None) -> NewObject
     `read_attributes`, `acl_from_headers`, `tags_in_header`, `requested_lock` and `data_key_for`.
     """
     owner_id, acl = _owner_and_acl(request)
-    writer = request.principal.writer_id
+    bucket, writer = request.bucket, request.principal.writer_id
     new = NewObject(
-        bucket=request.bucket.name,
-        key=request.key,
-        owner_id=owner_id,
-        attributes=read_attributes(request.headers, request.store.own_classes),
-        tags=tags_in_header(request),
-        acl=acl,
-        lock=requested_lock(request),
-        object_lock=object_lock.configuration(request.bucket),
-        data_key=data_key_for(request, source_key),
-        writer=None if writer == owner_id else writer,
+        bucket.name,
+        request.key,
+        owner_id,
+        read_attributes(request.headers, request.store.own_classes),
+        tags_in_header(request),
+        acl,
+        requested_lock(request),
+        object_lock.configuration(bucket),
+        data_key_for(request, source_key),
+        None if writer == owner_id else writer,
     )
     return new if new.data_key is None else with_bucket_key(request, new)
 
@@ -50,6 +50,8 @@ def _owner_and_acl(request: S3Request) -> tuple[str, Acl | None]:
     If the writer is anonymous, the object belongs to the bucket owner, because nobody else could manage it.
     """
     bucket, headers = request.bucket, request.headers
+    if request.principal.id == bucket.owner_id and not headers.beginning_with(("x-amz-acl", "x-amz-grant-")):
+        return bucket.owner_id, None
     canned = headers.get("x-amz-acl")
     if access.is_enforced(bucket):
         # When the writer is in the bucket's own account, "private" is equivalent to "bucket-owner-full-control".
