@@ -26,7 +26,7 @@ from tests.server.test_large_bodies import (
 from tests.server.test_responses import LARGE_ANSWERS, large_answer, read_slowly, stop_reading
 from tests.server.wire import get
 
-shared_app, app_server = apps.shared_app, apps.app_server
+shared_app, app_server, app_certificate = apps.shared_app, apps.app_server, apps.app_certificate
 
 SHORT_LIMITS = {
     "head_timeout_ms": 700, "idle_timeout_ms": 1_500, "body_stall_ms": 700, "body_window_ms": 1_000,

@@ -76,11 +76,11 @@ def take(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterab
     The response lists the size of each read in `pieces`.
     """
     wire, enough = environ["bleepstore.body"], int(query.get("enough", 1 << 60))
-    room, digest, threads = memoryview(bytearray(int(query.get("room", 1 << 20)))), hashlib.sha256(), set()
+    room, digest, threads = memoryview(bytearray(int(query.get("room", 1 << 20)))), hashlib.sha256(), []
     pieces: list[int] = []
 
     def pump() -> None:
-        threads.add(threading.get_ident())
+        threads.append(threading.get_ident())
         while sum(pieces) < enough and (count := wire.read_into(room)) is not None:
             digest.update(room[:count])
             pieces.append(count)
@@ -89,6 +89,7 @@ def take(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterab
         runtime.offload(pump)
     return answer(start, {
         "pieces": pieces, "sha256": digest.hexdigest(), "on_the_hub": threading.get_ident() in threads,
+        "jobs": len(threads),
     })  # fmt: skip
 
 

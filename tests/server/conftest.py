@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import os
 import signal
+import ssl
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
@@ -18,6 +19,7 @@ from typing import Any
 import pytest
 
 from tests.server.application import READY
+from tests.server.certificates import self_signed
 from tests.server.wire import Wire, get
 from tests.support.servers import RunningServer
 from tests.support.waiting import NEVER_S, PATIENCE_S, wait_until
@@ -77,8 +79,9 @@ class AppServer(RunningServer):
     def get(self, path: str, *headers: str, **options: Any) -> Any:
         return self.ask(get(path, *headers, **options), options.get("method", "GET"))
 
-    def wire(self) -> Wire:
-        return Wire(self.port)
+    def wire(self, receive_buffer: int = 0) -> Wire:
+        tls = ssl.create_default_context(cafile=self.certificate) if self.certificate else None
+        return Wire(self.port, tls, receive_buffer)
 
     def catch_up(self) -> None:
         """Wait until the only worker has seen everything sent so far. Two responses take two event loop iterations."""
@@ -174,9 +177,14 @@ def shared_app(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StartApp]:
 
 
 @pytest.fixture(scope="session")
-def app_server(shared_app: StartApp) -> AppServer:
-    """The shared server with one worker."""
-    return shared_app()
+def app_certificate(tmp_path_factory: pytest.TempPathFactory) -> str:
+    return str(self_signed(tmp_path_factory.mktemp("tls")))
+
+
+@pytest.fixture(params=["plain", pytest.param("tls", marks=pytest.mark.ci)])
+def app_server(request: pytest.FixtureRequest, shared_app: StartApp, app_certificate: str) -> AppServer:
+    """A shared server with one worker, without TLS and with it."""
+    return shared_app(certificate=app_certificate) if request.param == "tls" else shared_app()
 
 
 @pytest.fixture

@@ -9,6 +9,7 @@ import contextlib
 import hashlib
 import random
 import socket
+import ssl
 import struct
 
 import pytest
@@ -80,7 +81,7 @@ def test_an_application_may_read_wsgi_input(app_server: AppServer) -> None:
 def test_100_continue_is_sent_once_on_the_first_read(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         wire.send(get("/x", "Expect: 100-Continue", "Content-Length: 5", method="PUT"))
-        assert wire.sock.recv(len(CONTINUE), socket.MSG_WAITALL) == CONTINUE
+        assert wire.sock.recv(len(CONTINUE)) == CONTINUE
         wire.send(b"hello")
         assert sum(wire.answer().json["pieces"]) == 5
         wire.send(get("/again"))
@@ -154,7 +155,7 @@ def test_a_large_unread_body_is_not_drained(app_server: AppServer) -> None:
         answer = wire.answer()
         assert (answer.status, answer.header("connection")) == (403, "close")
         sent = 0
-        with contextlib.suppress(ConnectionResetError, BrokenPipeError):
+        with contextlib.suppress(ConnectionResetError, BrokenPipeError, ssl.SSLEOFError):
             while sent < 1 << 30:
                 sent += wire.sock.send(bytes(1 << 16))
         assert sent < 32 << 20
@@ -197,7 +198,7 @@ def cut_anywhere(server: AppServer, framing: str, timed: Timed = UNTIMED) -> Non
     for cut in range(request.index(b"\r\n\r\n") + 4, len(request)):
         with server.wire() as wire, timed:
             wire.send(request[:cut])
-            wire.sock.shutdown(socket.SHUT_WR)
+            wire.half_close()
             answer = wire.answer()
             assert (answer.status, answer.code) == (400, "IncompleteBody")
 

@@ -53,16 +53,10 @@ def scenes() -> Scenes:
     return Scenes()
 
 
-@pytest.fixture(scope="module")
-def ways(tmp_path_factory: pytest.TempPathFactory, scenes: Scenes) -> Iterator[Ways]:
-    with both_ways(tmp_path_factory.mktemp("ways"), scenes, *FLAGS) as both:
-        yield both
-
-
-@pytest.fixture(scope="module")
-def secure_ways(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ways]:
-    home = tmp_path_factory.mktemp("secure-ways")
-    with both_ways(home, seed, *FLAGS, certificate=self_signed(home)) as both:
+@pytest.fixture(scope="module", params=["plain", pytest.param("tls", marks=pytest.mark.full)])
+def ways(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, scenes: Scenes) -> Iterator[Ways]:
+    home = tmp_path_factory.mktemp("ways")
+    with both_ways(home, scenes, *FLAGS, certificate=self_signed(home) if request.param == "tls" else None) as both:
         yield both
 
 
@@ -86,16 +80,6 @@ def test_fast_and_wsgi_paths_agree_on_pipelined_requests(ways: Ways, group: str)
         ways.streams_differ(stream[:cut] + listing) for stream in streams for cut in (len(stream), len(stream) // 2)
     ]
     check([each for each in found if each] + ways.differences_in_log() + ways.differences_in_metrics())
-
-
-@pytest.mark.parametrize("group", ["reads", "writes", "callers"])
-@pytest.mark.full
-def test_fast_and_wsgi_paths_agree_over_tls(secure_ways: Ways, group: str) -> None:
-    wires = [case.steps[0] for case in cases_of(group) if not case.ends]
-    listing = b"GET /public?list-type=2 HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
-    streams = [b"".join(wires[at : at + PIPELINED]) + listing for at in range(0, len(wires), PIPELINED)]
-    found = [difference for stream in streams if (difference := secure_ways.streams_differ(stream))]
-    check(found + secure_ways.differences_in_log() + secure_ways.differences_in_metrics())
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from tests.server.conftest import AppServer
-from tests.server.wire import Answer, Wire, get
+from tests.server.wire import Answer, get
 
 SMUGGLED = b"GET /smuggled HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
@@ -244,7 +244,7 @@ def test_forwarding_headers_change_nothing(app_server: AppServer) -> None:
         "/x", "X-Forwarded-For: 6.6.6.6", "X-Forwarded-Proto: https", "X-Forwarded-Host: evil", "Forwarded: for=6.6.6.6",
         "Script-Name: /x", "Path-Info: /y", "Remote-User: root",
     ).json["environ"]  # fmt: skip
-    assert environ["wsgi.url_scheme"] == "http"
+    assert environ["wsgi.url_scheme"] == ("https" if app_server.certificate else "http")
     assert environ["REMOTE_ADDR"] == "127.0.0.1"
     assert environ["HTTP_HOST"] == "localhost"
     assert (environ["SCRIPT_NAME"], environ["PATH_INFO"]) == ("", "/x")
@@ -316,7 +316,7 @@ def test_keep_alive_follows_the_http_version_and_connection_header(
 
 def test_request_split_at_any_byte_is_parsed_identically(app_server: AppServer) -> None:
     request = b"\r\n" + put(CHUNKED, body=b"3;x=y\r\nabc\r\n2\r\nde\r\n0\r\nX: y\r\n\r\n")
-    with Wire(app_server.port) as wire:
+    with app_server.wire() as wire:
         for cut in range(1, len(request)):
             wire.send(request[:cut])
             app_server.catch_up()

@@ -102,7 +102,7 @@ def test_100_continue_is_sent_before_waiting_for_the_body(app_server: AppServer)
 def test_a_body_that_stops_early_is_incomplete(app_server: AppServer, sent: int) -> None:
     with app_server.wire() as wire:
         wire.send(get("/take", f"Content-Length: {len(BODY)}", method="PUT") + BODY[:sent])
-        wire.sock.shutdown(socket.SHUT_WR)
+        wire.half_close()
         answer = wire.answer()
         assert (answer.status, answer.code) == (400, "IncompleteBody")
 

@@ -12,7 +12,7 @@ import pytest
 
 from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp
 from tests.server.test_framing import check_refusal
-from tests.server.wire import Truncated, Wire, get
+from tests.server.wire import Truncated, get
 from tests.support.waiting import eventually, let_pass, takes_at_least, wait_until
 
 LARGE_ANSWERS = ["/span?path={file}&length=50000000", "/pieces?count=500&size=100000"]
@@ -222,7 +222,7 @@ def test_buffered_responses_arrive_intact_when_the_socket_fills_up(app_server: A
     """This includes a socket that fills up mid-response: the client requests more than fits before reading anything."""
     count = min(150, 1 + 12_000_000 // (size + 200))
     expected = b"".join(b"%08d" % number for number in range(size // 8 + 1))[:size]
-    with Wire(app_server.port, receive_buffer=8_192) as wire, app_server.wire() as other:
+    with app_server.wire(receive_buffer=8_192) as wire, app_server.wire() as other:
         wire.send(get(f"/whole?size={size}") * count)
         for _ in range(count):  # the worker serves one per loop iteration, until the socket is full
             other.send(get("/turn"))

@@ -10,7 +10,6 @@ import contextlib
 import json
 import re
 import shutil
-import socket
 import ssl
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -20,7 +19,7 @@ from typing import Any
 from tests.server.wire import Answer, Truncated, Wire
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, presign
-from tests.support.waiting import PATIENCE_S, eventually
+from tests.support.waiting import eventually
 
 # Values that differ between responses: request ids, times, and the ids of new versions, uploads and rules.
 _HEADERS = re.compile(
@@ -30,6 +29,7 @@ _ELEMENTS = re.compile(
     rb"<(RequestId|LastModified|RetainUntilDate|CreationDate|Initiated|UploadId|UploadIdMarker|NextUploadIdMarker|VersionId|DeleteMarkerVersionId|"
     rb"CopySourceVersionId|VersionIdMarker|NextVersionIdMarker|ServerTime|(?<=<Rule><)ID)>(?!null<)[^<]*<"
 )
+_CLOSED = (Truncated, ConnectionError, ssl.SSLEOFError)
 _OWN_FIELDS = ("time", "ms", "request_id", "pid")
 _COMPARED_EVENTS = ("request.", "response.", "connection.")
 _SAMPLE = re.compile(
@@ -76,7 +76,7 @@ class Ways:
         """Return a message for each difference between the two paths, and for each unexpected status."""
         found = []
         for case in cases:
-            by_short, by_long = (ask(server, case) for server in self.servers)
+            by_short, by_long = (ask(server, case, self.tls) for server in self.servers)
             if by_short != by_long:
                 found.append(f"{case.name}:\n    short: {_shown(by_short)}\n    long:  {_shown(by_long)}")
             elif case.status is not None and (by_short.statuses or (0,))[-1] != case.status:
@@ -90,7 +90,7 @@ class Ways:
 
     def replies_differ(self, case: Case, times: int) -> str:
         """Send the case's only step `times` times to both servers, and describe any difference. Return "" if none."""
-        by_short, by_long = (normalised(replies(server, case, times)) for server in self.servers)
+        by_short, by_long = (normalised(replies(server, case, times, self.tls)) for server in self.servers)
         return "" if by_short == by_long else f"{case.name}\n    short: {by_short!r}\n    long:  {by_long!r}"
 
     def differences_in_log(self) -> list[str]:
@@ -160,9 +160,9 @@ class _Recording(Wire):
         return received
 
 
-def ask(server: RunningServer, case: Case) -> Heard:
+def ask(server: RunningServer, case: Case, tls: ssl.SSLContext | None = None) -> Heard:
     statuses = []
-    with _Recording(server.port) as wire:
+    with _Recording(server.port, tls) as wire:
         for answer in _answers(wire, case):
             statuses.append(answer.status)
         received = wire.heard
@@ -175,20 +175,20 @@ def _answers(wire: _Recording, case: Case) -> Iterator[Answer]:
         for step in case.steps:
             wire.send(step)
             if case.ends and step is case.steps[-1]:
-                wire.sock.shutdown(socket.SHUT_WR)
+                wire.half_close()
             answer = wire.answer(case.method)
             yield answer
             if answer.status >= 200:
                 return
         if case.steps:
             yield wire.answer(case.method)
-    except (Truncated, ConnectionError):
+    except _CLOSED:
         return
 
 
-def replies(server: RunningServer, case: Case, times: int) -> bytes:
+def replies(server: RunningServer, case: Case, times: int, tls: ssl.SSLContext | None = None) -> bytes:
     """Repeat the case's step `times` times or until the connection closes, and return all bytes received."""
-    with _Recording(server.port) as wire, contextlib.suppress(Truncated, ConnectionError):
+    with _Recording(server.port, tls) as wire, contextlib.suppress(*_CLOSED):
         for _ in range(times):
             wire.send(case.steps[0])
             while wire.answer(case.method).status < 200:
@@ -201,26 +201,19 @@ def _brings_another(server: RunningServer, wire: _Recording) -> bool:
     try:
         wire.send(probe.wire())
         return wire.answer().status == 200
-    except (Truncated, ConnectionError):
+    except _CLOSED:
         return False
 
 
 def stream_of(port: int, wire: bytes, tls: ssl.SSLContext | None = None) -> bytes:
-    """Send all the bytes, and return everything received until the server closes the connection.
-
-    Over TLS the client does not half-close, so the last request must ask the server to close the connection.
-    """
+    """Send all the bytes, and return everything received until the server closes the connection."""
     received = b""
-    plain = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S)
-    with tls.wrap_socket(plain, server_hostname="localhost") if tls else plain as connection:
-        try:
-            connection.sendall(wire)
-            if tls is None:
-                connection.shutdown(socket.SHUT_WR)
-        except OSError:
-            pass  # rejected before everything was sent; the error response can still be read
-        with contextlib.suppress(ConnectionError):
-            while piece := connection.recv(1 << 16):
+    with Wire(port, tls) as connection:
+        with contextlib.suppress(OSError):  # rejected before everything was sent; the error response can still be read
+            connection.send(wire)
+            connection.half_close()
+        with contextlib.suppress(*_CLOSED):
+            while piece := connection.sock.recv(1 << 16):
                 received += piece
     return received
 

@@ -62,6 +62,10 @@ class Wire:
     def send(self, data: bytes) -> None:
         self.sock.sendall(data)
 
+    def half_close(self) -> None:
+        """Shut down the sending side, without a word to TLS. The method of `SSLSocket` would also stop decrypting."""
+        socket.socket.shutdown(self.sock, socket.SHUT_WR)
+
     def answer(self, method: str = "GET") -> Answer:
         """Read the next response to a request with this method. A 100 Continue is returned like any other response."""
         while b"\r\n\r\n" not in self.rest:
