@@ -14,7 +14,13 @@ from typing import Any, cast
 import pytest
 
 from bleepstore.s3.routing.routed import Routed
-from bleepstore.server.http.head_cache import BLOCK_MAX_BYTES, GENERATION_MAX_BYTES, PARSED_BYTES, HeadCache
+from bleepstore.server.http.head_cache import (
+    BLOCK_MAX_BYTES,
+    GENERATION_MAX_BYTES,
+    GENERATION_MAX_S,
+    PARSED_BYTES,
+    HeadCache,
+)
 from bleepstore.server.http.parser import RequestHead
 from tests.conftest import StartServer
 from tests.server.clocked import Clock
@@ -183,7 +189,8 @@ class Heads:
     """A worker's head cache, and the number of times that it had to parse a signature."""
 
     def __init__(self) -> None:
-        self.kept = HeadCache()
+        self.now_s = 0.0
+        self.kept = HeadCache(lambda: self.now_s)
         self.proved = 0
 
     def come(self, block: bytes) -> bool:
@@ -245,6 +252,15 @@ def test_working_set_larger_than_the_cache_causes_few_insertions() -> None:
     for block in walk:
         heads.come(block)
     assert heads.proved < len(walk) / 5
+
+
+def test_unused_heads_are_evicted_by_age_long_before_the_cache_is_full() -> None:
+    heads, trickle = Heads(), blocks(100)
+    assert [heads.come(b"popular") for _ in range(3)] == [False, False, True]
+    for block in trickle:
+        heads.now_s += GENERATION_MAX_S / 10
+        assert [heads.come(each) for each in (block, block, b"popular")] == [False, False, True]
+    assert not any(heads.kept.find(block) for block in trickle[:-20])
 
 
 def test_oversized_head_is_not_cached() -> None:

@@ -6,6 +6,7 @@ signature, the permissions and the object's state are checked for every request.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from mmap import MAP_ANONYMOUS, MAP_PRIVATE, mmap
 from typing import NamedTuple
@@ -17,6 +18,7 @@ from bleepstore.server.http.parser import RequestHead
 Prove = Callable[[Routed, Headers], Routed | None]  # FastPath.prove
 
 GENERATION_MAX_BYTES = 8 << 20  # the memory limit for each of the two generations
+GENERATION_MAX_S = 60.0
 PARSED_BYTES = 3_000  # the memory that a parsed head needs in addition to its raw bytes
 SEEN_MAX = 1 << 16  # the most hashes to keep of request heads that were seen only once
 BLOCK_MAX_BYTES = 2_048  # longer heads are not cached; most have about 500 bytes
@@ -42,11 +44,15 @@ class HeadCache:
     A head is cached the second time that it arrives.
 
     To evict unused entries, the cache has a young and an old generation. A hit in the old generation moves the entry to
-    the young one. When the young generation is full, the old one is discarded and the young one takes its place. Most
-    entries fall out of use after 15 minutes, when the request's signature expires.
+    the young one. When an entry is added to a young generation that is full or older than GENERATION_MAX_S, the old one
+    is discarded and the young one takes its place.
+
+    An SDK repeats a head only within one second, because it signs the time. Without the age limit, such heads would
+    slowly fill the cache for hours, which looks like a leak.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, monotonic: Callable[[], float] = time.monotonic) -> None:
+        self._monotonic, self._young_since_s = monotonic, monotonic()
         self._young: dict[bytes, CachedHead] = {}
         self._old: dict[bytes, CachedHead] = {}
         self._young_bytes = 0
@@ -102,5 +108,6 @@ class HeadCache:
     def _keep(self, block: bytes, cached: CachedHead) -> None:
         self._young[block] = cached
         self._young_bytes += len(block) + PARSED_BYTES
-        if self._young_bytes >= GENERATION_MAX_BYTES:
-            self._old, self._young, self._young_bytes = self._young, {}, 0
+        now_s = self._monotonic()
+        if self._young_bytes >= GENERATION_MAX_BYTES or now_s - self._young_since_s >= GENERATION_MAX_S:
+            self._old, self._young, self._young_bytes, self._young_since_s = self._young, {}, 0, now_s
