@@ -4,7 +4,7 @@
 
 Each client has its own keys, so it knows the correct response to every request and compares all bytes. The exit code is
 1 if a response was wrong, if memory or the number of open files still grows in the second half of the run, or if the
-write-ahead log exceeds its limit.
+write-ahead log exceeds its limit. A final table shows what the workers' memory holds, and which part of it grows.
 """
 
 from __future__ import annotations
@@ -15,19 +15,21 @@ import http.client
 import json
 import os
 import random
+import statistics
 import sys
 import tempfile
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Sequence
-from dataclasses import asdict, dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from urllib.parse import quote, urlencode
 
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import Pairs, sign_headers
 from bleepstore.domain.principals import Principal
+from loadtests import soak_server
 from loadtests.support.interrupts import end_in_order
 from tests.support.process_tree import own_bytes, tree
 from tests.support.servers import RunningServer
@@ -49,7 +51,7 @@ class Sample:
     """The server's resource use at one moment. `seconds` is the time since the load started.
 
     `own_bytes` is memory that is not shared with any other program. PSS is not used, because it changes whenever
-    another program that shares pages with the server starts or ends.
+    another program that shares pages with the server starts or ends. `parts` has the sums of the workers' own reports.
     """
 
     seconds: float
@@ -57,6 +59,7 @@ class Sample:
     open_files: int
     wal_bytes: int
     requests: int
+    parts: Mapping[str, float] = field(default_factory=dict)
 
 
 # An object's content, as views into the client's random buffer, so that thousands of objects need no extra memory.
@@ -202,13 +205,28 @@ def soak(server: RunningServer, minutes: float, rate: float, tell: Callable[[Sam
 def _sample(server: RunningServer, seconds: float, requests: int) -> Sample:
     open_files = sum(len(os.listdir(f"/proc/{pid}/fd")) for pid in tree(server.pid))
     wal_bytes = (server.data_dir / "metadata.db-wal").stat().st_size
-    return Sample(seconds, own_bytes(server.pid), open_files, wal_bytes, requests)
+    parts = Counter[str]()
+    for report in Path(server.environ[soak_server.REPORTS_VARIABLE]).glob("*.json"):
+        parts.update(json.loads(report.read_text()))
+    return Sample(seconds, own_bytes(server.pid), open_files, wal_bytes, requests, dict(parts))
+
+
+def breakdown(samples: Sequence[Sample]) -> str:
+    """Return a table of the memory's parts: the mean of each quarter of the run, and the growth in its second half."""
+    rows = {"own MiB": [each.own_bytes / MIB for each in samples]}
+    rows |= {name: [each.parts.get(name, 0) for each in samples] for name in samples[-1].parts}
+    lines = [f"{'quarter':18}{1:12}{2:12}{3:12}{4:12}  growth an hour"]
+    quarter, half = len(samples) // 4, len(samples) // 2
+    for name, values in rows.items():
+        means = "".join(f"{statistics.mean(values[n * quarter : (n + 1) * quarter]):12,.1f}" for n in range(4))
+        lines.append(f"{name:18}{means}{_slope_per_h(samples[half:], values[half:]):+16,.1f}")
+    return "\n".join(lines)
 
 
 def complaints(samples: Sequence[Sample], errors: Sequence[str]) -> list[str]:
     """Return a message for each problem that a run shows."""
     half = samples[len(samples) // 2 :]
-    slope = slope_mib_per_h(half)
+    slope = _slope_per_h(half, [each.own_bytes / MIB for each in half])
     found = [f"{len(errors)} wrong answers, the first: {errors[0]}"] if errors else []
     if slope > SLOPE_MAX_MIB_PER_H:
         found.append(f"memory grows by {slope:.1f} MiB an hour in the second half")
@@ -220,12 +238,9 @@ def complaints(samples: Sequence[Sample], errors: Sequence[str]) -> list[str]:
     return found
 
 
-def slope_mib_per_h(samples: Sequence[Sample]) -> float:
-    """Return the memory growth in MiB per hour: the slope of the least-squares line through the samples."""
-    hours, sizes = [each.seconds / 3_600 for each in samples], [each.own_bytes / MIB for each in samples]
-    mean_h, mean_mib = sum(hours) / len(hours), sum(sizes) / len(sizes)
-    spread = sum((hour - mean_h) ** 2 for hour in hours)
-    return sum((hour - mean_h) * (size - mean_mib) for hour, size in zip(hours, sizes, strict=True)) / spread
+def _slope_per_h(samples: Sequence[Sample], values: Sequence[float]) -> float:
+    """Return the slope of the least-squares line through one value for each sample."""
+    return statistics.linear_regression([each.seconds / 3_600 for each in samples], values).slope
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -250,7 +265,13 @@ def main(arguments: Sequence[str] | None = None) -> int:
             )
 
     with tempfile.TemporaryDirectory(dir=options.data_dir) as directory:
-        server = RunningServer(Path(directory) / "data", args=options.flags, workers=options.workers)
+        server = RunningServer(
+            Path(directory) / "data",
+            args=options.flags,
+            workers=options.workers,
+            module=soak_server.__name__,
+            environ={soak_server.REPORTS_VARIABLE: directory},
+        )
         server.start()
         try:
             server.client().create_bucket(Bucket=BUCKET)
@@ -261,6 +282,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     errors = [error for client in clients for error in client.errors]
     if options.output:
         options.output.write_text(json.dumps({"samples": [asdict(each) for each in samples], "errors": errors}))
+    print(breakdown(samples))
     found = complaints(samples, errors)
     asked = sum((client.requests for client in clients), Counter[str]())
     print(f"{asked.total():,} requests: {', '.join(f'{count:,} {method}' for method, count in asked.most_common())}")

@@ -30,6 +30,7 @@ def test_short_soak_run_uses_every_method_and_gets_no_wrong_responses(tmp_path: 
     assert "wrong answers" not in done.stdout, done.stdout
     for method in ("GET", "PUT", "HEAD", "DELETE"):
         assert f" {method}" in done.stdout, done.stdout + done.stderr
+    assert "cached heads" in done.stdout
     assert list(tmp_path.iterdir()) == []  # the server's data has been removed
 
 
