@@ -33,6 +33,7 @@ TIMEOUTS = {
     "core.ownership.monitor": ("FIRST_CONTACT_MAX_S",),
     "core.identities.issuers": ("SILENCE_MAX_S", "FETCH_MAX_S"),
     "replication.watcher": ("CHECK_EVERY_S",),
+    "select.processes": ("IDLE_MAX_S",),
     "select.runner": ("SLOT_WAIT_MAX_S", "STATUS_WAIT_MAX_S"),
     "core.encryption.data_keys": ("THREAD_WAIT_MAX_S",),
     "healing.fenced_disks": ("SILENCE_MAX_S",),

@@ -8,21 +8,29 @@ import signal
 from pathlib import Path
 from typing import Any
 
+import boto3
 import pytest
+import urllib3
+from botocore.auth import S3SigV4QueryAuth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
 from botocore.exceptions import ClientError, EventStreamError
 
 from tests.conftest import StartServer
 from tests.guard.long_timeouts import real_timeouts
 from tests.support.process_tree import open_files, tree
 from tests.support.select import records, require_select, select
-from tests.support.servers import RunningServer
-from tests.support.waiting import NEVER_S, eventually, takes_at_least
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, takes_at_least
 
 pytestmark = pytest.mark.full
 
 BUCKET = "queries"
 BZIP2 = {"CSV": {}, "CompressionType": "BZIP2"}
 COUNT = "SELECT COUNT(*) FROM S3Object"
+COUNT_DOCUMENT = f"""<SelectObjectContentRequest><Expression>{COUNT}</Expression><ExpressionType>SQL</ExpressionType>
+<InputSerialization><CSV/></InputSerialization><OutputSerialization><CSV/></OutputSerialization>
+</SelectObjectContentRequest>"""
 
 
 def started(start: StartServer, *flags: str, **fields: Any) -> tuple[RunningServer, Any]:
@@ -38,9 +46,13 @@ def started(start: StartServer, *flags: str, **fields: Any) -> tuple[RunningServ
 def long_query(server: RunningServer, s3: Any) -> tuple[Any, int]:
     """Return the stream and the process of a query that will not finish."""
     stream = select(s3, BUCKET, COUNT, Key="100 GB", InputSerialization=BZIP2)
-    (worker,) = server.worker_pids()
-    (pid,) = set(tree(worker)) - {worker}
+    (pid,) = query_processes(server)
     return stream, pid
+
+
+def query_processes(server: RunningServer) -> set[int]:
+    (worker,) = server.worker_pids()
+    return set(tree(worker)) - {worker}
 
 
 def has_ended(pid: int) -> bool:
@@ -73,6 +85,72 @@ def test_a_query_ends_with_its_worker(start_server: StartServer) -> None:
     os.kill(server.worker_pids()[0], signal.SIGKILL)
     assert eventually(lambda: has_ended(pid))
     stream.close()
+
+
+@pytest.mark.ci
+def test_a_process_serves_the_queries_of_only_one_access_key(start_server: StartServer) -> None:
+    server, s3 = started(start_server)
+    assert not query_processes(server)
+    assert records(select(s3, BUCKET)) == b"a\n"
+    (pid,) = query_processes(server)
+    files = [fd for fd, target in open_files(pid) if target.startswith("/memfd:")]
+    assert {os.stat(f"/proc/{pid}/fd/{fd}").st_size for fd in files} == {0}
+    s3.put_object(Bucket=BUCKET, Key="k", Body=b"b\n")
+    assert records(select(s3, BUCKET)) == b"b\n"
+    assert query_processes(server) == {pid}
+
+    sts = boto3.client(
+        "sts", "us-east-1", endpoint_url=server.endpoint, aws_access_key_id=server.access_key,
+        aws_secret_access_key=server.secret_key,
+    )  # fmt: skip
+    keys = sts.get_session_token()["Credentials"]
+    other = boto_client(server.endpoint, keys["AccessKeyId"], keys["SecretAccessKey"], token=keys["SessionToken"])
+    assert records(select(other, BUCKET)) == b"b\n"
+    (replacement,) = query_processes(server)
+    assert replacement != pid
+
+
+def test_presigned_and_sse_c_queries_leave_no_process(start_server: StartServer) -> None:
+    server, s3 = started(start_server)
+    presigned = AWSRequest("POST", f"{server.endpoint}/{BUCKET}/k?select&select-type=2")
+    S3SigV4QueryAuth(Credentials(server.access_key, server.secret_key), "s3", "us-east-1").add_auth(presigned)
+    assert b"<Stats>" in urllib3.request("POST", presigned.url, body=COUNT_DOCUMENT).data
+    assert not query_processes(server)
+    key = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
+    s3.put_object(Bucket=BUCKET, Key="k", Body=b"c\n", **key)
+    assert records(select(s3, BUCKET, **key)) == b"c\n"
+    assert not query_processes(server)
+
+
+def test_a_process_is_not_reused_once_it_has_died_failed_or_grown(start_server: StartServer) -> None:
+    server, s3 = started(start_server)
+    records(select(s3, BUCKET))
+    (pid,) = query_processes(server)
+    os.kill(pid, signal.SIGKILL)
+    assert eventually(lambda: has_ended(pid) and len(os.listdir(f"/proc/{pid}/task")) == 1)
+    with pytest.raises(ClientError, match="CastFailed"):
+        select(s3, BUCKET, "SELECT CAST(_1 AS INT) FROM S3Object")
+    assert not query_processes(server)
+    s3.put_object(Bucket=BUCKET, Key="k", Body=(b"x" * 9_999 + b"\n") * 1_600)
+    assert len(records(select(s3, BUCKET, "SELECT _1, _1 FROM S3Object"))) == 32_000_000
+    assert not query_processes(server)
+
+
+def test_an_idle_process_ends_with_its_worker(start_server: StartServer) -> None:
+    server, s3 = started(start_server)
+    records(select(s3, BUCKET))
+    (pid,) = query_processes(server)
+    os.kill(server.worker_pids()[0], signal.SIGKILL)
+    assert eventually(lambda: has_ended(pid))
+
+
+@pytest.mark.nightly
+def test_an_idle_process_ends_after_a_minute_whatever_the_time_limit(start_server: StartServer) -> None:
+    server, s3 = started(start_server, "--select.timeout_s", "45", environ=real_timeouts("select.processes"))
+    with takes_at_least(60):
+        records(select(s3, BUCKET))
+        (pid,) = query_processes(server)
+        assert eventually(lambda: has_ended(pid), 60 + PATIENCE_S)
 
 
 def test_queries_wait_for_a_slot_which_a_killed_query_frees(start_server: StartServer) -> None:

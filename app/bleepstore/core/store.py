@@ -128,6 +128,7 @@ class Store:
     unstarted_tasks: dict[str, Callable[[], object]] = field(default_factory=dict)  # see tasks.py
     select: Select = Select()
     running_queries: set[object] = field(default_factory=set)  # of S3 Select, in this worker
+    idle_query_processes: list[Any] = field(default_factory=list)  # see select/processes.py
     tiered: TieredBackend | None = None  # the main backend without its wrappers, if it is `tiered`
     verified: VerifiedBlobs = field(default_factory=VerifiedBlobs)
     converted: ConvertedPool | None = None  # None unless this is a node of a cluster

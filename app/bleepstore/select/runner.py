@@ -1,14 +1,13 @@
-"""The worker's side of a query: starts the query process, feeds it the object, and receives the result."""
+"""The worker's side of a query: sends it to a query process, feeds that the object, and receives the result."""
 
 from __future__ import annotations
 
 import pickle
 import socket
-import subprocess
-from collections.abc import Callable, Generator, Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from collections.abc import Callable, Generator, Hashable, Iterator
+from contextlib import closing, contextmanager, suppress
+from functools import cache
 from importlib.util import find_spec
-from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
 from bleepstore import runtime
@@ -16,20 +15,15 @@ from bleepstore.core.objects.read import chunks
 from bleepstore.core.store import Store
 from bleepstore.domain import errors
 from bleepstore.domain.types import Body
+from bleepstore.select import processes
 from bleepstore.select.protocol import HEADER, PAYLOAD_MAX_BYTES, RANGE, Frame
 from bleepstore.select.query import Query
-from bleepstore.storage.base import CHUNK_MAX_BYTES
-from bleepstore.util import syscalls
-from bleepstore.util.child_python import bare_environ, start_module
 
 SLOT_WAIT_MAX_S: Final = 10.0
 STATUS_WAIT_MAX_S: Final = 15.0  # the response begins after the first batch, or after this time
 KEEP_ALIVE_S: Final = 1.0
 CHECK_EVERY_S: Final = 0.1  # for a free slot, a client that has left, and the time limit
 
-_ENGINE: Final = "bleepstore.select.engine"
-# Keeps glibc from returning the memory of each batch to the kernel, only to fault it in again.
-_MALLOC: Final = {"MALLOC_MMAP_THRESHOLD_": str(16 << 20), "MALLOC_TRIM_THRESHOLD_": str(64 << 20)}
 _DIED: Final = "The query's process ended unexpectedly. It may have run out of memory (select.memory_bytes)."
 
 OpenRange = Callable[[int, int], Body]  # takes a start and a length
@@ -43,13 +37,20 @@ class Progress(NamedTuple):
 
 
 def run(
-    store: Store, query: Query, size_bytes: int, open_range: OpenRange, require_client: Callable[[], None]
+    store: Store,
+    query: Query,
+    size_bytes: int,
+    open_range: OpenRange,
+    require_client: Callable[[], None],
+    caller: Hashable = None,
 ) -> Generator[bytes | Progress]:
     """Yield the result in pieces, and the progress every KEEP_ALIVE_S and at the end. Closing this ends the query.
 
+    Queries with the same `caller` may run in one process, one after the other. None shares a process with no query.
+
     Raises: S3NotImplemented, SlowDown, the errors of S3 Select, and those of the two callbacks.
     """
-    if not (find_spec("duckdb") and find_spec("sqlglot")):
+    if not _is_installed():
         from bleepstore.util import extras
 
         raise errors.S3NotImplemented(extras.report_to_client("S3 Select", "select"))
@@ -61,15 +62,28 @@ def run(
             if store.monotonic() >= deadline_s:
                 raise errors.QueryLimitExceeded(f"The query exceeded {store.select.timeout_s} s (select.timeout_s).")
 
-        with _process() as connection:
-            channel = _Channel(connection, check)
-            # Plain numbers spare the process the import of `config`, which would be a third of its start.
-            task = query, size_bytes, store.select.memory_bytes, store.select.timeout_s
-            channel.send(memoryview(pickle.dumps(task)))
-            yield from _converse(channel, content, store.monotonic)
+        process, is_reusable = processes.take(store, caller), False
+        try:
+            channel = _Channel(process.connection, check)
+            channel.send(memoryview(pickle.dumps((query, size_bytes))))
+            final, is_reusable = yield from _converse(channel, content, store.monotonic)
+        finally:
+            if is_reusable and caller is not None:
+                processes.keep(store, process)
+            else:
+                process.close()
+    yield final  # only now, so that the client's next query finds the process idle
 
 
-def _converse(channel: _Channel, content: _Object, monotonic: Callable[[], float]) -> Iterator[bytes | Progress]:
+@cache
+def _is_installed() -> bool:
+    return bool(find_spec("duckdb") and find_spec("sqlglot"))
+
+
+def _converse(
+    channel: _Channel, content: _Object, monotonic: Callable[[], float]
+) -> Generator[bytes | Progress, None, tuple[Progress, bool]]:
+    """Yield the results. Return the final progress, and whether the process can run another query."""
     scanned = processed = returned = 0
     due_s = monotonic() + STATUS_WAIT_MAX_S
     unsent: Iterator[memoryview] = iter(())
@@ -88,9 +102,8 @@ def _converse(channel: _Channel, content: _Object, monotonic: Callable[[], float
                 returned, due_s = returned + length, min(due_s, monotonic() + KEEP_ALIVE_S)
                 if payload:
                     yield payload
-            elif kind == Frame.END:
-                yield Progress(scanned, processed, returned, is_final=True)
-                return
+            elif kind in (Frame.END, Frame.LAST_END):
+                return Progress(scanned, processed, returned, is_final=True), kind == Frame.END
             else:
                 code, _, message = payload.decode().partition(" ")
                 raise getattr(errors, code)(message)
@@ -108,36 +121,6 @@ def _slot(store: Store) -> Iterator[None]:
         yield
     finally:
         store.running_queries.remove(token)
-
-
-@contextmanager
-def _process() -> Iterator[socket.socket]:
-    """Run a query process for the duration of the block, and yield the connection to it."""
-    environ, arguments = _MALLOC | bare_environ(), list[str]()
-    ours, theirs = socket.socketpair()
-    with ours, ExitStack() as stack:
-        with theirs:
-            if not syscalls.HAS_PROC:  # the process's files then have names, and would outlive it
-                scratch = runtime.offload(lambda: TemporaryDirectory(prefix="bleepstore-select-"))
-                stack.callback(runtime.offload, scratch.cleanup)
-                environ["TMPDIR"], arguments = scratch.name, [scratch.name]
-            process = runtime.offload(
-                lambda: start_module(
-                    _ENGINE,
-                    *arguments,
-                    environ=environ,
-                    stdin=theirs.fileno(),
-                    stdout=subprocess.DEVNULL,
-                    process_group=0,
-                )
-            )
-        try:
-            ours.setblocking(False)
-            ours.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, CHUNK_MAX_BYTES)
-            yield ours
-        finally:
-            process.kill()
-            runtime.offload(process.wait)
 
 
 class _Channel:

@@ -10,6 +10,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
+from bleepstore.util.syscalls import IS_MACOS
+
 _NEEDED_VARIABLES: Final = ("LD_LIBRARY_PATH", "PYTHONHOME", "PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX")
 
 
@@ -30,7 +32,7 @@ def confine(heap_bytes: int) -> None:
 
     with suppress(OSError, ValueError):  # there is no /proc, or the server itself has a lower limit
         # What the libraries have reserved so far does not count, because it may include a stack for every CPU.
-        heap_bytes += int(Path("/proc/self/statm").read_text().split()[5]) * resource.getpagesize()
+        heap_bytes += _data_bytes()
         resource.setrlimit(resource.RLIMIT_DATA, (heap_bytes, heap_bytes))
     # A core dump would put plaintext on a disk. The filter also covers dumps to a program, which ignore the limit.
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
@@ -38,3 +40,17 @@ def confine(heap_bytes: int) -> None:
         Path("/proc/self/coredump_filter").write_text("0")
     with suppress(OSError):  # if the machine runs out of memory, the kernel kills this process and not a worker
         Path("/proc/self/oom_score_adj").write_text("1000")
+
+
+def heap_size_bytes() -> int:
+    """Return the memory that `confine` limits. Without /proc, return the largest resident size so far."""
+    import resource
+
+    try:
+        return _data_bytes()
+    except OSError:
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if IS_MACOS else 1_024)
+
+
+def _data_bytes() -> int:
+    return int(Path("/proc/self/statm").read_bytes().split()[5]) * os.sysconf("SC_PAGE_SIZE")

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import atexit
 import io
+from contextlib import ExitStack
+from functools import cache
 from typing import Any
 
 import pytest
@@ -15,6 +18,7 @@ from tests.support.select import require_select
 ALL = "SELECT * FROM S3Object"
 WITH_HEADER = CsvInput(header="USE")
 AS_JSON = JsonOutput()
+MEMORY_BYTES = 1 << 30
 
 
 def source_of(data: bytes) -> Any:
@@ -29,7 +33,18 @@ def run(sql: str, data: Any, input: Any = WITH_HEADER, output: Any = AS_JSON, **
     source = source_of(data) if isinstance(data, bytes) else data
     from bleepstore.select.engine.execution import execute
 
-    return b"".join(execute(Query(sql, input, output, **more), source, 1 << 30)).decode().removesuffix("\n")
+    pieces = execute(Query(sql, input, output, **more), source, _sessions(), MEMORY_BYTES)
+    return b"".join(pieces).decode().removesuffix("\n")
+
+
+@cache
+def _sessions() -> Any:
+    """Return the sessions that all queries share, as the queries in one query process do."""
+    from bleepstore.select.engine.database import open_sessions
+
+    stack = ExitStack()
+    atexit.register(stack.close)
+    return stack.enter_context(open_sessions(2, MEMORY_BYTES))
 
 
 def failure(*arguments: Any, **more: Any) -> str:

@@ -28,15 +28,21 @@ _RAISED_BY_MACRO: Final = re.compile(r"Invalid Input Error: \[(\w+)\] (.*)")
 @contextmanager
 def open_sessions(count: int, memory_bytes: int) -> Iterator[list[Session]]:
     """Yield sessions on a new database. An error of DuckDB in the block is raised as an S3Error."""
+    limit = f"{memory_bytes}B"
+    with s3_errors(), duckdb.connect(config={**_SETTINGS, "memory_limit": limit}) as database, ExitStack() as stack:
+        opened = [stack.enter_context(syscalls.reopenable_file("select")) for _ in range(count)]
+        sessions = [Session(database.cursor(), file.fileno(), name) for file, name in opened]
+        database.execute(f"SET allowed_paths = [{', '.join(session.path for session in sessions)}]")
+        database.execute("SET GLOBAL TimeZone = 'UTC'")
+        database.execute("SET enable_external_access = false; SET lock_configuration = true")
+        database.execute(files("bleepstore.select.sql").joinpath("macros.sql").read_text())
+        yield sessions
+
+
+@contextmanager
+def s3_errors() -> Iterator[None]:
     try:
-        with duckdb.connect(config={**_SETTINGS, "memory_limit": f"{memory_bytes}B"}) as database, ExitStack() as stack:
-            opened = [stack.enter_context(syscalls.reopenable_file("select")) for _ in range(count)]
-            sessions = [Session(database.cursor(), file.fileno(), name) for file, name in opened]
-            database.execute(f"SET allowed_paths = [{', '.join(session.path for session in sessions)}]")
-            database.execute("SET GLOBAL TimeZone = 'UTC'")
-            database.execute("SET enable_external_access = false; SET lock_configuration = true")
-            database.execute(files("bleepstore.select.sql").joinpath("macros.sql").read_text())
-            yield sessions
+        yield
     except (duckdb.Error, MemoryError) as error:
         raise as_s3_error(error) from error
 

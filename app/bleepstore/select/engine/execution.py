@@ -11,7 +11,7 @@ from itertools import cycle
 from typing import Any, Final
 
 from bleepstore.domain.errors import InvalidKeyPath, OverMaxRecordSize, UnsupportedSqlStructure
-from bleepstore.select.engine.database import open_sessions
+from bleepstore.select.engine.database import s3_errors
 from bleepstore.select.engine.failures import finding_record
 from bleepstore.select.formats import csv_reader, json_reader, parquet_reader
 from bleepstore.select.formats.base import MEMORY_FILES_SHARE, Batch, Session, Source
@@ -28,22 +28,31 @@ THREAD_NICENESS: Final = 10  # a long scan gives way to the workers
 FETCH_ROWS: Final = 2_048
 
 
-def execute(query: Query, source: Source, memory_bytes: int) -> Iterator[bytes]:
-    """Yield the serialised result in pieces, at least one for each batch. Raises: the errors of S3 Select."""
+def threads_for(memory_bytes: int) -> int:
+    return min(THREADS_MAX, syscalls.usable_cpus(), memory_bytes // THREAD_MEMORY_BYTES)
+
+
+def execute(query: Query, source: Source, sessions: Sequence[Session], memory_bytes: int) -> Iterator[bytes]:
+    """Yield the serialised result in pieces, at least one for each batch. Uses up to one thread for each session.
+
+    Raises: the errors of S3 Select.
+    """
     try:
         statement = parse(
             query.expression, JSON_CONDITIONS_MAX if isinstance(query.input, JsonInput) else CONDITIONS_MAX
         )
-        threads = min(THREADS_MAX, syscalls.usable_cpus(), memory_bytes // THREAD_MEMORY_BYTES)
         # With a limit, each batch depends on those before it. A row group and its result may be too large to hold two.
         if statement.limit is not None or isinstance(query.input, ParquetInput):
-            threads = 1
-        with locating_errors(source, query), open_sessions(threads, memory_bytes) as sessions:
+            sessions = sessions[:1]
+        with locating_errors(source, query), s3_errors():
             batches = _batches(query, statement, source, sessions[0], memory_bytes)
             execution = _Execution(query, statement, sessions)
             yield from execution.aggregate(batches) if statement.aggregates else execution.filter(batches)
     except RecursionError:
         raise UnsupportedSqlStructure("The SQL expression is nested too deeply.") from None
+    finally:
+        for session in sessions:
+            session.load(b"")
 
 
 def _batches(

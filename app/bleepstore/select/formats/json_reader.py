@@ -83,8 +83,24 @@ class _Parser:
         try:
             while self._peek():
                 yield from self._follow(path)
+                if not path:
+                    yield from self._plain_lines()
         except RecursionError:
             raise BadRecord(JSONParsingError, self._offset(), "the value is nested too deeply") from None
+
+    def _plain_lines(self) -> Iterator[str]:
+        """Consume buffered objects while each starts a line and is short and valid. This only saves time."""
+        buffer, decode = self._buffer, self._decode
+        while buffer.startswith("\n{", self._at):
+            self._at = start = self._at + 1
+            try:
+                end = decode(buffer, start)[1]
+            except json.JSONDecodeError:
+                return
+            if end - start > RECORD_MAX_BYTES // 4:  # a character has up to four bytes
+                return
+            self._at = end
+            yield buffer[start:end]
 
     def _follow(self, path: Path) -> Iterator[str]:
         if not path:

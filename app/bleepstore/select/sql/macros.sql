@@ -84,6 +84,7 @@ CREATE MACRO json_compare(a, b) AS CASE
     WHEN json_type(a) = json_type(b) THEN compare(json_extract_string(a, '$'), json_extract_string(b, '$')) END;
 CREATE MACRO json_equal(a, b) AS
     CASE WHEN a IS NOT NULL AND b IS NOT NULL THEN coalesce(json_compare(a, b) = 0, false) END;
+CREATE MACRO json_equals_string(j, s) AS json_type(j) = 'VARCHAR' AND json_extract_string(j, '$') = s;
 CREATE MACRO json_member(j, name) AS
     CASE WHEN starts_with(j, '{') THEN json_extract(j, '/' || replace(replace(name, '~', '~0'), '/', '~1')) END;
 CREATE MACRO json_member_any_case(j, name) AS

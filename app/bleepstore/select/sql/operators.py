@@ -72,6 +72,8 @@ def compare(operator: str, left: Value, right: Value) -> str:
         return dates.compare(operator, left, right)
     a, b = _operands([left, right], type_)
     if type_ is Type.JSON and operator in ("=", "<>"):
+        if _STRING_CONSTANT.fullmatch(right.sql):  # the usual case, which DuckDB plans much faster
+            return f"({call('json_equals_string', a, right.sql)} {operator} true)"
         return f"({call('json_equal', a, b)} {operator} true)"
     if type_ in (Type.JSON, Type.NUMBER):
         return f"({call(f'{type_.name.lower()}_compare', a, b)} {operator} 0)"

@@ -6,7 +6,7 @@ from functools import partial
 
 from bleepstore.core.objects.read import Chunks, open_content
 from bleepstore.s3.parsing.body import read_all, require_client
-from bleepstore.s3.parsing.encryption import key_of
+from bleepstore.s3.parsing.encryption import CUSTOMER, key_of
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
@@ -33,8 +33,20 @@ def select_object_content(request: S3Request) -> S3Response:
     store, version = request.store, require_object(request)
     open_range = partial(open_content, store, version, data_key=key_of(request, version))
     query = read_select(document)
-    results = runner.run(store, query, version.size_bytes, open_range, partial(require_client, request.payload))
+    check_client = partial(require_client, request.payload)
+    results = runner.run(store, query, version.size_bytes, open_range, check_client, _caller(request))
     events = select_events.stream(results, request.request_id, wants_progress=query.wants_progress)
     headers = [("Content-Type", "application/octet-stream"), ("X-Accel-Buffering", "no")]
     # The first step may still fail with an error response.
     return S3Response(200, headers, Chunks(next(events), events))
+
+
+def _caller(request: S3Request) -> tuple[str, str] | None:
+    """Return the identity whose queries may share a process, or None if this query must not share one.
+
+    A presigned URL does not tell who uses it. An SSE-C object is secret even from others with the same access key.
+    """
+    principal, headers = request.principal, request.headers
+    if "authorization" not in headers or f"{CUSTOMER}algorithm" in headers:
+        return None
+    return principal.caller_id, principal.access_key
