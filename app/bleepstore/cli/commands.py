@@ -7,6 +7,7 @@ for success, 1 if the command failed or found problems, 2 for a usage or configu
 from __future__ import annotations
 
 import argparse
+import gc
 import os
 import sys
 from collections.abc import Collection, Sequence
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
 VERSION_LINE = f"bleepstore {__version__}"
 # argparse imports shutil, which loads these two libraries only to learn that they exist.
 DEFERRED_SHUTIL_IMPORTS = ("bz2", "lzma")
+# The garbage collector's threshold. A start creates little garbage, and the default would examine each object thrice.
+YOUNG_OBJECTS_AT_START = 10_000
 
 # Settings that have a short flag in addition to the one with their full name.
 SHORT_FLAGS = {
@@ -47,10 +50,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if arguments[:1] in (["serve"], ["server"]):
         for name in DEFERRED_SHUTIL_IMPORTS:
             import_later(name)
-    parser = _parser(groups=arguments[:1])
-    options, unknown = parser.parse_known_args(arguments)
-    if unknown:
-        parser.error(_unknown(unknown))
+        gc.set_threshold(YOUNG_OBJECTS_AT_START)
+    options = _parse(arguments)
     if "prints" in options:
         print(options.prints(options))
         return OK
@@ -147,6 +148,15 @@ def config_show(invocation: Invocation) -> int:
 
 
 # -- The parser --------------------------------------------------------------------------------------------------
+
+
+def _parse(arguments: Sequence[str]) -> argparse.Namespace:
+    """Return the options, or exit with a usage error. The parser is local, so that a server does not keep it."""
+    parser = _parser(groups=arguments[:1])
+    options, unknown = parser.parse_known_args(arguments)
+    if unknown:
+        parser.error(_unknown(unknown))
+    return options
 
 
 def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -> argparse.ArgumentParser:

@@ -7,7 +7,6 @@ would inherit them.
 from __future__ import annotations
 
 import gc
-import importlib
 import os
 import secrets
 import sys
@@ -22,12 +21,12 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging
 from bleepstore.observe.metrics import registry as metrics
-from bleepstore.s3 import xml
 from bleepstore.server.bind_errors import bind_problem
 from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.listeners import names_of
 from bleepstore.server.locks import DataLock, DataLocked
+from bleepstore.server.preload import preload
 from bleepstore.server.recovery import needs_recovery, recover_in_child
 from bleepstore.server.reload import Reloading, reload
 from bleepstore.server.startup_log import announce, warn
@@ -41,17 +40,6 @@ if TYPE_CHECKING:
     from bleepstore.server.grpc_process import GrpcProcess
     from bleepstore.server.worker import BleepWorker
 
-
-# Modules that every worker needs but that would otherwise be imported only after the fork. The master imports them, so
-# that the workers share their memory and do not have to wait for the import.
-PRELOADED_MODULES = (
-    "bleepstore.core.lifecycle.worker",
-    "bleepstore.core.gc.sweep",
-    "bleepstore.core.tasks",
-    "concurrent.futures.thread",
-    "gevent.threadpool",
-    "gevent.time",
-)
 
 CHECKPOINT_LOCK_WAIT_MS = 1_000  # how long to wait for a killed worker to exit and release its lock
 CHECKPOINT_MAX_S = 10.0
@@ -101,7 +89,10 @@ class MasterHooks:
             sys.stderr.write(f"bleepstore: cannot start: {error}\n")
             sys.exit(1)
         server_id, is_supervised = server.master_state.server_id, self.supervision is not None
-        if needs_recovery(self.config) and not recover_in_child(self.config, server_id, is_supervised=is_supervised):
+        prepare = partial(preload, server, self.config)
+        if not needs_recovery(self.config):
+            prepare()
+        elif not recover_in_child(self.config, server_id, is_supervised=is_supervised, meanwhile=prepare):
             sys.exit(1)
         if self.supervision is not None:
             self.supervision.take_ports()
@@ -115,8 +106,7 @@ class MasterHooks:
     def when_ready(self, server: Any) -> None:
         """Prepare the master before it forks the first worker.
 
-        This replaces some of Gunicorn's signal handlers, imports the modules that the workers will share, and logs the
-        listen addresses.
+        This replaces some of Gunicorn's signal handlers, and logs the listen addresses.
         """
         server.setup = partial(_setup_keeping_listeners, server, server.setup)
         server.manage_workers = partial(_manage_with_certificate, server, server.manage_workers)
@@ -125,9 +115,6 @@ class MasterHooks:
             server.handle_hup = partial(reload, server, server.handle_hup, self.reloading, self.config)
         if not self.shared:
             _keep_the_only_worker(server)
-        for name in PRELOADED_MODULES:
-            importlib.import_module(name)
-        _share_modules(server, self.config)
         announce(self.config, server.cfg.bind)
         if self.config.storage.backend == "tiered":
             from bleepstore.server.shipper_process import ShipperProcess
@@ -135,7 +122,8 @@ class MasterHooks:
             ShipperProcess(self.config, server.master_state.server_id, server.master_state.lifeline_read).attach(server)
         if self.supervision is not None:
             self.supervision.report_listening()
-        _freeze()
+        # The workers share the pages of the master's objects. A collection would write to them, and so force copies.
+        gc.freeze()
 
     def on_reload(self, server: Any) -> None:
         self._configure_observability()  # the settings for logs and metrics may have changed
@@ -145,8 +133,10 @@ class MasterHooks:
             _log.warning("certificate.not_renewed", extra={"pid": os.getpid(), "reason": str(error)})
         if server.master_state.grpc is not None:
             server.master_state.grpc.reload(self.config, self.limits)
-        _share_modules(server, self.config)
-        _freeze()
+        preload(server, self.config)
+        gc.unfreeze()
+        gc.collect()  # the previous application
+        gc.freeze()
 
     def pre_fork(self, server: Any, worker: BleepWorker) -> None:
         worker.limits = self.limits
@@ -219,32 +209,6 @@ def _manage_with_certificate(server: Any, manage_workers: Callable[[], None]) ->
     if state.certificate is not None and state.certificate.renew() and state.grpc is not None:
         state.grpc.use_certificate(*state.certificate.contents)
     manage_workers()
-
-
-def _freeze() -> None:
-    """Exempt the master's Python objects from garbage collection (`gc.freeze`).
-
-    The workers share these objects' memory pages with the master, and a collection would write to the pages and force
-    copies. Objects that a reload has made obsolete are collected before the rest are frozen.
-    """
-    gc.unfreeze()
-    gc.collect()
-    gc.freeze()
-
-
-def _share_modules(server: Any, config: Config) -> None:
-    """Preload Flask, the S3 XML modules and prometheus_client in the master if there are several workers.
-
-    The workers then share that memory. A single worker instead imports each module on the first request that needs it.
-    """
-    # Duck-typed, because the application may be any WSGI callable or may be wrapped in middleware.
-    load = getattr(server.app.wsgi(), "load", None)
-    if load is not None and server.cfg.workers > 1:
-        load()
-        for name in xml.MODULES:
-            importlib.import_module(f"{xml.__name__}.{name}")
-        if config.observability.metrics:
-            importlib.import_module("prometheus_client")
 
 
 def _setup_keeping_listeners(server: Any, setup: Callable[[Any], None], app: Any) -> None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import sys
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING
 
@@ -170,11 +170,13 @@ def needs_recovery(config: Config) -> bool:
     )
 
 
-def recover_in_child(config: Config, server_id: str, *, is_supervised: bool = False) -> bool:
+def recover_in_child(
+    config: Config, server_id: str, *, is_supervised: bool = False, meanwhile: Callable[[], None] = lambda: None
+) -> bool:
     """Run `recover` in a forked process and return whether it succeeded. On failure, the child has printed the reason.
 
     Call this while the process has only one thread. A supervisor takes the master's end for the end of all writes to
-    the metadata, so the child of a supervised master is killed with it.
+    the metadata, so the child of a supervised master is killed with it. This process runs `meanwhile` before it waits.
     """
     master_pid = os.getpid()
 
@@ -182,7 +184,12 @@ def recover_in_child(config: Config, server_id: str, *, is_supervised: bool = Fa
         use_data_dir_for_temp_files(config)
         return recover(config, server_id, master_pid)
 
-    return wait_for_exit(fork(work, ends_with_parent=is_supervised)) == 0
+    child = fork(work, ends_with_parent=is_supervised)
+    try:
+        meanwhile()
+    finally:
+        status = wait_for_exit(child)
+    return status == 0
 
 
 def use_data_dir_for_temp_files(config: Config) -> None:

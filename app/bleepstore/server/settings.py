@@ -54,7 +54,7 @@ def gunicorn_settings(
         "bind": [each.bind for each in listeners(config)],
         "backlog": BACKLOG,
         "workers": resolve_workers(server.workers, syscalls.usable_cpus(), CGROUP_ROOT, shared=shared),
-        "worker_class": "bleepstore.server.worker.BleepWorker",
+        "worker_class": "bleepstore.server.preload.create_worker",
         "worker_connections": limits.connections_max,
         "worker_tmp_dir": syscalls.memory_directory(),  # a heartbeat must not wait for a disk
         "preload_app": True,

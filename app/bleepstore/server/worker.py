@@ -80,6 +80,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
 
     def init_process(self) -> None:
         sys.setswitchinterval(SWITCH_INTERVAL_S)
+        gevent.config.format_context = "builtins.repr"  # for error reports; the default would import pprint
         gevent.reinit()
         self.sockets = [each.sock for each in self.sockets]  # without Gunicorn's wrappers
         super().init_process()

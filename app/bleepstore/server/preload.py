@@ -1,0 +1,50 @@
+"""Imports the workers' code in the master, so that they share its memory. At a start, this runs during recovery."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+from bleepstore.s3 import xml
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+    from bleepstore.server.worker import BleepWorker
+
+# Modules that every worker needs, but that building the application does not import.
+PRELOADED_MODULES = (
+    "bleepstore.server.worker",
+    "bleepstore.core.lifecycle.worker",
+    "bleepstore.core.gc.sweep",
+    "bleepstore.core.tasks",
+    "concurrent.futures.thread",
+    "gevent.threadpool",
+    "gevent.time",
+)
+
+
+def preload(server: Any, config: Config) -> None:
+    """Import the modules that the workers will share. `server` is Gunicorn's arbiter."""
+    for name in PRELOADED_MODULES:
+        import_module(name)
+    if server.cfg.workers > 1:
+        _load_optional_modules(server, config)
+
+
+def create_worker(*arguments: Any) -> BleepWorker:
+    """Stand in for the worker class in Gunicorn's settings. Gunicorn would import that class before recovery begins."""
+    from bleepstore.server.worker import BleepWorker
+
+    return BleepWorker(*arguments)
+
+
+def _load_optional_modules(server: Any, config: Config) -> None:
+    """Load Flask, the S3 XML modules and prometheus_client. A single worker imports each when a request needs it."""
+    # Duck-typed, because the application may be any WSGI callable or may be wrapped in middleware.
+    load = getattr(server.app.wsgi(), "load", None)
+    if load is not None:
+        load()
+        for name in xml.MODULES:
+            import_module(f"{xml.__name__}.{name}")
+        if config.observability.metrics:
+            import_module("prometheus_client")
