@@ -163,17 +163,17 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
     """Build the parser for all commands.
 
     The subcommands of a group, such as `admin`, are omitted unless `groups` has that name, because building their
-    parsers slows down startup. If `groups` names `serve` or `server`, all other commands are omitted, because a server
-    would keep their parsers in memory.
+    parsers slows down startup. If `groups` names `serve` or `server`, all other commands are omitted too.
     """
-    settings, server_settings = _settings_parser(), _settings_parser(SHORT_FLAGS)
+    is_server = "serve" in groups or "server" in groups
+    server_settings = _settings_parser(SHORT_FLAGS)
     parser = argparse.ArgumentParser("bleepstore", description="An S3-compatible object store.", allow_abbrev=False)
     parser.add_argument("--version", action="version", version=VERSION_LINE, help="print the version and exit")
-    commands = Commands(parser, settings)
+    commands = Commands(parser, server_settings if is_server else _settings_parser())
     add = partial(commands.add, settings=server_settings)
     add("serve", serve, "Run the server. Options without a command do the same.")
     _add_server(add("server", server, "Run the server with MinIO's command line: server DIR --address :9000."))
-    if "serve" not in groups and "server" not in groups:
+    if not is_server:
         from bleepstore.cli import options
 
         options.add_store_commands(commands, groups)

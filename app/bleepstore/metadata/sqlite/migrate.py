@@ -29,7 +29,8 @@ Prepare = Callable[[apsw.Connection], object]
 def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS, prepare: Prepare | None = None) -> None:
     """Create the database file if there is none, and migrate it to the newest schema.
 
-    Each migration is one transaction. `prepare` runs after them, and may create or drop further tables.
+    Each migration is one transaction, except that a new database gets them all in one. `prepare` runs after them, and
+    may create or drop further tables.
 
     Raises: SchemaMismatch if a newer release wrote the file, ForeignLog if the write-ahead log belongs to a different
     database file, apsw.Error.
@@ -122,10 +123,14 @@ def end_leases(path: str) -> None:
 
 
 def _apply(connection: apsw.Connection, migrations: Sequence[Sequence[str]]) -> None:
-    for number in range(schema_version(connection) + 1, len(migrations) + 1):
+    version = schema_version(connection)
+    steps = list(enumerate(migrations, start=1))[version:]
+    if version == 0:
+        steps = [(len(migrations), [statement for each in migrations for statement in each])]
+    for number, statements in steps:
         connection.execute("BEGIN IMMEDIATE")
         try:
-            for statement in migrations[number - 1]:
+            for statement in statements:
                 connection.execute(statement)
             connection.execute(f"PRAGMA user_version = {number}")
             connection.execute("COMMIT")
