@@ -228,6 +228,10 @@ encryption:
 lifecycle:
   day_seconds: 86400       # length of a day in lifecycle rules, in seconds; shorten it to test rules
 
+client:                    # the certificate that commands, replication and the aws backend present to a server
+  cert_file: ""
+  key_file: ""             # empty: the key is in cert_file
+
 select:                    # S3 Select
   queries_max: 2           # queries that each worker runs at once
   memory_bytes: 1GiB       # memory limit of one query

@@ -20,7 +20,15 @@ def self_signed(directory: Path, host: x509.GeneralName = LOCALHOST) -> Path:
     return signed(directory / "server.pem", host, None)
 
 
-def signed(pem: Path, host: x509.GeneralName, authority: Path | None) -> Path:
+def signed(
+    pem: Path,
+    host: x509.GeneralName,
+    authority: Path | None,
+    *,
+    is_ca: bool = False,
+    days: tuple[int, int] = (-1, 2),
+    usage: x509.ObjectIdentifier | None = None,
+) -> Path:
     """Write a new key and a certificate for `host` that the key in the file `authority` has signed."""
     key = ec.generate_private_key(ec.SECP256R1())
     name, now = x509.Name.from_rfc4514_string(f"CN={host.value}"), datetime.now(UTC)
@@ -28,20 +36,22 @@ def signed(pem: Path, host: x509.GeneralName, authority: Path | None) -> Path:
     if authority is not None:
         signer = load_pem_private_key(authority.read_bytes(), None)
         issuer = x509.load_pem_x509_certificate(authority.read_bytes()).subject
-    certificate = (
+    builder = (
         x509.CertificateBuilder()
         .subject_name(name)
         .issuer_name(issuer)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - timedelta(days=1))
-        .not_valid_after(now + timedelta(days=2))
+        .not_valid_before(now + timedelta(days=days[0]))
+        .not_valid_after(now + timedelta(days=days[1]))
         .add_extension(x509.SubjectAlternativeName([host]), critical=False)
-        .add_extension(x509.BasicConstraints(ca=authority is None, path_length=None), critical=True)
+        .add_extension(x509.BasicConstraints(ca=is_ca or authority is None, path_length=None), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False)
-        .sign(signer, SHA256())
     )
+    if usage is not None:
+        builder = builder.add_extension(x509.ExtendedKeyUsage([usage]), critical=False)
+    certificate = builder.sign(signer, SHA256())
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     pem.write_bytes(private + certificate.public_bytes(Encoding.PEM))
     return pem

@@ -190,8 +190,8 @@ class RunningServer:
         try:
             connection.request("GET", "/healthz")
             return connection.getresponse().status > 0  # an error also counts, because health_check may be off
-        except (OSError, http.client.HTTPException):
-            return False
+        except (OSError, http.client.HTTPException) as error:
+            return "CERTIFICATE_REQUIRED" in str(error)
         finally:
             connection.close()
 

@@ -102,6 +102,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         why_read_only=why_read_only,
         are_nodes_upgraded=_upgrade_check(config),
         refills_replicas=config.feed.refill_replicas,
+        client_certificate=config.client,
     )
 
 

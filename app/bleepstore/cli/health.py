@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import http.client
+import ssl
 import sys
 from contextlib import closing
 from typing import TYPE_CHECKING
 
 from bleepstore.cli.endpoint import LOOPBACK_FOR_WILDCARD
+from bleepstore.server.local_probe import QUERY
 from bleepstore.util.tls_client import tls_context
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
+    from bleepstore.config.client import ClientCertificate
 
 TIMEOUT_S = 4.0  # shorter than the usual timeout of a health check
+_SPEAKS_HTTPS = "This port speaks HTTPS"
 
 
 def healthcheck(config: Config, *, is_live: bool) -> int:
@@ -21,11 +25,8 @@ def healthcheck(config: Config, *, is_live: bool) -> int:
 
     By default the server must be ready to serve requests. With `is_live`, it only has to be running.
     """
-    path, is_secure = "/healthz" if is_live else "/readyz", bool(config.server.tls.cert_file)
     try:
-        status, text = _get(config, path, is_secure=is_secure)
-        if "This port speaks HTTPS" in text:  # the server may have TLS enabled by a flag, such as --certs-dir
-            status, text = _get(config, path, is_secure=True)
+        status, text = _probe(config, "/healthz" if is_live else "/readyz")
     except (OSError, http.client.HTTPException) as error:
         print(f"unhealthy: no response: {error}", file=sys.stderr)
         return 1
@@ -36,20 +37,34 @@ def healthcheck(config: Config, *, is_live: bool) -> int:
     return 1
 
 
+def _probe(config: Config, path: str) -> tuple[int, str]:
+    """Find out how the port answers. The server may have TLS settings from flags, which this command does not see."""
+    tls = config.server.tls
+    if tls.client_ca_file or not tls.cert_file:
+        status, text = _get(config, path + QUERY, is_secure=False)
+        if _SPEAKS_HTTPS not in text:
+            return status, text
+    try:
+        return _get(config, path, is_secure=True)
+    except (ssl.SSLError, ConnectionError):
+        status, text = _get(config, path + QUERY, is_secure=False)
+        if _SPEAKS_HTTPS in text:
+            raise
+        return status, text
+
+
 def _get(config: Config, path: str, *, is_secure: bool) -> tuple[int, str]:
     host = LOOPBACK_FOR_WILDCARD.get(config.server.host, config.server.host)
-    with closing(_connection(host, config.server.port, is_secure=is_secure)) as connection:
+    with closing(_connection(host, config.server.port, config.client, is_secure=is_secure)) as connection:
         connection.request("GET", path)
         response = connection.getresponse()
         return response.status, response.read(4_096).decode(errors="replace")
 
 
-def _connection(host: str, port: int, *, is_secure: bool) -> http.client.HTTPConnection:
+def _connection(host: str, port: int, own: ClientCertificate, *, is_secure: bool) -> http.client.HTTPConnection:
     if not is_secure:
         return http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)
-    import ssl
-
     # Skip verification: the certificate does not cover this address, and the request contains no secrets.
-    context = tls_context()
+    context = own.add_to(tls_context())
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     return http.client.HTTPSConnection(host, port, timeout=TIMEOUT_S, context=context)

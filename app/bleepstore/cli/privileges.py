@@ -14,12 +14,12 @@ import stat
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from errno import EACCES
 from typing import Final
 
 from bleepstore.config import Config, ConfigError
-from bleepstore.config.kinds import fill
+from bleepstore.config.kinds import fill, walk
 from bleepstore.config.minio_data import check_minio_data, has_only_minio_data
 from bleepstore.config.paths import STORAGE_PATHS
 from bleepstore.server.locks import CONTENT_MAX_BYTES, LOCK_NAME
@@ -268,18 +268,18 @@ def _prepare_directory(directory: str, account: Account) -> None:
 
 
 def _with_readable_certificate(config: Config) -> Config:
-    """Return a configuration whose TLS certificate and key stay readable after privileges are dropped.
+    """Return a configuration whose TLS certificates and keys stay readable after privileges are dropped.
 
     Each TLS file that the new user cannot read is copied to an in-memory file, and the configuration points to the
     copy. The copies stay open for the life of the process, because workers open them later.
     """
     copies: dict[str, object] = {}
-    for field in fields(config.server.tls):
-        path = getattr(config.server.tls, field.name)
+    for each in (*walk(config.server.tls, "server.tls."), *walk(config.client, "client.")):
+        path = str(each.default)
         if path and not os.access(path, os.R_OK):
-            with syscalls.anonymous_file(field.name) as copy:
+            with syscalls.anonymous_file(each.path) as copy:
                 copy.write(read_bytes(path))
-                copies[f"server.tls.{field.name}"] = f"/proc/self/fd/{os.dup(copy.fileno())}"
+                copies[each.path] = f"/proc/self/fd/{os.dup(copy.fileno())}"
     return fill(config, copies)
 
 

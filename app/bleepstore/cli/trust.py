@@ -9,6 +9,7 @@ import ssl
 from typing import Any, Final
 
 from bleepstore.config import ConfigError
+from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.util.http_client import open_socket
 from bleepstore.util.text_files import plain_path
 from bleepstore.util.tls_client import tls_context
@@ -16,14 +17,17 @@ from bleepstore.util.tls_client import tls_context
 _PEM: Final = re.compile(rb"-----BEGIN CERTIFICATE-----(.*?)-----END", re.DOTALL)
 
 
-def trusting(cert_file: str) -> ssl.SSLContext:
-    """Return a context for blocking sockets that trusts this file, or else the system's CAs. Raises: ConfigError."""
+def trusting(cert_file: str, own: ClientCertificate = NO_CERTIFICATE) -> ssl.SSLContext:
+    """Return a context for blocking sockets that trusts this file, or else the system's CAs, and presents `own`.
+
+    Raises: ConfigError.
+    """
     if not cert_file:
-        return tls_context()
+        return own.add_to(tls_context())
     context = _PinningContext(ssl.PROTOCOL_TLS_CLIENT)
     try:
         with plain_path(cert_file) as path:
-            context.trust(path)
+            context.trust(path, own)
     except OSError as error:  # includes SSLError
         raise ConfigError(f"cannot use the certificate in {cert_file}: {error.strerror or error}") from None
     return context
@@ -36,8 +40,9 @@ class _PinningContext(ssl.SSLContext):
     cases apart, because `openssl req -x509` marks a server's self-signed certificate as an authority.
     """
 
-    def trust(self, path: str) -> None:
-        self._by_name = tls_context(path)
+    def trust(self, path: str, own: ClientCertificate) -> None:
+        own.add_to(self)
+        self._by_name = own.add_to(tls_context(path))
         self._by_name.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         self.load_verify_locations(path)
         self.verify_flags, self.check_hostname = self._by_name.verify_flags, False

@@ -34,6 +34,7 @@ def check(config: Config, given: Mapping[str, Given]) -> None:
     backend_checks.check(config, source_of(given, "storage.backends"))
     _check_encryption(config, given)
     _check_tls(config, given)
+    config.client.check()
     _check_listeners(config, given)
     _check_grpc(config, given)
     _check_domains(config, given)

@@ -24,6 +24,7 @@ from bleepstore.config.addresses import (
 from bleepstore.config.auth import DEFAULT_SECRET_KEY as DEFAULT_SECRET_KEY, Auth as Auth  # noqa: PLC0414 - re-exported
 from bleepstore.config.backends import Backend, Backends, settings_of_entries
 from bleepstore.config.buckets import DefaultBucket, DefaultBuckets
+from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.cluster import Cluster, Erasure
 from bleepstore.config.keys import MasterKey, MasterKeyRing
 from bleepstore.config.kinds import (
@@ -412,6 +413,7 @@ class Config:
     queue: Queue = Queue()
     select: Select = Select()
     observability: Observability = Observability()
+    client: ClientCertificate = field(default=NO_CERTIFICATE, kw_only=True)
     # Not a setting. Relative data paths that were resolved against a directory other than the configuration file's. The
     # server logs a warning about them at startup.
     elsewhere: tuple[DataPath, ...] = field(default=(), compare=False)

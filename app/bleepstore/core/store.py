@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
+from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.select import Select
 from bleepstore.core.access_logs.spool import Spool
 from bleepstore.core.clock.local_clock import LocalClock
@@ -137,6 +138,7 @@ class Store:
     are_nodes_upgraded: Callable[[], bool] = lambda: True  # false during a cluster's rolling upgrade
     refills_replicas: bool = True
     form_clock_s: Callable[[], float] = time.time  # signed POST forms expire by this clock
+    client_certificate: ClientCertificate = NO_CERTIFICATE  # replication presents it to its targets
 
     def require_writable(self) -> None:
         """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""

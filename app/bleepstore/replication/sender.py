@@ -81,7 +81,7 @@ class Sender:
     def _open(self) -> Destination:
         target = targets.of_bucket(self.bucket).get(self.id)
         if target is not None:
-            client = targets.client_for(target, targets.secret_of(self._store, target))
+            client = targets.client_for(self._store, target, targets.secret_of(self._store, target))
             return (BleepStoreBucket if target.keeps_ids else OrdinaryBucket)(self._store, self.bucket, client)
         arn = self.rules.enabled[self.id][0].destination.arn
         if arn.startswith(MINIO_ARN):

@@ -139,8 +139,9 @@ def secret_of(store: Store, target: Target) -> str:
         raise Unavailable("the target's secret key cannot be decrypted; register the target again") from None
 
 
-def client_for(target: Target, secret_key: str) -> Client:
-    return Client(target.endpoint, target.bucket, target.region, target.access_key, secret_key)
+def client_for(store: Store, target: Target, secret_key: str) -> Client:
+    certificate = store.client_certificate
+    return Client(target.endpoint, target.bucket, target.region, target.access_key, secret_key, certificate=certificate)
 
 
 def _valid(target: Target, secret_key: str) -> Target:
@@ -160,7 +161,7 @@ def _valid(target: Target, secret_key: str) -> Target:
 def _probed(store: Store, source: Bucket, target: Target, secret_key: str) -> Target:
     tried = target._replace(region=target.region or DEFAULT_REGION)
     try:
-        with closing(client_for(tried, secret_key)) as client:
+        with closing(client_for(store, tried, secret_key)) as client:
             return tried._replace(keeps_ids=probe(store, source, client))
     except (Rejected, Unavailable) as error:
         if isinstance(error, Rejected) and not target.region and _REGION.fullmatch(error.region):

@@ -19,10 +19,12 @@ from bleepstore import runtime
 from bleepstore.auth import canonical, payload_mode
 from bleepstore.auth.credentials import Scope, write_timestamp
 from bleepstore.auth.signing import authorization
+from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
+from bleepstore.config.kinds import ConfigError
 from bleepstore.s3_client.errors import Rejected, Unavailable
 from bleepstore.util import xml_reader
 from bleepstore.util.http_client import Connection, Head, dial
-from bleepstore.util.tls_client import tls_context
+from bleepstore.util.tls_client import tls_context, why_refused
 
 CONNECT_MAX_S: Final = 10.0
 SILENCE_MAX_S: Final = 120.0  # a service may need this long to complete a multipart upload
@@ -121,8 +123,11 @@ class Client:
         *,
         token: str = "",
         tls: ssl.SSLContext | None = None,
+        certificate: ClientCertificate = NO_CERTIFICATE,
         is_read_only: bool = False,
     ) -> None:
+        """Give either a complete context as `tls`, or a `certificate`, whose renewals new connections then follow."""
+        self._certificate, self._presented = certificate, ""
         self.endpoint, self.bucket, self.region, self.access_key = endpoint, bucket, region, access_key
         self._url = urlsplit(endpoint)
         self._secret_key, self._token, self._tls = secret_key, token, tls
@@ -210,7 +215,7 @@ class Client:
                     break  # the service may have closed the connection while it was idle
             return self._use(self._threads.offload(self._connect), head, body)
         except OSError as error:
-            raise Unavailable(f"no response: {error.strerror or error}") from error
+            raise Unavailable(f"no response: {why_refused(error) or error.strerror or error}") from error
 
     def _use(self, connection: _Connection, head: bytes, body: bytes | Stream) -> Download:
         try:
@@ -229,7 +234,12 @@ class Client:
         return _Connection(dial(self._url, CONNECT_MAX_S, self._context))
 
     def _context(self) -> ssl.SSLContext:
-        self._tls = self._tls or tls_context()
+        try:
+            current = self._certificate.read()
+            if self._tls is None or current != self._presented:
+                self._tls, self._presented = self._certificate.add_to(tls_context()), current
+        except ConfigError as error:  # the files may be half renewed
+            raise Unavailable(str(error)) from None
         return self._tls
 
 

@@ -49,6 +49,7 @@ class GrpcProcess(ChildProcess):
         super().__init__("grpc")
         self._settings = _settings_of(config, limits)
         self.is_secure = bool(self._settings.certificate)
+        self._has_other_cas = False  # whether the clients' CAs have changed since the child started
         self.relay, self._childs_relay = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with suppress(TimeoutError, ConnectionError):
             self._start()
@@ -60,7 +61,11 @@ class GrpcProcess(ChildProcess):
         raise ConfigError("server.grpc_bind: the gRPC process did not start; its messages are above")
 
     def reload(self, config: Config, limits: WireLimits) -> None:
-        """Pass on new settings. The child keeps its address, and whether it uses TLS."""
+        """Pass on new settings. The child keeps its address, and whether it uses TLS.
+
+        If the clients' CAs have changed, the child is replaced. grpcio has no other way to turn the requirement on or
+        off, or to close the connections that a removed CA has admitted.
+        """
         old = self._settings
         with _logging_failure():
             new = replace(_settings_of(config, limits), bind=old.bind)
@@ -68,6 +73,8 @@ class GrpcProcess(ChildProcess):
                 _log.warning("grpc.not_reloaded", extra={"reason": "turning TLS on or off needs a restart"})
                 new = replace(new, certificate=old.certificate, private_key=old.private_key, client_cas=old.client_cas)
             self._pass_on(new)
+        if self._has_other_cas and self._child is not None:
+            self._child.terminate()
 
     def use_certificate(self, certificate: bytes, private_key: bytes, cas: bytes = b"") -> None:
         """Pass on the contents of a renewed certificate's files."""
@@ -81,11 +88,13 @@ class GrpcProcess(ChildProcess):
         self._control.close()
 
     def _pass_on(self, settings: Settings) -> None:
+        self._has_other_cas |= settings.client_cas != self._settings.client_cas
         self._settings = settings
         if self._child is not None:
             self._control.send(settings.encode())
 
     def _spawn(self) -> subprocess.Popen[bytes]:
+        self._has_other_cas = False
         environ = _MALLOC | {name: value for name, value in os.environ.items() if name.startswith(_INHERITED)}
         self._control, childs_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with childs_control:

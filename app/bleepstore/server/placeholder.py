@@ -13,6 +13,7 @@ from bleepstore.observe.health import ALIVE, PROBES, HealthChecks
 from bleepstore.s3.routing.service_paths import ADMIN
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.listeners import listeners
+from bleepstore.server.local_probe import probed_path
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -33,8 +34,8 @@ class Placeholder:
     """Listens between `open` and `close`, both of which may be repeated. Each connection gets one response."""
 
     def __init__(self, config: Config) -> None:
-        self._addresses = [host_and_port(each.bind) for each in listeners(config) if each.name != ADMIN]
-        self._listeners: list[socket.socket] = []
+        self._addresses = {each.name: host_and_port(each.bind) for each in listeners(config) if each.name != ADMIN}
+        self._listeners: dict[socket.socket, str] = {}  # with their names
         self._thread: threading.Thread | None = None
         self._connections: dict[socket.socket, None] = {}  # oldest first
         self._lock = threading.Lock()
@@ -45,7 +46,7 @@ class Placeholder:
         if self._thread is not None:
             return
         with ExitStack() as opened:
-            self._listeners = [opened.enter_context(_listen(*address)) for address in self._addresses]
+            self._listeners = {opened.enter_context(_listen(*at)): name for name, at in self._addresses.items()}
             opened.pop_all()
         self._thread = threading.Thread(target=self._accept, name="placeholder", daemon=True)
         self._thread.start()
@@ -65,7 +66,7 @@ class Placeholder:
         for listener in self._listeners:
             poll.register(listener, select.POLLIN)
         while poll.poll():
-            for listener in self._listeners:
+            for listener, name in self._listeners.items():
                 try:
                     connection = listener.accept()[0]
                 except (BlockingIOError, ConnectionError):
@@ -78,12 +79,12 @@ class Placeholder:
                         with suppress(OSError):
                             oldest.shutdown(socket.SHUT_RDWR)
                     self._connections[connection] = None
-                threading.Thread(target=self._respond, args=(connection,), name="probe", daemon=True).start()
+                threading.Thread(target=self._respond, args=(connection, name), name="probe", daemon=True).start()
 
-    def _respond(self, accepted: socket.socket) -> None:
+    def _respond(self, accepted: socket.socket, listener: str) -> None:
         with suppress(OSError), accepted.dup() as plain:
             plain.settimeout(SILENCE_MAX_S)
-            with self._secured(plain) as connection:
+            with self._secured(plain, listener) as connection:
                 request = b""
                 while b"\r\n\r\n" not in request and len(request) < REQUEST_MAX_BYTES:
                     if not (received := connection.recv(REQUEST_MAX_BYTES)):
@@ -94,12 +95,12 @@ class Placeholder:
             self._connections.pop(accepted, None)
             accepted.close()
 
-    def _secured(self, plain: socket.socket) -> socket.socket:
-        if self._certificate is None:
+    def _secured(self, plain: socket.socket, listener: str) -> socket.socket:
+        if self._certificate is None or probed_path(plain):
             return plain
         with self._lock:
             self._certificate.renew()
-        return self._certificate.context.wrap_socket(plain, server_side=True)
+        return self._certificate.context_for(listener).wrap_socket(plain, server_side=True)
 
 
 def _listen(host: str, port: int) -> socket.socket:

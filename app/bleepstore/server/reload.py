@@ -68,6 +68,9 @@ def reload(
         check_env_file_remains(in_force or at_startup, wanted)
         config = _with_data_of(at_startup, wanted)
         check_certificate(config)
+        grpc = server.master_state.grpc
+        if config.server.tls.client_ca_file and grpc is not None and not grpc.is_secure:
+            raise ConfigError("server.tls.client_ca_file: gRPC was started without TLS, so this needs a restart")
         application = create_app(config)
         check_in_child(config, has_new_keys=config.encryption.keys != (in_force or at_startup).encryption.keys)
     except (ConfigError, OSError) as error:

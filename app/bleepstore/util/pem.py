@@ -8,7 +8,8 @@ from typing import Final
 
 CERTIFICATE: Final = "CERTIFICATE"
 
-_DER_STARTS: Final = (b"\x30\x81", b"\x30\x82")
+_DER_STARTS: Final = (b"\x30\x80", b"\x30\x81", b"\x30\x82")  # a sequence, and the number of bytes that give its length
+_NOT_PEM: Final = "is not PEM; convert it with `openssl pkcs12` (.p12, .pfx), `openssl pkcs7` (.p7b) or `openssl x509`"
 _COMMENT: Final = re.compile(r"#[^\r\n]*")
 _BLOCK: Final = re.compile(r"([A-Z0-9 ]+)-----(.*?)-----END \1-----", re.DOTALL)
 _LINE_CHARS: Final = 64
@@ -20,6 +21,9 @@ def blocks(data: bytes) -> list[tuple[str, str]]:
     Raises: ValueError, whose message continues a sentence that begins with the file's name.
     """
     if data.startswith(_DER_STARTS):
+        start = 2 + (data[1] & 0x7F)
+        if start + int.from_bytes(data[2:start]) != len(data):  # OpenSSL would ignore the rest
+            raise ValueError(_NOT_PEM)
         return [_block(CERTIFICATE, data)]
     # PEM is ASCII. Dropping all else reads every encoding, even in a file that was joined from several.
     text = _COMMENT.sub("", data.replace(b"\0", b"").decode("ascii", "ignore"))
@@ -47,10 +51,16 @@ def certificates(data: bytes) -> str:
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
     except ssl.SSLError:
-        if data.startswith(_DER_STARTS):
-            raise ValueError("is not PEM; convert it with `openssl pkcs12` (.p12, .pfx) or `openssl pkcs7`") from None
-        raise ValueError("holds a damaged certificate") from None
+        raise ValueError(_NOT_PEM if data.startswith(_DER_STARTS) else "holds a damaged certificate") from None
     return text
+
+
+def private_key(data: bytes) -> str:
+    """Return the private key in a file as PEM. Raises: ValueError, as `blocks` does, also if there is none."""
+    for label, block in blocks(data):
+        if label.endswith("PRIVATE KEY"):
+            return block
+    raise ValueError("holds no private key in PEM format")
 
 
 def _block(label: str, der: bytes) -> tuple[str, str]:

@@ -18,9 +18,11 @@ from bleepstore.cli.endpoint import endpoint
 from bleepstore.cli.trust import trusting
 from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError
 from bleepstore.config.addresses import AUTO
+from bleepstore.config.client import ClientCertificate
 from bleepstore.config.kinds import fill, host_and_port
 from bleepstore.domain.principals import Principal
 from bleepstore.util import logins
+from bleepstore.util.tls_client import why_refused
 
 ENDPOINT_VARIABLE: Final = "BLEEPSTORE_ADMIN_ENDPOINT"
 TIMEOUT_S: Final = 60.0
@@ -64,7 +66,7 @@ class AdminClient:
             raise ConfigError(f"--endpoint: expected http://HOST:PORT or https://HOST:PORT, not {url}")
         self._auth = config.auth
         self._region = config.server.region or "us-east-1"
-        self._connection = _connection(self._url, cert_file)
+        self._connection = _connection(self._url, cert_file, config.client)
 
     def close(self) -> None:
         self._connection.close()
@@ -98,9 +100,8 @@ class AdminClient:
             text = response.read(RESPONSE_MAX_BYTES).decode(errors="replace")
         except (OSError, http.client.HTTPException) as error:
             self._connection.close()  # reset the connection, so that it accepts another request
-            raise AdminError(
-                f"no response from {self._url}: {str(error) or type(error).__name__}{self._hint}"
-            ) from None
+            cause = why_refused(error) or f"{str(error) or type(error).__name__}{self._hint}"
+            raise AdminError(f"no response from {self._url}: {cause}") from None
         if response.status >= 300:
             raise AdminError(self._reason(response.status, text), response.status)
         return text
@@ -164,10 +165,10 @@ def _automatic_address(config: Config) -> str:
     )
 
 
-def _connection(url: str, cert_file: str) -> http.client.HTTPConnection:
+def _connection(url: str, cert_file: str, own: ClientCertificate) -> http.client.HTTPConnection:
     """Return an unopened connection. If `cert_file` is given, the server is verified against that certificate."""
     parts = urlsplit(url)
     host = parts.hostname or ""
     if parts.scheme == "http":
         return http.client.HTTPConnection(host, parts.port, timeout=TIMEOUT_S)
-    return http.client.HTTPSConnection(host, parts.port, timeout=TIMEOUT_S, context=trusting(cert_file))
+    return http.client.HTTPSConnection(host, parts.port, timeout=TIMEOUT_S, context=trusting(cert_file, own))

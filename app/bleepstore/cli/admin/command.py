@@ -67,7 +67,8 @@ def _add_options(parser: argparse.ArgumentParser) -> None:
         "--cert-file",
         default="",
         metavar="FILE",
-        help="the certificate of the server or of its CA, if the system does not trust that CA",
+        help="the certificate of the server or of its CA, if the system does not trust that CA; "
+        "to present a certificate, use --client.cert_file and --client.key_file",
     )
     parser.add_argument(
         "--json", action="store_true", dest="as_json", help="print the server's response as JSON, for scripts"

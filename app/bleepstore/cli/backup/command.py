@@ -50,7 +50,7 @@ def backup(invocation: Invocation) -> int:
     With --list, return 0 if there are snapshots and 1 if there are none.
     """
     options, config = invocation.options, invocation.config
-    return _run_and_report(lambda: _list(options) if options.lists else _back_up(options, config))
+    return _run_and_report(lambda: _list(options, config) if options.lists else _back_up(options, config))
 
 
 def restore(invocation: Invocation) -> int:
@@ -71,7 +71,9 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
         reject_data_directory(options.repository, config)
         needed_bytes = engines.snapshot_bytes(config, store.metadata)
         directory = stack.enter_context(scratch(options.scratch or config.data_dir or ".", needed_bytes))
-        target = stack.enter_context(open_repository(options.repository, options.endpoint_url, makes=True))
+        target = stack.enter_context(
+            open_repository(options.repository, options.endpoint_url, config.client, makes=True)
+        )
         reject_own_bucket(target, store.metadata)
         display = stack.enter_context(Display())
         os.nice(NICE)
@@ -108,8 +110,8 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
     return 1 if manifest.damaged else 0
 
 
-def _list(options: argparse.Namespace) -> int:
-    with open_repository(options.repository, options.endpoint_url, makes=False) as target:
+def _list(options: argparse.Namespace, config: Config) -> int:
+    with open_repository(options.repository, options.endpoint_url, config.client, makes=False) as target:
         snapshots = backup_format.complete(backup_format.snapshot_files(target))
         for snapshot in snapshots:
             try:
@@ -124,7 +126,9 @@ def _list(options: argparse.Namespace) -> int:
 def _verify(options: argparse.Namespace, config: Config) -> int:
     with ExitStack() as stack:
         display = stack.enter_context(Display())
-        target = stack.enter_context(open_repository(options.repository, options.endpoint_url, makes=False))
+        target = stack.enter_context(
+            open_repository(options.repository, options.endpoint_url, config.client, makes=False)
+        )
         renew = stack.enter_context(locked_for_reading(target))
         manifest = find(target, options.snapshot)
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="bleepstore-", dir=options.scratch))
@@ -156,7 +160,9 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         )
     with ExitStack() as stack:
         display = stack.enter_context(Display())
-        target = stack.enter_context(open_repository(options.repository, options.endpoint_url, makes=False))
+        target = stack.enter_context(
+            open_repository(options.repository, options.endpoint_url, config.client, makes=False)
+        )
         renew = stack.enter_context(locked_for_reading(target))
         manifest = find(target, options.snapshot)
         stack.callback(metadata.close)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.backup.repo_lock import RepositoryLock
 from bleepstore.backup.repository import BackupError, Repository, RepositoryError
+from bleepstore.config.client import ClientCertificate
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.metadata.base import MetadataStore
@@ -25,7 +26,9 @@ SCRATCH: Final = "backup.tmp"
 
 
 @contextmanager
-def open_repository(repository: str, endpoint_url: str, *, makes: bool) -> Iterator[Repository]:
+def open_repository(
+    repository: str, endpoint_url: str, certificate: ClientCertificate, *, makes: bool
+) -> Iterator[Repository]:
     """Open the backup repository at `repository`, which is a directory or an s3:// URL.
 
     If `makes` is true, a missing directory is created. Raises: ConfigError, RepositoryError.
@@ -44,7 +47,7 @@ def open_repository(repository: str, endpoint_url: str, *, makes: bool) -> Itera
             from bleepstore.util import extras
 
             raise ConfigError(extras.needs(repository, "aws")) from None
-        target = S3Repository(bucket, prefix.strip("/"), endpoint_url)
+        target = S3Repository(bucket, prefix.strip("/"), endpoint_url, certificate=certificate)
     else:
         from bleepstore.cli.backup.repo_folder import DirectoryRepository
 

@@ -9,6 +9,7 @@ from typing import Final, NoReturn
 from bleepstore.backup import format as backup_format
 from bleepstore.backup.repository import Entry, FileMissing, Repository, RepositoryError
 from bleepstore.backup.workers import AT_ONCE
+from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.storage import Aws
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
@@ -24,13 +25,20 @@ ABANDONED_AFTER_S: Final = 86_400
 
 
 class S3Repository(Repository):
-    def __init__(self, bucket: str, prefix: str, endpoint_url: str, region: str = "") -> None:
+    def __init__(
+        self,
+        bucket: str,
+        prefix: str,
+        endpoint_url: str,
+        region: str = "",
+        certificate: ClientCertificate = NO_CERTIFICATE,
+    ) -> None:
         """Create the client, with credentials from boto3's default chain. Raises: ConfigError."""
         self.location = f"s3://{bucket}/{prefix}".rstrip("/")
         self._prefix = f"{prefix.rstrip('/')}/" if prefix else ""
         self._bucket = bucket
         settings = Aws(bucket=bucket, endpoint_url=endpoint_url, region=region, use_path_style=bool(endpoint_url))
-        self._upstream = S3Upstream(settings)
+        self._upstream = S3Upstream(settings, certificate)
         self._calls = _Calls("backup", self._upstream.classify)
         # Allow each writer one part to fill plus `flights_max` parts in flight. Writers then never wait for each
         # other's memory, however slow the service is.

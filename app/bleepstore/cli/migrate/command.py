@@ -78,7 +78,7 @@ def _check(options: argparse.Namespace) -> None:
 
 
 def _run(config: Config, options: argparse.Namespace, report: Report) -> None:
-    source = open_source(options.source, options.source_cert_file)
+    source = open_source(options.source, options.source_cert_file, config.client)
     here, admin = _destination(config, options)
     theirs, ours = identify(source, needs_buckets=not options.bucket), identify(here)
     if source.url.replace("localhost", "127.0.0.1") == here.url or is_same_store(theirs, ours):
@@ -136,7 +136,7 @@ def _destination(config: Config, options: argparse.Namespace) -> tuple[Service, 
     except ConfigError as error:
         raise ConfigError(str(error).replace("--endpoint", "--to-admin")) from None
     admin.wait_up_to(ADMIN_WAIT_MAX_S)
-    keys, tls = (config.auth.access_key, config.auth.secret_key), trusting(cert_file) if cert_file else None
+    keys, tls = (config.auth.access_key, config.auth.secret_key), trusting(cert_file, config.client)
     return Service("BleepStore", Client(url, "", config.server.region or "us-east-1", *keys, tls=tls)), admin
 
 

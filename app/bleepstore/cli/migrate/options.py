@@ -48,7 +48,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "--cert-file",
         default="",
         metavar="FILE",
-        help="the certificate of BleepStore or of its CA, if the system does not trust that CA",
+        help="the certificate of BleepStore or of its CA, if the system does not trust that CA; "
+        "to present a certificate, use --client.cert_file and --client.key_file",
     )
     add("--source-cert-file", default="", metavar="FILE", help="the same for the source")
     add("--all-differences", action="store_true", help="print each difference on standard error as it is found")

@@ -12,9 +12,11 @@ from urllib.parse import unquote
 
 from bleepstore.cli.trust import trusting
 from bleepstore.config import ConfigError
+from bleepstore.config.client import ClientCertificate
 from bleepstore.runtime.back_off import retry
 from bleepstore.s3_client.client import Client, Pairs, Response
 from bleepstore.s3_client.errors import Rejected, Unavailable
+from bleepstore.util.tls_client import why_refused
 
 DOCUMENT_MAX_BYTES: Final = 64 << 20
 PAUSES_S: Final = (0.5, 2.0, 5.0, 10.0)  # between the attempts at a request
@@ -42,6 +44,8 @@ def patiently(call: Callable[[], T]) -> T:
 
 
 def _may_pass(error: Exception) -> bool:
+    if why_refused(error.__cause__):
+        return False
     return _REPEATED not in getattr(error, "__notes__", ()) and (not isinstance(error, Rejected) or error.answer == 500)
 
 
@@ -130,7 +134,7 @@ class Service:
         return download.whole(max_bytes, partial(TooLarge, reason))
 
 
-def open_source(given: str, cert_file: str) -> Service:
+def open_source(given: str, cert_file: str, own: ClientCertificate) -> Service:
     """Return the service at a URL, with the keys from that URL or from the environment. Raises: ConfigError."""
     names = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"
     access_key, secret_key, token = (os.environ.get(name, "").strip() for name in names)
@@ -140,7 +144,7 @@ def open_source(given: str, cert_file: str) -> Service:
     if not (access_key and access_key.isascii() and secret_key):
         raise ConfigError("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the keys of the source")
     region = os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION") or "us-east-1"
-    tls = trusting(cert_file) if cert_file else None
+    tls = trusting(cert_file, own)
     client = Client(url, "", region, access_key, secret_key, token=token, tls=tls, is_read_only=True)
     return Service("the source", client)
 

@@ -23,6 +23,7 @@ import botocore.session
 from botocore.config import Config as ClientConfig
 from botocore.exceptions import BotoCoreError, ClientError
 
+from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.kinds import ConfigError, chosen
 from bleepstore.storage.aws import errors
 from bleepstore.storage.aws.bodies import AwsDownload, Etags, body_of, md5_of, skip_expect_if_small
@@ -60,6 +61,7 @@ class AwsStorage(RemoteStorage):
         garbage_grace_s: int = GARBAGE_GRACE_S,
         abandoned_after_s: float = ABANDONED_AFTER_S,
         memory: PartMemory | None = None,
+        certificate: ClientCertificate = NO_CERTIFICATE,
     ) -> None:
         """Validate the settings and create the backend, without connecting. Raises: ConfigError."""
         if not settings.bucket:
@@ -67,7 +69,10 @@ class AwsStorage(RemoteStorage):
         if bool(settings.access_key_id) != bool(settings.secret_access_key):
             raise ConfigError("storage.aws: set both access_key_id and secret_access_key, or neither")
         super().__init__(
-            lambda: S3Upstream(settings), prefix=settings.prefix, garbage_grace_s=garbage_grace_s, memory=memory
+            lambda: S3Upstream(settings, certificate),
+            prefix=settings.prefix,
+            garbage_grace_s=garbage_grace_s,
+            memory=memory,
         )
         self._bucket = settings.bucket
         self._abandoned_after_s = abandoned_after_s
@@ -82,6 +87,7 @@ class AwsStorage(RemoteStorage):
             config.storage.aws,
             garbage_grace_s=chosen(grace, GARBAGE_GRACE_S),
             abandoned_after_s=max(config.storage.orphan_grace_s, slowest_s),
+            certificate=config.client,
         )
 
     def clean_up(self) -> int:
@@ -109,9 +115,10 @@ class S3Upstream(Upstream):
 
     flights_max = 2
 
-    def __init__(self, settings: Aws) -> None:
+    def __init__(self, settings: Aws, certificate: ClientCertificate = NO_CERTIFICATE) -> None:
         """Create the client without sending any request, even for credentials. Raises: ConfigError."""
         self._settings = settings
+        self._client_cert = certificate.paths()
         self._bucket = settings.bucket
         self._etags = Etags()
         self._found = None if settings.access_key_id else chain_credentials(settings.region)
@@ -121,7 +128,7 @@ class S3Upstream(Upstream):
 
     def _make_client(self, read_timeout_s: float) -> Any:
         try:
-            client = make_client(self._settings, self._found, read_timeout_s)
+            client = make_client(self._settings, self._found, read_timeout_s, self._client_cert)
         except (BotoCoreError, ValueError) as error:
             raise ConfigError(f"storage.aws: {errors.classify(error) or 'endpoint_url is not a valid URL'}") from None
         client.meta.events.register("after-call.s3", self._replace_refused_credentials)
@@ -197,7 +204,12 @@ class S3Upstream(Upstream):
             client.close()
 
 
-def make_client(settings: Aws, credentials: ChainCredentials | None, read_timeout_s: float) -> Any:
+def make_client(
+    settings: Aws,
+    credentials: ChainCredentials | None,
+    read_timeout_s: float,
+    client_cert: tuple[str, str] | None = None,
+) -> Any:
     """Return a botocore S3 client. botocore's retries and checksums are disabled, because the backend has its own.
 
     If `settings` contains no access key, the client uses `credentials`.
@@ -211,6 +223,7 @@ def make_client(settings: Aws, credentials: ChainCredentials | None, read_timeou
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
         tcp_keepalive=True,
+        client_cert=client_cert,
         # The Content-MD5 header is signed, so also hashing the body with SHA-256 (as botocore does over plain HTTP)
         # would only cost time on both sides.
         s3={"addressing_style": style, "payload_signing_enabled": False},

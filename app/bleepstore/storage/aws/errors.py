@@ -14,6 +14,7 @@ from botocore.parsers import ResponseParserError
 
 from bleepstore.storage.remote.credentials import cause
 from bleepstore.storage.remote.retry import Kind, Trouble, describe, kind_of_status
+from bleepstore.util.tls_client import why_refused
 
 _CODES = {
     Kind.THROTTLED: {
@@ -78,6 +79,8 @@ def classify(error: Exception) -> Trouble | None:
     if isinstance(error, exceptions.SSLError) and "CERTIFICATE_VERIFY_FAILED" in str(error):
         return Trouble(Kind.REFUSED, describe(error), "the certificate of storage.aws.endpoint_url is not trusted here")
     if isinstance(error, _TRANSPORT):
+        if refusal := why_refused(error):
+            return Trouble(Kind.REFUSED, describe(error), refusal)
         return Trouble(Kind.AWAY, describe(error))
     if isinstance(error, exceptions.BotoCoreError):
         return Trouble(Kind.REFUSED, describe(error), "check the settings under storage.aws")

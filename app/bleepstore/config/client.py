@@ -1,0 +1,91 @@
+"""The certificate that commands, replication and the `aws` backend present to a server that asks for one."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.config.kinds import ConfigError, setting
+from bleepstore.config.paths import FilePath
+from bleepstore.util.text_files import read_bytes
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
+
+FILE_MAX_BYTES: Final = 1 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class ClientCertificate:
+    """Every method reads the files again, so that they can be renewed, and raises ConfigError if they are unusable."""
+
+    cert_file: str = setting(
+        "",
+        FilePath(),
+        "PEM file with the client certificate that commands, replication and the aws backend present to a server",
+    )
+    key_file: str = setting("", FilePath(), "PEM file with that certificate's private key; empty: it is in cert_file")
+
+    def read(self) -> str:
+        """Return the certificate chain and the key as PEM, or "" if none is configured."""
+        if not self.cert_file:
+            return ""
+        from bleepstore.util import pem
+
+        text = ""
+        for name, parse in (("cert_file", pem.certificates), ("key_file", pem.private_key)):
+            path = getattr(self, name) or self.cert_file
+            try:
+                text += parse(read_bytes(path, FILE_MAX_BYTES))
+            except OSError as error:
+                raise ConfigError(f"client.{name}: cannot read {path}: {error.strerror}") from None
+            except ValueError as error:
+                raise ConfigError(f"client.{name}: {path} {error}") from None
+        return text
+
+    def add_to(self, context: SSLContext) -> SSLContext:
+        """Make a context present the certificate, if there is one, and return it."""
+        if text := self.read():
+            from bleepstore.util.syscalls import reopenable_file
+
+            try:
+                with reopenable_file("client-certificate") as (file, path):
+                    file.write(text.encode())
+                    file.flush()
+                    context.load_cert_chain(path)
+            except OSError as error:
+                is_mismatch = "MISMATCH" in str(error) or "NO_CERTIFICATE_ASSIGNED" in str(error)
+                cause = "the key does not belong to its first certificate" if is_mismatch else error
+                raise ConfigError(f"client.cert_file: cannot use {self.cert_file}: {cause}") from None
+        return context
+
+    def check(self) -> None:
+        if self.cert_file:
+            self.add_to(_bare_context())
+        elif self.key_file:
+            raise ConfigError("client.cert_file: is needed as well as client.key_file")
+
+    def paths(self) -> tuple[str, str] | None:
+        """Return both paths for botocore, which hands them to OpenSSL for each connection."""
+        if not self.cert_file:
+            return None
+        self.check()
+        paths = self.cert_file, self.key_file or self.cert_file
+        with suppress(OSError):
+            if all(map(os.path.isfile, paths)):
+                _bare_context().load_cert_chain(*paths)
+                return paths
+        raise ConfigError(
+            "client.cert_file, client.key_file: the aws backend and backups need plain PEM files in UTF-8"
+        )
+
+
+NO_CERTIFICATE: Final = ClientCertificate()
+
+
+def _bare_context() -> SSLContext:
+    import ssl
+
+    return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
