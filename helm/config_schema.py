@@ -15,7 +15,7 @@ from bleepstore.config.users import Users
 # volumes and ports. A trailing dot stands for all settings below that name.
 DECIDED = (
     "server.host", "server.port", "server.console_bind", "server.admin_bind", "server.domain", "server.default_buckets", "server.shutdown_timeout_s", "server.tls.",
-    "server.website_bind", "server.website_domain", "server.grpc_bind",
+    "server.website_bind", "server.website_domain", "server.grpc_bind", "client.",
     "auth.access_key", "auth.access_key_file", "auth.secret_key", "auth.secret_key_file", "auth.users",
     "auth.admin_token", "auth.admin_token_file", "auth.identity_key", "auth.identity_key_file", "auth.former_identity_key",
     "auth.former_identity_key_file",

@@ -132,6 +132,9 @@ tls:
   existingSecret: "" # a Secret of type kubernetes.io/tls; defaults to the Secret of `certificate`
   certKey: tls.crt
   keyKey: tls.key
+  clientCaSecret: "" # a Secret with CA certificates; every port but metrics.port then requires a client certificate
+  clientCaKey: ca.crt
+  clientCertSecret: "" # a Secret of type kubernetes.io/tls, which the jobs, tests, commands and replication present
 
 # The web console. Its port also serves the API description and the health status.
 console:

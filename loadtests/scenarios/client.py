@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import os
 import random
 import re
 import time
@@ -13,7 +14,7 @@ import gevent
 from gevent.pool import Group
 from geventhttpclient.client import HTTPClient
 from locust import FastHttpUser, tag
-from locust.contrib.fasthttp import FAILURE_EXCEPTIONS
+from locust.contrib.fasthttp import FAILURE_EXCEPTIONS, insecure_ssl_context_factory
 from locust.exception import CatchResponseError, RescheduleTask
 
 from loadtests.presigner import NOTHING
@@ -46,6 +47,14 @@ class Answer(NamedTuple):
         return re.findall(f"<{tag}>([^<]*)</{tag}>", self.content.decode())
 
 
+def tls_context() -> Any:
+    """Return a context that trusts any server, and presents the client certificate from the environment, if any."""
+    context = insecure_ssl_context_factory()
+    if cert_file := os.environ.get("BLEEPSTORE_CLIENT_CERT_FILE"):
+        context.load_cert_chain(cert_file, os.environ.get("BLEEPSTORE_CLIENT_KEY_FILE") or None)
+    return context
+
+
 def exchange(http: HTTPClient, method: str, target: str, headers: Mapping[str, str], body: bytes) -> Answer:
     """Send one request and return its response. If the connection breaks, the response has status 0."""
     try:
@@ -70,6 +79,7 @@ class S3User(FastHttpUser):
     """
 
     abstract = True
+    ssl_context_factory = staticmethod(tls_context)
     ground: ClassVar[Ground]  # set before users are created
 
     def __init__(self, environment: Any) -> None:

@@ -8,9 +8,8 @@ import logging
 
 from gevent.pool import Pool
 from geventhttpclient.client import HTTPClient
-from locust.contrib.fasthttp import insecure_ssl_context_factory
 
-from loadtests.scenarios.client import Answer, Pairs, exchange
+from loadtests.scenarios.client import Answer, Pairs, exchange, tls_context
 from loadtests.scenarios.ground import PREFIX, Ground
 
 CONNECTIONS = 16
@@ -37,7 +36,7 @@ class Setup:
         self._http = HTTPClient.from_url(
             ground.settings.endpoint, headers={"Host": ground.presigner.host}, concurrency=CONNECTIONS,
             connection_timeout=TIMEOUT_S, network_timeout=TIMEOUT_S, insecure=True,
-            ssl_context_factory=insecure_ssl_context_factory,
+            ssl_context_factory=tls_context,
         )  # fmt: skip
 
     def prepare(self) -> None:

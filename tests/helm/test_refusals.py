@@ -124,6 +124,15 @@ REASONED: list[tuple[dict[str, Any], str]] = [
     ({"console.hosts": ["a.b"]}, "console.enabled is false"),
     ({"console": {"enabled": True, "port": 9100}}, "console.port: 9100 is already used for S3"),
     ({"storage.tiered": True}, "It needs mode: gateway"),
+    ({"tls.clientCaSecret": "a"}, "client certificates need tls.enabled"),
+    ({"tls": {"enabled": True, "existingSecret": "a", "clientCaSecret": "a"}}, "Set tls.clientCertSecret"),
+    (
+        {
+            "tls": {"enabled": True, "existingSecret": "a", "clientCaSecret": "a", "clientCertSecret": "a"},
+            "metrics": {"port": 0, "podMonitor": {"enabled": True}},
+        },
+        "the S3 port would refuse Prometheus",
+    ),
     ({"grpc.enabled": True}, "tls.enabled is needed as well"),
     (
         {"grpc": {"enabled": True, "port": 9000}, "tls": {"enabled": True, "existingSecret": "a"}},

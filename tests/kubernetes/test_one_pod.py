@@ -124,6 +124,16 @@ def test_a_renewed_certificate_is_served_without_a_signal(release: Release, tmp_
     release.helm("test", "s3", f"--filter=name={NAME}-test-presign")
     release.wait_for_rollout()
 
+    # The certificate is its own CA, so it also serves as the client's.
+    release.upgrade(
+        "--set=tls.enabled=true,tls.existingSecret=certificate",
+        "--set=tls.clientCaSecret=certificate,tls.clientCaKey=tls.crt,tls.clientCertSecret=certificate",
+    )
+    release.wait_for_rollout()
+    release.exec("bleepstore", "healthcheck")
+    release.exec("bleepstore", "admin", "status")
+    release.helm("test", "s3", f"--filter=name={NAME}-test-presign")
+
 
 def test_four_workers_run_locust_and_select_within_the_default_memory_limit(release: Release, locust: str) -> None:
     release.upgrade(f"--set={locust},loadtest.enabled=true,loadtest.runTime=10s,config.server.workers=4")

@@ -177,7 +177,22 @@
 {{- if and $entry.secretKey (lt (len $entry.secretKey) 8) }}{{ fail (printf "%s.secretKey is too short. It must have at least 8 characters" $place) }}{{ end -}}
 {{- end -}}
 
+{{- define "bleepstore.checkClientCa" -}}
+{{- if not .Values.tls.enabled }}{{ fail "tls.clientCaSecret: client certificates need tls.enabled" }}{{ end -}}
+{{- range $name := list "tests" "identitiesJob" "loadtest" -}}
+{{- if and (index $.Values $name).enabled (not $.Values.tls.clientCertSecret) -}}
+{{- fail (printf "tls.clientCaSecret: the server would refuse the chart's own pods. Set tls.clientCertSecret, or %s.enabled=false" $name) -}}
+{{- end -}}
+{{- end -}}
+{{- range $name, $monitor := pick .Values.metrics "serviceMonitor" "podMonitor" -}}
+{{- if and $monitor.enabled (not (or (include "bleepstore.hasMetricsPort" $) ($monitor.tlsConfig).cert ($monitor.tlsConfig).certFile)) -}}
+{{- fail (printf "tls.clientCaSecret: the S3 port would refuse Prometheus. Set metrics.port, or metrics.%s.tlsConfig.cert" $name) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "bleepstore.checkNetwork" -}}
+{{- if .Values.tls.clientCaSecret }}{{ include "bleepstore.checkClientCa" . }}{{ end -}}
 {{- if and .Values.tls.enabled (not (include "bleepstore.tlsSecret" .)) -}}
 {{- fail "tls.enabled: no certificate is configured. Set tls.existingSecret or certificate.enabled" -}}
 {{- end -}}

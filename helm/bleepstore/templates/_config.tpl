@@ -7,6 +7,7 @@
   "default_buckets" (include "bleepstore.defaultBuckets" . | fromJsonArray) -}}
 {{- if .Values.tls.enabled -}}
 {{- $_ := set $server "tls" (dict "cert_file" "/etc/bleepstore/tls/tls.crt" "key_file" "/etc/bleepstore/tls/tls.key") -}}
+{{- if .Values.tls.clientCaSecret }}{{ $_ := set $server.tls "client_ca_file" "/etc/bleepstore/client-ca/ca.crt" }}{{ end -}}
 {{- end -}}
 {{- if include "bleepstore.mountsState" . -}}
 {{- if (.Values.config.server).state_file -}}

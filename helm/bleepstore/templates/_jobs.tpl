@@ -43,5 +43,25 @@ securityContext:
     secretKeyRef: {name: {{ include "bleepstore.authSecret" $root | quote }}, key: {{ include "bleepstore.secretKeyKey" $root | quote }}}
 {{- end -}}
 
+{{/* Takes (list $ field indent). Returns the entries of a pod's field that give it the client certificate, if any. */}}
+{{- define "bleepstore.clientCert" -}}
+{{- with (index . 0).Values.tls.clientCertSecret -}}
+{{- index (include "bleepstore.clientCertFields" . | fromYaml) (index $ 1) | toYaml | nindent (index $ 2) -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "bleepstore.clientCertFields" -}}
+env:
+  - {name: BLEEPSTORE_CLIENT_CERT_FILE, value: /etc/bleepstore/client-cert/tls.crt}
+  - {name: BLEEPSTORE_CLIENT_KEY_FILE, value: /etc/bleepstore/client-cert/tls.key}
+volumeMounts:
+  - {name: client-cert, mountPath: /etc/bleepstore/client-cert, readOnly: true}
+volumes:
+  - name: client-cert
+    secret:
+      secretName: {{ . | quote }}
+      items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
+{{- end -}}
+
 {{/* The region to sign requests for. If the server's region is empty, it accepts any. */}}
 {{- define "bleepstore.region" -}}{{ default "us-east-1" (dig "server" "region" "" .Values.config) }}{{- end -}}

@@ -89,6 +89,7 @@ runtimeClassName: {{ . | quote }}
     {{- end }}
   env:
     {{- include "bleepstore.environment" . | nindent 4 }}
+    {{- include "bleepstore.clientCert" (list . "env" 4) }}
   {{- with .Values.extraEnvFrom }}
   envFrom:
     {{- toYaml . | nindent 4 }}
@@ -149,6 +150,10 @@ runtimeClassName: {{ . | quote }}
     {{- /* With a subPath, a renewed certificate would never arrive. */}}
     - {name: tls, mountPath: /etc/bleepstore/tls, readOnly: true}
     {{- end }}
+    {{- if .Values.tls.clientCaSecret }}
+    - {name: client-ca, mountPath: /etc/bleepstore/client-ca, readOnly: true}
+    {{- end }}
+    {{- include "bleepstore.clientCert" (list . "volumeMounts" 4) }}
     {{- if include "bleepstore.gcpSecret" . }}
     - {name: gcp, mountPath: /etc/bleepstore/gcp, readOnly: true}
     {{- end }}
@@ -161,7 +166,12 @@ runtimeClassName: {{ . | quote }}
 {{- define "bleepstore.probe" -}}
 {{- $root := index . 0 -}}
 {{- $get := dict "path" (index . 2) "port" (include "bleepstore.metricsPort" $root) "scheme" (include "bleepstore.scheme" $root | upper) -}}
-{{- toYaml (merge (dict "httpGet" $get) (deepCopy (index . 1))) -}}
+{{- $probe := dict "httpGet" $get -}}
+{{- if and $root.Values.tls.clientCaSecret (not (include "bleepstore.hasMetricsPort" $root)) -}}
+{{- /* The S3 port would refuse the kubelet, which has no client certificate. */ -}}
+{{- $probe = dict "exec" (dict "command" (compact (list "bleepstore" "healthcheck" (ternary "--live" "" (eq $get.path "/healthz"))))) -}}
+{{- end -}}
+{{- toYaml (merge $probe (deepCopy (index . 1))) -}}
 {{- end -}}
 
 {{- define "bleepstore.gcpSecret" -}}
@@ -240,6 +250,13 @@ runtimeClassName: {{ . | quote }}
       - {key: {{ ternary .Values.tls.certKey "tls.crt" (ne .Values.tls.existingSecret "") | quote }}, path: tls.crt}
       - {key: {{ ternary .Values.tls.keyKey "tls.key" (ne .Values.tls.existingSecret "") | quote }}, path: tls.key}
 {{- end }}
+{{- with .Values.tls.clientCaSecret }}
+- name: client-ca
+  secret:
+    secretName: {{ . | quote }}
+    items: [{key: {{ default "ca.crt" $.Values.tls.clientCaKey | quote }}, path: ca.crt}]
+{{- end }}
+{{- include "bleepstore.clientCert" (list . "volumes" 0) }}
 {{- with include "bleepstore.gcpSecret" . }}
 - name: gcp
   secret:

@@ -75,10 +75,13 @@ spec:
             - {name: BLEEPSTORE_ADMIN_ENDPOINT, value: {{ include "bleepstore.adminEndpoint" . | quote }}}
             - {name: BLEEPSTORE_SERVER_REGION, value: {{ include "bleepstore.region" . | quote }}}
             {{- include "bleepstore.keyVariables" (list . "BLEEPSTORE_AUTH_") | nindent 12 }}
+            {{- include "bleepstore.clientCert" (list . "env" 12) }}
           {{- include "bleepstore.jobContainer" (list . $job.resources) | nindent 10 }}
           volumeMounts:
             - {name: identities, mountPath: /etc/bleepstore/identities, readOnly: true}
+            {{- include "bleepstore.clientCert" (list . "volumeMounts" 12) }}
       volumes:
+        {{- include "bleepstore.clientCert" (list . "volumes" 8) }}
         - name: identities
           projected:
             sources:

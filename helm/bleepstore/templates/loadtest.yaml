@@ -67,6 +67,8 @@ spec:
               for attempt in range(300):
                   try:
                       context = ssl._create_unverified_context()
+                      if "BLEEPSTORE_CLIENT_CERT_FILE" in os.environ:
+                          context.load_cert_chain(os.environ["BLEEPSTORE_CLIENT_CERT_FILE"], os.environ["BLEEPSTORE_CLIENT_KEY_FILE"])
                       urllib.request.urlopen(os.environ["LOCUST_HOST"] + "/readyz", timeout=5, context=context)
                       sys.exit(0)
                   except OSError as error:
@@ -75,6 +77,11 @@ spec:
               sys.exit(f"the server is not ready: {reason}")
           env:
             - {name: LOCUST_HOST, value: {{ default (include "bleepstore.endpoint" .) $load.host | quote }}}
+            {{- include "bleepstore.clientCert" (list . "env" 12) }}
+          {{- if .Values.tls.clientCertSecret }}
+          volumeMounts:
+            {{- include "bleepstore.clientCert" (list . "volumeMounts" 12) }}
+          {{- end }}
           {{- include "bleepstore.jobContainer" (list . $load.resources) | nindent 10 }}
       containers:
         - name: locust
@@ -97,12 +104,15 @@ spec:
             - {name: LOCUST_BUCKET, value: {{ $load.bucket | quote }}}
             - {name: LOCUST_REGION, value: {{ include "bleepstore.region" . | quote }}}
             {{- include "bleepstore.keyVariables" (list . "LOCUST_") | nindent 12 }}
+            {{- include "bleepstore.clientCert" (list . "env" 12) }}
           {{- include "bleepstore.jobContainer" (list . $load.resources) | nindent 10 }}
           volumeMounts:
             - {name: code, mountPath: /code, readOnly: true}
             - {name: loadtests, mountPath: /load/loadtests, readOnly: true}
             - {name: tmp, mountPath: /tmp}
+            {{- include "bleepstore.clientCert" (list . "volumeMounts" 12) }}
       volumes:
+        {{- include "bleepstore.clientCert" (list . "volumes" 8) }}
         - name: code
           emptyDir: {}
         - name: loadtests

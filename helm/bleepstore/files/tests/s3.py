@@ -16,6 +16,8 @@ from botocore.config import Config
 
 # An empty object, one that is stored in the metadata, and one that is stored as a blob.
 PAYLOADS = (b"", b"small", secrets.token_bytes(1 << 20))
+# The files of the client certificate and its key, or nothing.
+CLIENT_CERT = tuple(filter(None, map(os.environ.get, ("BLEEPSTORE_CLIENT_CERT_FILE", "BLEEPSTORE_CLIENT_KEY_FILE"))))
 
 
 def put_get(s3, bucket):
@@ -68,7 +70,7 @@ def main():
         "s3",
         endpoint_url=os.environ["S3_ENDPOINT"],
         verify=False,
-        config=Config(signature_version="s3v4", s3={"addressing_style": "path"}),
+        config=Config(signature_version="s3v4", s3={"addressing_style": "path"}, client_cert=CLIENT_CERT or None),
     )
     s3.create_bucket(Bucket=bucket)
     try:
@@ -87,6 +89,8 @@ def remove(s3, bucket):
 
 def fetch(request):
     context = ssl._create_unverified_context()
+    if CLIENT_CERT:
+        context.load_cert_chain(*CLIENT_CERT)
     with urllib.request.urlopen(request, timeout=30, context=context) as response:
         return response.read()
 

@@ -32,10 +32,13 @@ spec:
         - {name: S3_IS_OPEN, value: "true"}
         {{- end }}
         {{- include "bleepstore.keyVariables" (list $ "AWS_") | nindent 8 }}
+        {{- include "bleepstore.clientCert" (list $ "env" 8) }}
       {{- include "bleepstore.jobContainer" (list $ $.Values.tests.resources) | nindent 6 }}
       volumeMounts:
         - {name: tmp, mountPath: /tmp}
+        {{- include "bleepstore.clientCert" (list $ "volumeMounts" 8) }}
   volumes:
+    {{- include "bleepstore.clientCert" (list $ "volumes" 4) }}
     - name: tmp
       emptyDir: {}
 {{- end }}
