@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import os
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import ConfigError, setting
 from bleepstore.config.paths import FilePath
+from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.text_files import read_bytes
 
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 FILE_MAX_BYTES: Final = 1 << 20
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class ClientCertificate:
     """Every method reads the files again, so that they can be renewed, and raises ConfigError if they are unusable."""
 

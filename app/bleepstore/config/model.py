@@ -413,7 +413,6 @@ class Config:
     queue: Queue = Queue()
     select: Select = Select()
     observability: Observability = Observability()
-    client: ClientCertificate = field(default=NO_CERTIFICATE, kw_only=True)
     # Not a setting. Relative data paths that were resolved against a directory other than the configuration file's. The
     # server logs a warning about them at startup.
     elsewhere: tuple[DataPath, ...] = field(default=(), compare=False)
@@ -424,6 +423,7 @@ class Config:
     # Not a setting. The MinIO variables that are set but have no effect. The server logs their names at startup.
     ignored_variables: tuple[str, ...] = field(default=(), compare=False)
     has_unused_cluster: bool = field(default=False, compare=False)  # not a setting; see cluster_checks.py
+    client: ClientCertificate = NO_CERTIFICATE  # last, because the order of the fields is a public interface
 
     @property
     def admin_address(self) -> str:
