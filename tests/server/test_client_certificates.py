@@ -222,6 +222,16 @@ def test_a_reload_turns_the_requirement_on_and_off(start_server: StartServer, tm
         assert eventually(lambda path=path: site.admits("ann") == {True} and site.admits("") == {not path})
 
 
+def test_a_reload_that_would_leave_grpc_open_is_refused(start_server: StartServer, tmp_path: Path) -> None:
+    require_python("grpc_reflection", "bleepstore[grpc]")
+    own, file = Site(tmp_path).own, tmp_path / "config.yaml"
+    file.write_text("{}")
+    server = start_server(f"--config={file}", f"--server.grpc_bind=127.0.0.1:{free_port()}")
+    file.write_text(f"server: {{tls: {{cert_file: {own}, key_file: {own}, client_ca_file: {own}}}}}")
+    os.kill(server.pid, signal.SIGHUP)
+    assert eventually(lambda: "gRPC was started without TLS" in server.log())
+
+
 def test_an_intermediate_ca_can_be_trusted_with_or_without_its_root(start_server: StartServer, tmp_path: Path) -> None:
     site = Site(tmp_path)
     for name in ("ann", "stranger"):
