@@ -18,15 +18,16 @@ from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.reliability.caller import Caller
 from tests.reliability.test_client_aborts import warmed_up
+from tests.server.embedded_use import use
 from tests.support.footprint import MIB, own_bytes, resident_bytes
 from tests.support.servers import RunningServer
 
-START_MAX_S = 1.0
+START_MAX_S = 0.7
 STARTS = 5
 OBJECTS = 10_000
 THREADS = 64
 IDLE_MAX_BYTES = 50 * MIB
-USED_MAX_BYTES = 75_000_000  # includes Flask and the checksum library, which the first requests import
+USED_MAX_BYTES = 61_000_000  # the goal is 50 MB; decision 0022 says what stands in the way
 # 110 MB was measured. The ceiling in decision 0022 assumes more clients and a full cache.
 BURDENED_PAIR_MAX_BYTES = 140_000_000
 BODY = b"a small object"
@@ -37,11 +38,11 @@ LIBRARIES = "import apsw, flask, gevent, gunicorn, lxml.etree, prometheus_client
 LIBRARIES_MAX_S = 0.25
 
 
-def test_empty_server_starts_within_a_second(start_server: StartServer, figure: Figure) -> None:
+def test_empty_server_starts_quickly(start_server: StartServer, figure: Figure) -> None:
     figure("start of an empty store", quickest_start(start_server(workers=2)), "s", at_most=START_MAX_S)
 
 
-def test_server_with_ten_thousand_objects_restarts_within_a_second_after_a_kill(
+def test_server_with_ten_thousand_objects_restarts_quickly_after_a_kill(
     start_server: StartServer, figure: Figure
 ) -> None:
     server = start_server(workers=2)  # the first start creates the store
@@ -55,12 +56,7 @@ def test_server_with_ten_thousand_objects_restarts_within_a_second_after_a_kill(
 def test_server_with_one_worker_uses_little_memory(start_server: StartServer, figure: Figure) -> None:
     server = start_server(workers=1)
     at_start = own_bytes(server.pid)
-    with Caller(server) as caller:
-        assert caller.call("PUT", "/bucket").status == 200
-        for number in range(50):
-            assert caller.call("PUT", f"/bucket/{number}", BODY).status == 200
-            assert caller.call("GET", f"/bucket/{number}").body == BODY
-        assert caller.call("GET", "/bucket?list-type=2").status == 200
+    use(server, rounds=100)
     after_use = own_bytes(server.pid)
     figure("memory with one worker, after the start", at_start / MIB, "MiB", at_most=IDLE_MAX_BYTES / MIB)
     figure("memory with one worker, after some use", after_use / 1e6, "MB", at_most=USED_MAX_BYTES / 1e6)

@@ -13,7 +13,7 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.caller import Caller
-from tests.support.servers import RunningServer
+from tests.server.embedded_use import use
 
 # Modules that are installed alongside the server, or that its dependencies could import.
 NEVER = {
@@ -21,14 +21,22 @@ NEVER = {
     "logging.handlers", "lxml", "msgspec", "multiprocessing", "pkg_resources", "prometheus_flask_exporter", "pydantic",
     "requests", "rich", "setuptools", "sqlite3", "unittest", "yaml",
 }  # fmt: skip
-# Modules that are imported on demand, because only some requests need them.
-WITH_REQUESTS = {"awscrt", "_awscrt"}
+# Modules that only other requests or features need.
+NOT_FOR_ORDINARY_USE = {
+    "awscrt", "cryptography", "flask", "http.client", "importlib.metadata", "pprint", "prometheus_client", "werkzeug",
+    "bleepstore.admin", "bleepstore.backup", "bleepstore.cluster", "bleepstore.console", "bleepstore.core.identities",
+    "bleepstore.domain.policy", "bleepstore.events", "bleepstore.grpc_api", "bleepstore.healing", "bleepstore.iam",
+    "bleepstore.jobs", "bleepstore.keys", "bleepstore.replication", "bleepstore.select", "bleepstore.tiering",
+}  # fmt: skip
+# The checksum library is imported on demand, because only some clients need it.
+WITH_REQUESTS = {"isal"}
 NEEDS_FLASK = "/.bleepstore/docs/docs.css"
 CLIENTS = 8
 ASKED_EACH = 20
 FORKED = "Booting worker"
-IMPORT_LINE = re.compile(r"^import time:\s+\d+ \|\s+\d+ \|\s+(\S+)$", re.MULTILINE)
-SAYS_WHAT_IT_LOADS = {"PYTHONPROFILEIMPORTTIME": "1"}
+# Unlike PYTHONPROFILEIMPORTTIME, this variable also reports the modules that `import_module` loads.
+SAYS_WHAT_IT_LOADS = {"PYTHONVERBOSE": "1"}
+IMPORT_LINE = re.compile(r"import '([\w.]+)' # ")
 
 
 def test_default_server_imports_no_unneeded_modules(start_server: StartServer) -> None:
@@ -36,7 +44,7 @@ def test_default_server_imports_no_unneeded_modules(start_server: StartServer) -
     use(server)
     loaded = {name for module in modules(server.log()) for name in with_parents(module)}
     assert {"bleepstore", "gunicorn", "gevent", "apsw"} <= loaded, "the log does not say what was loaded"
-    assert sorted(loaded & NEVER) == []
+    assert sorted(loaded & (NEVER | NOT_FOR_ORDINARY_USE)) == []
 
 
 @pytest.mark.full
@@ -73,15 +81,6 @@ def test_concurrent_requests_are_served_while_flask_is_first_imported(start_serv
     with ThreadPoolExecutor(2 * CLIENTS) as clients:
         statuses = list(clients.map(ask, range(2 * CLIENTS)))
     assert statuses == [[404] * ASKED_EACH, [200] * ASKED_EACH] * CLIENTS
-
-
-def use(server: RunningServer) -> None:
-    with Caller(server) as caller:
-        assert caller.call("PUT", "/bucket").status == 200
-        assert caller.call("PUT", "/bucket/key", b"body").status == 200
-        assert caller.call("GET", "/bucket/key").body == b"body"
-        assert caller.call("GET", "/bucket?list-type=2").status == 200
-        assert caller.call("DELETE", "/bucket/key").status == 204
 
 
 def modules(log: str) -> set[str]:
