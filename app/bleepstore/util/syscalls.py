@@ -182,7 +182,7 @@ def set_low_water(sock: socket.socket, least_bytes: int) -> None:
 def set_cork(sock: socket.socket, is_corked: bool) -> None:
     """If possible, have a TCP socket send only full segments until the cork is removed, or for at most 200 ms."""
     if _TCP_CORK:
-        with suppress(OSError):
+        with suppress(OSError):  # a Unix socket has no cork
             sock.setsockopt(socket.IPPROTO_TCP, _TCP_CORK, is_corked)
 
 

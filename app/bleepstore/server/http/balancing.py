@@ -10,7 +10,7 @@ import mmap
 from collections.abc import Iterable
 
 SLOTS_MAX = 64
-_FREE = -1
+_FREE = 1 << 29  # more connections than any worker has
 _BYTES = 8  # per slot
 
 
@@ -46,6 +46,5 @@ class ConnectionBalancer:
 
         Its count must exceed the other worker's count by more than one eighth.
         """
-        held = self._held
-        ours = held[slot]
-        return any(theirs >= 0 and theirs + theirs // 8 < ours for theirs in held)
+        fewest = min(self._held)
+        return fewest + fewest // 8 < self._held[slot]
