@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from ipaddress import IPv4Address
 from pathlib import Path
+from typing import cast
 
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -34,7 +35,7 @@ def signed(
     name, now = x509.Name.from_rfc4514_string(f"CN={host.value}"), datetime.now(UTC)
     signer, issuer = key, name
     if authority is not None:
-        signer = load_pem_private_key(authority.read_bytes(), None)
+        signer = cast("ec.EllipticCurvePrivateKey", load_pem_private_key(authority.read_bytes(), None))
         issuer = x509.load_pem_x509_certificate(authority.read_bytes()).subject
     builder = (
         x509.CertificateBuilder()
