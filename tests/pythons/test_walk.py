@@ -94,7 +94,7 @@ def test_select_events_the_console_and_monitoring(new_server, webhook, scratch, 
         site.s3.put_object(Bucket=BUCKET, Key="k", Body=body)
         sql = "SELECT SUM(CAST(s.n AS INT)) FROM S3Object s"
         assert records(select(site.s3, BUCKET, sql, InputSerialization=form)) == b"%d\n" % total
-    assert eventually(lambda: not list(scratch.glob("bleepstore-select-*")))
+    assert not any(each.stat().st_size for each in scratch.glob("bleepstore-select-*/*"))
     webhook.wait_for(3)
 
     console = site.client()

@@ -93,6 +93,21 @@ def test_csv_output_and_scan_range() -> None:
     assert run(ALL, MIXED, JsonInput(), scan_range=ScanRange(1, 8)) == '{"v":"5"}'
 
 
+@pytest.mark.parametrize("operator", ["=", "<>"])
+def test_a_string_constant_compares_alike_on_either_side(operator: str) -> None:
+    values = ('"1"', r'"\u0031"', '"true"', '""', '"null"', "1", "true", "null", '["1"]', "{}")
+    lines = "".join(f'{{"a": {each}}}\n' for each in values).encode() + b"{}"
+    for text in ("'1'", "'true'", "''", "'null'", "'{}'"):
+        usual = run(f"SELECT a {operator} {text} FROM S3Object", lines, JsonInput())
+        assert usual == run(f"SELECT {text} {operator} a FROM S3Object", lines, JsonInput())
+
+
+def test_lines_may_be_long_and_cross_the_end_of_the_buffer() -> None:
+    lengths = [10, 100_001, 400_000, 10] * 10
+    lines = "\n".join(f'{{"a": "{"é" * length}"}}' for length in lengths).encode()
+    assert run("SELECT SUM(CHAR_LENGTH(a)) AS n FROM S3Object", lines, JsonInput()) == f'{{"n":{sum(lengths)}}}'
+
+
 def test_a_document_may_be_larger_than_a_record() -> None:
     items = [{"n": n, "text": "é" * 1_000} for n in range(4_000)]
     data = json.dumps({"skipped": items, "items": items}, indent=1, ensure_ascii=False).encode()
