@@ -93,7 +93,7 @@ bench: $(VENV)/.dev ## Benchmark the server with a few object sizes and operatio
 	@exec $(BIN)/python -m loadtests.bench $(ARGS)
 
 .PHONY: compare
-compare: $(VENV)/.dev ## Benchmark the server against other stores: MINIO_BIN, GARAGE_BIN, SEAWEEDFS_BIN, or any URL
+compare: $(VENV)/.dev ## Benchmark the server against MinIO as deployed (MINIO_BIN), or other stores with --setup plain
 	@exec $(BIN)/python -m loadtests.compare $(ARGS)
 
 .PHONY: compare-cluster

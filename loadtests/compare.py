@@ -26,7 +26,7 @@ from pathlib import Path
 from loadtests.support import cases, checks, conditions, interrupts, peers, report, results, setups, wrk
 from loadtests.support.cases import Case
 from loadtests.support.checks import StageFailed
-from loadtests.support.peers import OURS, PeerFailed, Server
+from loadtests.support.peers import FLOOR, OURS, PeerFailed, Server
 from loadtests.support.results import OTHERS_SHARE_MAX, Comparison, ServerFacts
 from loadtests.support.setups import DEPLOYED, ENCRYPTED, PLAIN, Setup
 from loadtests.support.stage import Stage
@@ -37,7 +37,8 @@ from tests.support.servers import ServerDied
 RESULTS = ROOT / "bench-results"
 QUIET_CHECK_S = 1.0
 FREE_BYTES_MIN = 10 << 30
-IN_EVERY_SETUP = ("minio",)  # the other peers run only in the plain setup
+IN_EVERY_SETUP = ("minio",)  # the other stores run only in the plain setup
+NOT_REPEATED_WITH_SSE = (cases.Kind.COLD, *cases.HANDSHAKE_KINDS, *cases.RESUMED_KINDS)  # keeps the default run short
 # By default both servers keep the data of deleted objects for minutes. It would fill the disk, and its removal would
 # disturb later measurements.
 OUR_CLEANUP = {"BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "0"}
@@ -79,7 +80,9 @@ def _compare(options: argparse.Namespace) -> dict[Path, Comparison]:
     comparisons = {}
     for setup in options.setups:
         own = path.with_stem(f"{path.stem}-{setup.name.replace(',', '-')}") if len(options.setups) > 1 else path
-        comparisons[own] = _measure(setup, chosen, own, others, options)
+        is_short = setup.sse and bool(comparisons) and not (options.cases or options.all)
+        wanted = [case for case in chosen if not (is_short and case.kind in NOT_REPEATED_WITH_SSE)]
+        comparisons[own] = _measure(setup, wanted, own, others, options)
     return comparisons
 
 
@@ -101,7 +104,7 @@ def _measure(
         where["measured for"] = f"{options.duration:g} s each, {CLIENT_PROCESSES} threads or processes of clients"
         base = options.base or next((server.name for server in servers if server.name != OURS), OURS)
         comparison = Comparison(base, conditions.cores(), where, facts)
-        turns = Turns(options.rounds, options.duration, program, _say, settles=not options.quick)
+        turns = Turns(options.rounds, options.duration, program, _say, directory, settles=not options.quick)
         turns.take(servers, chosen, comparison, path)
     return comparison
 
@@ -134,6 +137,8 @@ def _server(name: str, directory: Path, setup: Setup, options: argparse.Namespac
         return peers.bleepstore(
             directory, options.server_flags, environ=OUR_CLEANUP, setup=setup, checkout=checkouts[name]
         )
+    if name == FLOOR:
+        return peers.floor(directory, tls=setup.tls)
     program = peers.find(name)
     if program is None:
         raise PeerFailed(f"{name} is not on the PATH, and {name.upper()}_BIN is not set")
@@ -219,7 +224,7 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         "--peers",
         type=_words,
         metavar="NAMES",
-        help=f"peers to start, from {', '.join(peers.PEERS)}; default: all that are installed and support the setup",
+        help=f"peers to start, from {', '.join([*peers.PEERS, FLOOR])}; default: the stores that are installed and support the setup",
     )
     parser.add_argument(
         "--checkout",
@@ -271,7 +276,7 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         parser.exit()
     if options.rounds < 1 or options.duration <= 0:
         parser.error("--rounds and --duration must be greater than 0")
-    known = [OURS, *peers.PEERS, *(each.name for each in options.checkout)]
+    known = [OURS, FLOOR, *peers.PEERS, *(each.name for each in options.checkout)]
     unknown = [name for name in named if name not in known]
     if unknown:
         parser.error(f"{unknown[0]} is unknown; use --peer for a server that is already running")

@@ -7,7 +7,6 @@ import os
 import platform
 import shutil
 import time
-from collections.abc import Iterator
 from pathlib import Path
 
 from loadtests.support import wrk
@@ -55,13 +54,10 @@ def settle(at_most_s: float = 1.5, quiet_share: float = 0.05) -> None:
         pass
 
 
-@contextlib.contextmanager
-def space_returned(directory: Path, at_most_s: float = 7.0, kept_bytes: int = 32 << 20) -> Iterator[None]:
-    """After the block, wait until the disk has about as much free space as before."""
-    wanted_bytes = shutil.disk_usage(directory).free - kept_bytes
-    yield
+def await_space(directory: Path, free_bytes: int, at_most_s: float = 7.0, slack_bytes: int = 64 << 20) -> None:
+    """Wait until the disk has about this much free space."""
     until_s = time.monotonic() + at_most_s
-    while time.monotonic() < until_s and shutil.disk_usage(directory).free < wanted_bytes:
+    while time.monotonic() < until_s and shutil.disk_usage(directory).free < free_bytes - slack_bytes:
         time.sleep(0.1)
 
 

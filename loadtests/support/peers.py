@@ -17,6 +17,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -39,7 +40,7 @@ from tests.support.process_tree import tree
 from tests.support.servers import GUARD, RunningServer
 from tests.support.waiting import wait_until
 
-OURS = "bleepstore"
+OURS, FLOOR = "bleepstore", "floor"
 REGION = "us-east-1"
 ACCESS_KEY = "bench-access-key"
 START_TIMEOUT_S = 60.0
@@ -153,6 +154,15 @@ def minio(
         )
         server = _local("minio", f"MinIO {_go_version(program)}", port, pid, ACCESS_KEY, secret_key, setup=setup)
         yield server.as_user(*setups.minio_user(port, (ACCESS_KEY, secret_key), trusted)) if setup.policy else server
+
+
+@contextmanager
+def floor(directory: Path, *, tls: bool) -> Iterator[Server]:
+    """Run the bare Python server of floor.py. Of a setup's features, it has only TLS."""
+    port, files = free_port(), setups.certificate(directory) if tls else ()
+    command = [sys.executable, "-I", str(Path(__file__).with_name("floor.py")), str(port), "data", *map(str, files)]
+    with _process(command, directory, {}, port) as pid:
+        yield _local(FLOOR, "bare Python without S3", port, pid, ACCESS_KEY, "never-checked", setup=Setup(tls=tls))
 
 
 @contextmanager
@@ -324,7 +334,7 @@ def _go_version(program: str) -> str:
     """
     with open(program, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
         found = re.search(rb"\nmod\t\S+\t(\S+)", content)
-        return found[1].decode() if found else _said(program, "--version")
+        return found[1].decode() if found and found[1] != b"(devel)" else _said(program, "--version")
 
 
 def _said(*command: str) -> str:

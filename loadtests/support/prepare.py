@@ -24,7 +24,7 @@ PUTS_PER_S_MAX = {1 << 10: 6_000, 64 << 10: 3_000, 1 << 20: 400}  # prepared per
 
 @dataclass(frozen=True)
 class Signer:
-    """Creates signed requests for one server and one key pair. `endpoint` is http://host:port."""
+    """Creates signed requests for one server and one key pair. `endpoint` is scheme://host:port."""
 
     endpoint: str
     access_key: str
@@ -40,7 +40,7 @@ class Signer:
         headers: Pairs = (),
         *,
         in_header: bool = False,
-        age_s: int = 0,
+        age_s: float = 0,
         payload_hash: str = UNSIGNED_PAYLOAD,
     ) -> bytes:
         """Return the head of one signed request. `path` is not percent-encoded, `headers` have lower-case names.

@@ -17,11 +17,17 @@ def text(comparison: Comparison) -> str:
 
 
 def markdown(comparisons: Sequence[Comparison]) -> str:
-    """Return Markdown tables: the figures of each setup, then the first server's ratios with a column for each setup."""
+    """Return a table of each setup's figures, a table of the first server's ratios in all setups, and the warnings."""
     tables = [_figures(each) for each in comparisons]
     if len(comparisons[0].servers) > 1:
         tables.append(_ratios(comparisons))
-    return "\n\n".join(map(_table, tables))
+    remarks = [
+        f"* {each.setup}, `{cell.case}`, {cell.server}: {told}"
+        for each in comparisons
+        for cell in each.cells
+        if (told := notes(each, cell))
+    ]
+    return "\n\n".join([*map(_table, tables), "\n".join(remarks)]).rstrip()
 
 
 def ratio_text(spread: Spread | None) -> str:

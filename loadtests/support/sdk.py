@@ -21,7 +21,7 @@ _USER_AGENT = (
 )
 
 
-def get(signer: Signer, path: str, headers: Pairs = (), *, age_s: int = 0, closes: bool = False) -> bytes:
+def get(signer: Signer, path: str, headers: Pairs = (), *, age_s: float = 0, closes: bool = False) -> bytes:
     """Return a GetObject request. With `closes`, it asks the server to close the connection after the response."""
     signed = [*headers, ("x-amz-checksum-mode", "ENABLED")]
     head = signer.head("GET", path, headers=signed, in_header=True, age_s=age_s, payload_hash=_EMPTY_SHA256)

@@ -13,6 +13,7 @@ import random
 import re
 import secrets
 import tarfile
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
@@ -37,7 +38,7 @@ from loadtests.support.cases import (
 from loadtests.support.checks import Answer, StageFailed, ask, check_deny, check_object
 from loadtests.support.measure import Answers, Beside, Job, Work, run_clients
 from loadtests.support.multipart import PART_BYTES, Uploads
-from loadtests.support.peers import OURS, Server
+from loadtests.support.peers import FLOOR, Server
 from loadtests.support.setups import BUCKET_PREFIX
 
 # Requests prepared per second of measurement. A faster server runs out early, and its rate covers the shorter time.
@@ -95,6 +96,8 @@ class Stage:
         self._run = secrets.token_hex(4)
         self._filled: dict[str, list[str]] = {}  # keys, by bucket
         self._best_per_s: dict[Case, float] = {}
+        self._written: list[Prepared] = []
+        self.written_bytes = 0  # about as much as `clean` would delete
 
     def prepare(self, case: Case, duration_s: float) -> Prepared:
         """Return the work for one round of a case, signed now. Signatures in the header are valid for 15 minutes."""
@@ -105,7 +108,7 @@ class Stage:
                 return Prepared(*self._sdk_reads(case, duration_s))
             case "GET" if case.is_uncached:
                 bucket, keys = self._data_set(*UNCACHED[case.label])
-                if case.kind == Kind.BATCHED and self.server.name == OURS:
+                if case.kind == Kind.BATCHED and self.server.description.startswith("BleepStore"):
                     return Prepared(self._batches(bucket, keys, duration_s), bucket, operations=BATCH_KEYS)
                 return Prepared(self._reads(case, [(f"/{bucket}/{key}", []) for key in keys], duration_s), bucket)
             case "GET" | "HEAD" | "TAGS":
@@ -139,7 +142,8 @@ class Stage:
         job = prepared.work
         if isinstance(job, Uploads):
             self._run_all(replace(job, keys=job.keys[:1]), 1)
-            self._read_back(prepared, job.body * job.parts if job.chunks else b"")
+            if self.server.name != FLOOR:  # it does not join the parts
+                self._read_back(prepared, job.body * job.parts if job.chunks else b"")
             self._delete_written(prepared)
             return
         if not isinstance(job, Job):
@@ -167,8 +171,8 @@ class Stage:
             check_object(self.server, answer, _body(case.size_bytes - STAMP_BYTES))
         self._delete_written(prepared)
 
-    def clean(self, case: Case, prepared: Prepared, answers: Answers) -> None:
-        """Finish a round, and delete the objects that it wrote if they are large."""
+    def finish(self, case: Case, prepared: Prepared, answers: Answers) -> None:
+        """Note what a round has read and written."""
         if answers.requests:
             self._best_per_s[case] = max(self._best_per_s.get(case, 0.0), answers.requests / answers.elapsed_s)
         if case.is_uncached or case.is_sdk_read:
@@ -178,9 +182,17 @@ class Stage:
             at = max(answers.counts) * readers * prepared.operations % len(keys)
             keys[:] = keys[at:] + keys[:at]
         if case.kind == Kind.BESIDE:
-            self._delete_written(replace(prepared, bucket=self._bucket("puts")))
-        elif case.size_bytes > KEPT_BYTES_MAX:
-            self._delete_written(prepared)
+            self._written.append(replace(prepared, bucket=self._bucket("puts")))
+            self.written_bytes += answers.beside_bytes // 2  # the rest was downloaded
+        elif prepared.keys and case.size_bytes > KEPT_BYTES_MAX:
+            self._written.append(prepared)
+            self.written_bytes += answers.requests * case.size_bytes
+
+    def clean(self) -> None:
+        """Delete the large objects that the finished rounds have written."""
+        while self._written:
+            self._delete_written(self._written.pop())
+        self.written_bytes = 0
 
     def evict(self) -> None:
         """Drop the server's files from the page cache."""
@@ -231,12 +243,12 @@ class Stage:
         bucket, keys = self._data_set(size_bytes, SDK_OBJECTS[size_bytes], has_checksums=True)
         count = max(int(self._per_s(case, SDK_READS_PER_S_MAX[case.size_bytes]) * duration_s), 4 * case.clients)
         closes = case.kind in HANDSHAKE_KINDS + RESUMED_KINDS
-        requests = []
+        requests, began_s = [], time.time()
         for number in range(min(count, len(keys)) if case.kind == Kind.COLD else count):
             passes, place = divmod(number, len(keys))
             start = _range_start(number)
             headers = [("range", f"bytes={start}-{start + RANGE_BYTES - 1}")] if case.operation == "RANGE" else []
-            path, age_s = f"/{bucket}/{keys[place]}", passes % FRESH_AGE_MAX_S
+            path, age_s = f"/{bucket}/{keys[place]}", time.time() - began_s + passes % FRESH_AGE_MAX_S
             requests.append(sdk.get(self.server.signer, path, headers, age_s=age_s, closes=closes))
         return Job("GET", requests, b"", repeats=False, reconnects=closes), bucket
 

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import shutil
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from loadtests.support import conditions, results, wrk
-from loadtests.support.cases import KIB, SYSTEM_KINDS, Case, Kind
+from loadtests.support.cases import SYSTEM_KINDS, Case, Kind
 from loadtests.support.checks import StageFailed
 from loadtests.support.client import Target
 from loadtests.support.measure import Answers, Beside, Job, run_clients, watched
@@ -19,6 +20,7 @@ from tests.support.process_tree import pss_bytes
 
 CLIENT_PROCESSES = 2
 WARM_UP_S = 0.3
+WRITTEN_BYTES_MAX = 4 << 30  # large objects are deleted after a case, or after a round if there is more than this
 
 
 @dataclass(frozen=True)
@@ -29,6 +31,7 @@ class Turns:
     duration_s: float
     wrk_program: str | None
     say: Callable[[str], None]
+    directory: Path  # on the servers' disk
     settles: bool = True  # wait for an idle machine before each measurement
 
     def take(self, servers: Sequence[Server], chosen: Sequence[Case], comparison: Comparison, path: Path) -> None:
@@ -61,27 +64,28 @@ class Turns:
         client = "wrk" if self._is_for_wrk(stages[0], case) else "own"
         cells = [Cell(case.name, stage.server.name, client, []) for stage in stages]
         comparison.cells += cells
+        free_bytes = shutil.disk_usage(self.directory).free
         for number in range(self.rounds):
             for stage, cell in zip(stages, cells, strict=True):
                 cell.rounds.append(self._round(stage, case, is_first=number == 0))
                 self.say(f"{case.name} {number + 1}/{self.rounds} {_brief(cell)}")
+            if number + 1 == self.rounds or sum(stage.written_bytes for stage in stages) > WRITTEN_BYTES_MAX:
+                self._clean(stages, free_bytes)
 
     def _round(self, stage: Stage, case: Case, *, is_first: bool) -> Round:
         """Measure one round. If that fails, return a round with an error."""
         try:
             if is_first:
-                with self._space_returned(stage, case):
-                    stage.check(case)
-                    warm_up = stage.prepare(case, WARM_UP_S)
-                    stage.clean(case, warm_up, self._own(stage, case, warm_up, WARM_UP_S))
+                stage.check(case)
+                warm_up = stage.prepare(case, WARM_UP_S)
+                stage.finish(case, warm_up, self._own(stage, case, warm_up, WARM_UP_S))
             prepared = stage.prepare(case, self.duration_s)
             if case.kind == Kind.COLD:
                 stage.evict()
             if self.settles:
                 conditions.settle()
-            with self._space_returned(stage, case):
-                result, answers = watched(stage.server.target, lambda: self._answers(stage, case, prepared))
-                stage.clean(case, prepared, answers)
+            result, answers = watched(stage.server.target, lambda: self._answers(stage, case, prepared))
+            stage.finish(case, prepared, answers)
         except (StageFailed, RuntimeError, OSError) as error:
             return Round(0, 1, str(error), 0.0, 0.0, 0.0, 0.0, None, 0.0, None, None, 0.0, 0, ran_out=False)
         moved = answers.requests * case.moved_bytes + answers.beside_bytes
@@ -89,12 +93,13 @@ class Turns:
             **vars(result), elapsed_s=answers.elapsed_s, bytes=moved, ran_out=answers.ran_out, closed=answers.closed
         )
 
-    def _space_returned(self, stage: Stage, case: Case) -> contextlib.AbstractContextManager[None]:
-        """Servers remove deleted data in the background. Wait for that, or it would slow down the next measurement."""
-        writes_much = case.kind == Kind.BESIDE or (case.method != "GET" and case.size_bytes > 64 * KIB)
-        if self.settles and writes_much and stage.server.directory:
-            return conditions.space_returned(stage.server.directory)
-        return contextlib.nullcontext()
+    def _clean(self, stages: Sequence[Stage], free_bytes: int) -> None:
+        """Delete large objects. Wait until the servers have removed their data, so that this disturbs no measurement."""
+        written = [stage for stage in stages if stage.written_bytes]
+        for stage in written:
+            stage.clean()
+        if written and self.settles:
+            conditions.await_space(self.directory, free_bytes)
 
     def _answers(self, stage: Stage, case: Case, prepared: Prepared) -> Answers:
         """Run the clients. In the result, a request for many objects counts once for each of them."""

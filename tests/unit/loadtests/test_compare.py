@@ -10,7 +10,7 @@ import pytest
 from bleepstore.config import load_config
 from bleepstore.metadata.sqlite.cache import ENTRY_BYTES
 from loadtests.compare import main
-from loadtests.support import cases, peers, report, results, wrk
+from loadtests.support import cases, peers, report, results, setups, wrk
 from loadtests.support.measure import Job
 from loadtests.support.prepare import Signer
 from loadtests.support.results import Cell, Comparison, Memory, Round, ServerFacts, ratios
@@ -191,3 +191,44 @@ def test_a_peer_is_specified_by_url_keys_and_an_optional_pid() -> None:
     for wrong in ("http://h,A,S", "other=https://h,A,S", "other=http://h,A", "bleepstore=http://h,A,S"):
         with pytest.raises(ValueError, match="a peer is"):
             peers.foreign(wrong)
+
+
+def test_a_setup_is_a_list_of_features() -> None:
+    assert setups.setup("plain") == setups.PLAIN
+    assert setups.setup("deployed,sse") == setups.ENCRYPTED
+    assert setups.setup("sse,tls").name == "tls,sse"
+    with pytest.raises(ValueError, match="a setup is"):
+        setups.setup("ssl")
+
+
+@pytest.mark.parametrize(
+    ("flags", "expected"),
+    [
+        ("", cases.DEPLOYED),
+        ("--peers minio,floor", cases.DEPLOYED),
+        ("--setup plain", cases.DEFAULT),
+        ("--peers garage", cases.DEFAULT),
+    ],
+)
+def test_the_default_cases_depend_on_the_setup(
+    flags: str, expected: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    with pytest.raises(SystemExit):
+        main(["--list-cases", *flags.split()])
+    assert sorted(line.split()[0] for line in capsys.readouterr().out.splitlines() if "*" in line) == sorted(expected)
+
+
+def test_a_plain_peer_is_never_compared_with_a_deployed_server(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        main(["--peers", "garage", "--setup", "tls"])
+    assert "only --setup plain" in capsys.readouterr().err
+
+
+def test_the_summary_has_a_column_for_each_setup_and_no_ratio_after_an_error() -> None:
+    plain = a_comparison([one_round(2_000.0), one_round(4_000.0)], [one_round(), one_round(closed=7)])
+    tls = a_comparison([one_round()], [one_round(errors=1, first_error="status 500")])
+    tls.conditions["setup"] = "tls"
+    summary = report.markdown([plain, tls])
+    assert "| plain | tls |\n|---|---:|---:|\n| GET-1KiB-16 | 3.00 (2.00–4.00) | failed |" in summary
+    assert "| GET-1KiB-16 | 3,000 | 1,000 | 100 | 100 | 3.0 | 3.0 |" in summary
+    assert "peer: closed 7 connections" in summary
