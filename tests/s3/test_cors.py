@@ -347,7 +347,9 @@ def is_repeated(short_way: FastPath, target: str, headers: dict[str, str], times
         body = short_way.respond(incoming, lambda _status, _headers: None, routed)
         assert b"".join(body)
         body.close()
-    answer = short_way.repeat(routed, head.fields, "127.0.0.1", is_secure=False)
+    found = short_way.look_up(routed)
+    assert found is not None
+    answer = short_way.repeat(found, head.fields, "127.0.0.1", is_secure=False)
     assert answer is None or (b"Vary" in answer.described.before) == target.startswith("/ruled")
     return answer is not None
 

@@ -13,6 +13,7 @@ from bleepstore.s3.outcome import CachedResponse
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers
 from bleepstore.s3.response import BlobResponse, SentBody, start_line
+from bleepstore.s3.response_cache import Found
 from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.s3.routing.service_paths import SERVICE_PATHS, SERVICE_PREFIX
 
@@ -55,12 +56,19 @@ class FastPath:
         """Return whether this request may bypass WSGI and Flask. If not, the server must pass it to the WSGI app."""
         return routed.rule.operation in HOT_OPERATIONS
 
+    def look_up(self, routed: Routed) -> Found | None:
+        """Find the object of a plain read, for `repeat`. If the result is None, the caller must call `respond`."""
+        try:
+            return self._pipeline.look_up(routed)
+        except Exception:  # as in `repeat`
+            return None
+
     def repeat(
-        self, routed: Routed, headers: Headers, remote_address: str, is_secure: bool
+        self, found: Found, headers: Headers, remote_address: str, is_secure: bool
     ) -> CachedResponse | BlobResponse | None:
         """Return the response to a plain read. If the result is None, the caller must call `respond`."""
         try:
-            return self._pipeline.repeat(routed, headers, remote_address, is_secure)
+            return self._pipeline.repeat(found, headers, remote_address, is_secure)
         except Exception:  # An event loop callback cannot report it. `respond` does the same steps, and logs the error.
             return None
 

@@ -106,6 +106,7 @@ class Pipeline:
         self._counts = counts
         self._unhashed: UnhashedBodies | None = None
         self._responses = ResponseCache(self._authenticate, store, settings, record, counts, limits)
+        self.look_up = self._responses.look_up
         self.repeat = self._responses.repeat
 
     @property

@@ -35,6 +35,8 @@ if TYPE_CHECKING:
     from bleepstore.s3.access.rate_limits import RequestLimits
 
 Authenticate = Callable[[str, Target, Headers, ParsedSignature | None], Authenticated]
+# A plain read, its cache key (`Routed.form`), its object, and the seconds that the lookup took.
+Found = tuple[Routed, str, Lookup, Version, float]
 
 
 class ResponseCache:
@@ -58,28 +60,32 @@ class ResponseCache:
         self._counts = counts
         self._limits = limits
 
-    def repeat(
-        self, routed: Routed, headers: Headers, peer: str, is_secure: bool
-    ) -> CachedResponse | BlobResponse | None:
+    def look_up(self, routed: Routed) -> Found | None:
+        """Find the object of a plain read, without switching greenlets. Return None for any other request."""
+        target, _, rule, form, _, _ = routed
+        if form is None:
+            return None
+        started, metadata = time.perf_counter(), self._store.metadata
+        # A request above its rate limit must not cost a read of the database.
+        look_up = metadata.look_up_at_once if self._limits is None else metadata.known
+        found = look_up(target.bucket or "", target.key or "", inline=rule.needs is Needs.CONTENT)
+        if found is None or found.version is None:
+            return None
+        return routed, form, found, found.version, time.perf_counter() - started
+
+    def repeat(self, read: Found, headers: Headers, peer: str, is_secure: bool) -> CachedResponse | BlobResponse | None:
         """Return the response to a plain read, without switching greenlets.
 
         The headers come from the cache, or from the metadata alone (plain_reads.py). The client is authenticated and
         authorised as in `Pipeline.handle()`. `peer` and `is_secure` describe the connection, which may be a proxy's.
 
-        Return None if the request is rejected, if it needs its view, or if it has no cache key (`routed.form`). The
-        server must then call `Pipeline.handle()` to get the response or the error.
+        Return None if the request is rejected or needs its view. The server must then call `Pipeline.handle()` to get
+        the response or the error.
         """
-        target, _, rule, form, parsed_signature, _ = routed
-        if form is None:
-            return None
-        started, settings = time.perf_counter(), self._settings
-        bucket, key, needs_content = target.bucket or "", target.key or "", rule.needs is Needs.CONTENT
-        if self._limits is None:
-            found = self._store.metadata.look_up_at_once(bucket, key, inline=needs_content)
-        else:  # a request above its rate limit must not cost a read of the database
-            found = self._store.metadata.known(bucket, key, inline=needs_content)
-        if found is None or (version := found.version) is None:
-            return None
+        routed, form, found, version, spent_s = read
+        target, _, rule, _, parsed_signature, _ = routed
+        now_s, settings = time.perf_counter(), self._settings
+        started, bucket, key, needs_content = now_s - spent_s, version.bucket, version.key, rule.needs is Needs.CONTENT
         described = None if found.described is None else found.described.get(form)
         body = version.content.inline if needs_content else (described and described.document) or b""
         is_sealed = needs_content and version.encryption is not None
@@ -104,7 +110,7 @@ class ResponseCache:
         described = described or self._describe_plain(found, version, rule, form, body)
         remote_address = peer if settings.proxies is None else settings.proxies.client(headers, peer)
         if described is None or (
-            self._limits is not None and not self._limits.admits(principal, remote_address, started)
+            self._limits is not None and not self._limits.admits(principal, remote_address, now_s)
         ):
             return None
         facts = new_request_id(), rule.method, rule.operation, bucket, key, principal, remote_address, 200, "", 0, 0

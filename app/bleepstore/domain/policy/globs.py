@@ -20,7 +20,7 @@ SHORT_SEGMENT_MAX_CHARS = 64
 class Glob:
     """A compiled wildcard pattern. `runs` are the parts between the stars. Adjacent stars count as one."""
 
-    __slots__ = ("chars_min", "runs")
+    __slots__ = ("_clue", "chars_min", "runs")
 
     def __init__(self, segments: Iterable[tuple[str, bool]]) -> None:
         """Compile (string, has_wildcards) pairs. If `has_wildcards` is false, `*` and `?` in the string are literal."""
@@ -39,9 +39,11 @@ class Glob:
                         runs[-1].append(segment)
         self.runs: tuple[Run, ...] = tuple(map(tuple, runs))
         self.chars_min = sum(map(_chars, self.runs))
+        # Every match contains the text after the first star. Looking for it rules out most strings in one step.
+        self._clue = runs[1][0][:SHORT_SEGMENT_MAX_CHARS] if len(runs) > 1 and runs[1] else ""
 
     def matches(self, text: str) -> bool:
-        if len(text) < self.chars_min:
+        if len(text) < self.chars_min or (len(text) <= SEARCHED_MAX_CHARS and self._clue not in text):
             return False
         head, *middle = self.runs
         if not middle:

@@ -2,8 +2,8 @@
 
 An idle connection has no greenlet. When bytes arrive, the event loop calls `_on_readable`. That method must not wait
 for I/O, so it receives the bytes and immediately starts the request in a pooled greenlet, which may wait. Most requests
-never wait, and complete before `_on_readable` returns. A connection's requests are served in order, one per loop
-iteration.
+never wait, and complete before `_on_readable` returns. A GET or HEAD is first tried without a greenlet, together with the
+others of its loop iteration (lockstep.py). A connection's requests are served in order, one per loop iteration.
 
 This module knows nothing about S3 operations, but it rejects bad requests with S3 errors (error_responses.py).
 """
@@ -20,12 +20,14 @@ from typing import Any
 from bleepstore.domain.errors import InternalError, RequestTimeout, S3Error
 from bleepstore.s3.outcome import PLAIN, CachedResponse
 from bleepstore.s3.response import BlobResponse, SentBody
+from bleepstore.s3.response_cache import Found
 from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.server.http.body import NO_BODY, BodyReader, NoBody
 from bleepstore.server.http.environ import make_environ
 from bleepstore.server.http.error_responses import render_error
 from bleepstore.server.http.head_cache import CachedHead
 from bleepstore.server.http.head_template import TemplateMatcher
+from bleepstore.server.http.lockstep import Job
 from bleepstore.server.http.min_rate import TooSlow
 from bleepstore.server.http.parser import HeadReader, RequestHead, check_arriving, method_and_path
 from bleepstore.server.http.receiver import Disconnected, TimedOut
@@ -35,6 +37,7 @@ from bleepstore.server.http.worker_state import Service
 
 READING_METHODS = frozenset({"GET", "HEAD"})
 _READS = frozenset({b"GET ", b"HEAD"})
+HELD_MAX_BYTES = 1 << 14  # a longer body in memory is sent at once, while it is still in the CPU's cache
 READABLE, WRITABLE = 1, 2  # the events of gevent's watchers
 
 _log = logging.getLogger("bleepstore.server")
@@ -117,51 +120,60 @@ class Connection:
         if not received:
             self._end()
             return
-        if not self._try_cached_response(received):
+        if received[:4] in _READS and received[-4:] == b"\r\n\r\n" and not self._transport.buffered:
+            self.idle_since = None
+            self._service.lockstep.add(self._read_in_steps(received))
+        else:
             self._transport.put(received)
             self._begin()
 
-    def _try_cached_response(self, received: bytes) -> bool:
-        """Try to serve a request from the response cache, if possible without a greenlet. Return whether that worked.
+    def _read_in_steps(self, received: bytes) -> Job:
+        """Serve a request from the response cache, if possible without a greenlet.
 
-        This works only if `received` is exactly one GET or HEAD request that `FastPath.repeat` serves. Otherwise
-        nothing is sent. If the request head was parsed, the result is kept so that it need not be parsed again.
+        This works only if `received` is exactly one request that `FastPath.repeat` serves. Any other goes on to
+        `_serve_one`, with its parsed head if there is one.
         """
-        service = self._service
-        block = received[:-4]
-        if received[-4:] != b"\r\n\r\n" or self._transport.buffered:
-            return False
-        read = service.head_cache.find(block) or self._read_single(block)
-        if read is None:
-            return False
-        cached = None if read.routed is None else self._cached_response(read.head, read.routed)
-        if cached is None:
-            self._early = block, read
-            return False
-        self.requests_served += 1
-        service.requests_served += 1
-        if isinstance(cached, BlobResponse):
-            self.idle_since = None
-            service.greenlets.run(partial(self._serve, partial(self._send_blob, read.head, cached)))
-            return True
-        data = render_cached(cached)
+        service, block = self._service, received[:-4]
         try:
+            read = service.head_cache.find(block) or self._read_single(block)
+            yield
+            found = None if read is None else self._look_up(*read)
+            yield
+            cached = None if read is None else self._cached_response(read.head, found)
+            if read is None or cached is None:
+                yield
+                self._early = None if read is None else (block, read)
+                self._transport.put(received)
+                self._begin()
+                return
+            self.requests_served += 1
+            service.requests_served += 1
+            if isinstance(cached, BlobResponse):
+                if cached.body.whole is None:
+                    yield
+                service.greenlets.run(partial(self._serve, partial(self._send_blob, read.head, cached)))
+                return
+            if is_short := len(cached.body) <= HELD_MAX_BYTES:
+                yield
+            data = render_cached(cached)
             sent = self._send_at_once(cached, data)
+            if sent < len(data):
+                service.greenlets.run(partial(self._serve, partial(self._send_rest, cached, data, sent)))
+                return
+            if is_short:
+                yield
+            cached.finish(len(cached.body))
+            self._await_next()
         except Disconnected as error:
             self._log_lost(error)
             self._end()
-            return True
-        if sent == len(data):
-            cached.finish(len(cached.body))
-            self.idle_since = monotonic()
-        else:
-            self.idle_since = None
-            service.greenlets.run(partial(self._serve, partial(self._send_rest, cached, data, sent)))
-        return True
+        except Exception:
+            self._end()
+            raise
 
     def _read_single(self, block: bytes) -> CachedHead | None:
         """Parse a GET or HEAD without a body. Return None for any other request, and for an invalid request head."""
-        if block[:4] not in _READS or b"\r\n\r\n" in block:
+        if b"\r\n\r\n" in block:
             return None
         service = self._service
         read = self._templates.read(block)
@@ -271,7 +283,7 @@ class Connection:
         try:
             routed = self._route(block, head, wire) if read is None else read.routed
             if routed is not None and wire is NO_BODY and not cache_missed:
-                cached = self._cached_response(head, routed)
+                cached = self._cached_response(head, self._look_up(head, routed))
                 if isinstance(cached, BlobResponse):
                     return self._send_blob(head, cached)
                 if cached is not None:
@@ -322,15 +334,19 @@ class Connection:
         environ["bleepstore.routed"], environ["bleepstore.protocols"] = routed, protocols
         return service.application(environ, response.start_response)
 
-    def _cached_response(self, head: RequestHead, routed: Routed) -> CachedResponse | BlobResponse | None:
-        """Return the cached response to this request, or None if there is none.
-
-        Cached responses are used only on HTTP/1.1 keep-alive connections.
-        """
-        service = self._service
-        if service.fast_path is None or service.is_stopping or not head.keeps_alive or head.minor_version == 0:
+    def _look_up(self, head: RequestHead, routed: Routed | None) -> Found | None:
+        """Find the object of a request that may get a cached response. That needs HTTP/1.1 with keep-alive."""
+        fast_path = self._service.fast_path
+        if fast_path is None or routed is None or not head.keeps_alive or head.minor_version == 0:
             return None
-        return service.fast_path.repeat(routed, head.fields, self._peer[0], service.tls is not None)
+        return fast_path.look_up(routed)
+
+    def _cached_response(self, head: RequestHead, found: Found | None) -> CachedResponse | BlobResponse | None:
+        """Return the cached response to this request, or None if there is none."""
+        service = self._service
+        if found is None or service.fast_path is None or service.is_stopping:
+            return None
+        return service.fast_path.repeat(found, head.fields, self._peer[0], service.tls is not None)
 
     def _send_cached(self, cached: CachedResponse) -> bool:
         """Send a cached response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""

@@ -13,6 +13,7 @@ from gevent.event import Event
 from bleepstore.runtime.greenlet_pool import GreenletPool
 from bleepstore.server.http.head_cache import HeadCache
 from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.lockstep import Lockstep
 from bleepstore.server.http.next_tick import NextTick
 
 if TYPE_CHECKING:
@@ -69,6 +70,7 @@ class Service:
         self.loop = gevent.get_hub().loop
         self.greenlets = GreenletPool(gevent.get_hub())
         self.head_cache = HeadCache()
+        self.lockstep = Lockstep(gevent.get_hub())
         self.next_tick = NextTick(gevent.get_hub())
         self._connections: set[ManagedConnection] = set()
         self.is_empty = Event()
