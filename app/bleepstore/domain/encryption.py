@@ -18,6 +18,7 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Iterable
+from json.encoder import encode_basestring_ascii
 from typing import Final, NamedTuple
 
 from bleepstore.domain.errors import InvalidArgument
@@ -146,7 +147,10 @@ def bucket_key_in(headers: Iterable[tuple[str, str]]) -> tuple[tuple[str, str], 
 
 
 def dump(encryption: Encryption | None) -> str | None:
-    return None if encryption is None else json.dumps(encryption, separators=(",", ":"))
+    """Return the fields as a JSON array. `json.dumps` gives the same text, but builds an encoder for every call."""
+    if encryption is None:
+        return None
+    return f"[{','.join(map(encode_basestring_ascii, encryption[:4]))},{dump_seal(encryption.seal) or 'null'}]"
 
 
 def load(text: str | None) -> Encryption | None:
@@ -157,7 +161,7 @@ def load(text: str | None) -> Encryption | None:
 
 
 def dump_seal(seal: Seal | None) -> str | None:
-    return None if seal is None else json.dumps(seal, separators=(",", ":"))
+    return None if seal is None else f"[{','.join(map(encode_basestring_ascii, seal))}]"
 
 
 def load_seal(text: str | None) -> Seal | None:

@@ -12,7 +12,6 @@ from __future__ import annotations
 import base64
 import hmac
 import os
-import secrets
 from binascii import a2b_base64
 from collections.abc import Callable, Iterator, Sequence
 from io import BytesIO
@@ -48,9 +47,11 @@ class Cipher:
     def __init__(self, data_key: bytes, salt: bytes) -> None:
         self._aead = AESGCM(hmac.digest(data_key, b"bleepstore blob\0" + salt, "sha256"))
 
-    def seal(self, number: int, frame: Buffer, into: Buffer) -> None:
-        """Encrypt a frame into `into`, which must be TAG_BYTES longer than the frame."""
-        self._aead.encrypt_into(number.to_bytes(12, "big"), frame, None, into)
+    def seal(self, first: int, plain: memoryview, into: memoryview) -> None:
+        """Encrypt consecutive frames into `into`, which must be TAG_BYTES longer for each. `first` is a frame number."""
+        for index, at in enumerate(range(0, len(plain), FRAME_BYTES)):
+            nonce, to = (first + index).to_bytes(12, "big"), index * _SEALED_FRAME
+            self._aead.encrypt_into(nonce, plain[at : at + FRAME_BYTES], None, into[to : to + _SEALED_FRAME])
 
     def open_frame(self, number: int, sealed: Buffer) -> bytes:
         """Decrypt one frame. Raises: DamagedData."""
@@ -83,12 +84,9 @@ class Cipher:
 
 
 def seal_inline(data_key: bytes, plain: bytes) -> tuple[bytes, Seal]:
-    salt = secrets.token_bytes(SALT_BYTES)
-    cipher, view = Cipher(data_key, salt), memoryview(plain)
+    salt = os.urandom(SALT_BYTES)
     sealed = memoryview(bytearray(sealed_bytes(len(plain))))
-    for number in range(-(-len(plain) // FRAME_BYTES)):
-        at = number * _SEALED_FRAME
-        cipher.seal(number, view[number * FRAME_BYTES :][:FRAME_BYTES], sealed[at : at + _SEALED_FRAME])
+    Cipher(data_key, salt).seal(0, memoryview(plain), sealed)
     return bytes(sealed), Seal(base64.b64encode(salt).decode(), checksum_of(CRC, sealed))
 
 
@@ -160,7 +158,7 @@ class _Writer(RoomWriter):
     def __init__(self, inner: BlobWriter, storage: SealedStorage, data_key: bytes) -> None:
         self._inner = inner
         self._storage = storage
-        self._salt = secrets.token_bytes(SALT_BYTES)
+        self._salt = os.urandom(SALT_BYTES)
         self._cipher = Cipher(data_key, self._salt)
         self._digests = Digests((CRC,))
         self._buffer: memoryview | None = None
@@ -200,14 +198,16 @@ class _Writer(RoomWriter):
 
     def _flush(self, buffer: memoryview, count: int) -> None:
         """Encrypt and write the first `count` bytes of the buffer, and move the remainder to the front."""
-        for at in range(0, count, FRAME_BYTES):
-            frame = buffer[at : min(at + FRAME_BYTES, count)]
-            length = len(frame) + TAG_BYTES
+        left = buffer[:count]
+        while left:
+            # Encrypt as many frames as fit into the backend's buffer. A frame that crosses its end needs a copy.
             room = self._inner.room()
+            plain = left[: max(1, len(room) // _SEALED_FRAME) * FRAME_BYTES]
+            left, length = left[len(plain) :], sealed_bytes(len(plain))
             fits = len(room) >= length
             sealed = room[:length] if fits else memoryview(bytearray(length))
-            self._cipher.seal(self._frames, frame, sealed)
-            self._frames += 1
+            self._cipher.seal(self._frames, plain, sealed)
+            self._frames += -(-len(plain) // FRAME_BYTES)
             self._digests.update_others(sealed)
             if fits:
                 self._inner.wrote(length)

@@ -23,9 +23,12 @@ from bleepstore.domain.types import BlobRef, Checksum, Content
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.runtime import Yielder
 from bleepstore.storage.base import BlobWriter, ObjectStorage
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.core.encryption.cipher import SealedStorage
+    from bleepstore.core.encryption import cipher
+else:
+    cipher = LazyModule("bleepstore.core.encryption.cipher")  # most servers encrypt nothing
 
 HELPER_MIN_BYTES = 8 << 20  # for bodies of this size or more, a helper thread computes the MD5
 HASHED_MIN_BYTES = 1 << 18  # collected before hashing, if they have arrived: each digest's update hands over the GIL
@@ -80,22 +83,14 @@ def receive_body(
         checked = verify(expected, digests, payload.finish())
         inline, seal = chunks[0] if len(chunks) == 1 else b"".join(chunks), None
         if data_key is not None:
-            from bleepstore.core.encryption.cipher import seal_inline
-
-            inline, seal = seal_inline(data_key, inline)
+            inline, seal = cipher.seal_inline(data_key, inline)
         return _received_body(digests, Content(None, None, True, inline), stored_algorithm, checked, seal)
-    sealed = None if data_key is None else _sealed(storage, data_key)
+    sealed = None if data_key is None else cipher.SealedStorage(storage, data_key)
     receiver = _BlobReceiver(store.helpers, sealed or storage, payload, digests, chunks, max_bytes)
     blob, checked = receiver.run()
     return _received_body(
         digests, Content(blob=blob), stored_algorithm, checked, None if sealed is None else sealed.seal
     )
-
-
-def _sealed(storage: ObjectStorage, data_key: bytes) -> SealedStorage:
-    from bleepstore.core.encryption.cipher import SealedStorage  # imported lazily: most servers encrypt nothing
-
-    return SealedStorage(storage, data_key)
 
 
 def discard_blob(store: Store, blob: BlobRef | None) -> None:
@@ -153,7 +148,7 @@ class _BlobReceiver:
     def __init__(
         self,
         helpers: Helpers,
-        storage: ObjectStorage | SealedStorage,
+        storage: ObjectStorage | cipher.SealedStorage,
         payload: Payload,
         digests: Digests,
         first: Sequence[bytes],

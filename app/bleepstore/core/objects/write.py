@@ -90,7 +90,7 @@ def put_object(
 
 def publish_received(store: Store, new: NewObject, received: ReceivedBody, condition: Condition | None) -> Stored:
     """Make a fully received body visible as a new version of the object. Raises: any error of `publish()`."""
-    encryption = None if new.data_key is None else new.data_key.encryption._replace(seal=received.seal)
+    encryption = None if new.data_key is None else Encryption(*new.data_key.encryption[:4], received.seal)
     etag = received.md5_hex if is_md5(encryption) else secrets.token_hex(16)
     published = publish(
         store, new, received.size_bytes, etag, received.content, received.checksum, condition, encryption

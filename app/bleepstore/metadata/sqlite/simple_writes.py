@@ -265,7 +265,7 @@ class SimpleWriter:
             found = self._execute(_BUCKET, (name,)).get
             if found is not None:
                 id_, versioning, quota = found
-                bucket = self._buckets[name] = _Bucket(id_, Versioning(versioning))
+                bucket = self._buckets[name] = _Bucket(id_, _VERSIONING[versioning])
                 if quota is not None:
                     limit_bucket(self._execute, bucket, id_, quota)
         return bucket
@@ -308,5 +308,6 @@ class SimpleWriter:
         self._execute(_DROP_ROW, (sequence,))
 
 
+_VERSIONING: Final = {each.value: each for each in Versioning}
 _NOTHING_REMOVED: Final = Removed(Versioning.UNVERSIONED)
 _NULL_REMOVED: Final = Removed(Versioning.UNVERSIONED, NULL_VERSION)

@@ -397,12 +397,10 @@ def _counters_of(tickets: list[Ticket], outcomes: list[object]) -> list[int]:
     Each successful request reports the counter of the data that it changed (metadata/sql/generations.py). Advancing
     that counter makes all processes discard their cached reads of the data.
     """
-    found = [
-        ticket.item.counter()
-        for ticket, outcome in zip(tickets, outcomes, strict=True)
-        if not isinstance(outcome, Exception)
-    ]
-    for ticket in tickets:
+    found = []
+    for ticket, outcome in zip(tickets, outcomes, strict=True):
+        if not isinstance(outcome, Exception):
+            found.append(ticket.item.counter())
         if ticket.item.members:
             found += [member.counter() for member in ticket.item.members]
     return [counter for counter in found if counter is not None]

@@ -360,8 +360,9 @@ def _check_announced(announced: str | None, algorithms: list[str]) -> None:
         raise InvalidRequest(f"Value for {ANNOUNCED_ALGORITHM} header is invalid.")
 
 
-def _trailer_names(header: str | None) -> list[str]:
-    return [name for part in (header or "").split(",") if (name := part.strip(" \t").lower())]
+@lru_cache(CHECKSUM_FORMS_MAX)
+def _trailer_names(header: str | None) -> tuple[str, ...]:
+    return tuple(name for part in (header or "").split(",") if (name := part.strip(" \t").lower()))
 
 
 def _algorithm(name: str) -> str:

@@ -183,8 +183,9 @@ class BodyReader:
 
         Call this only after `can_be_finished()` has returned True. The remainder is then in the connection's buffer.
         """
-        self._transport.take(self._rest)
-        self._rest = 0
+        if self._rest:
+            self._transport.take(self._rest)
+            self._rest = 0
 
     def _send_continue(self) -> None:
         self.awaits_continue = False

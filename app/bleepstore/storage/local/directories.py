@@ -119,10 +119,10 @@ class LocalDirectories:
     @contextmanager
     def as_s3_errors(self) -> Iterator[None]:
         """Convert OSError to an S3 error, or to PlaceGone if the storage directory has disappeared."""
-        with files.as_s3_errors():
-            try:
-                yield
-            except OSError as error:
+        try:
+            yield
+        except OSError as error:
+            with files.as_s3_errors():
                 if error.errno in _LOST:
                     self.require()
                 raise
@@ -142,7 +142,7 @@ class LocalDirectories:
             return self._create(self._temp_dir.another(own), name)
 
     def _create(self, directory: str, name: str) -> tuple[str, int]:
-        path = os.path.join(directory, name)
+        path = f"{directory}/{name}"
         return path, durable_files.create(path, self._file_mode)
 
     def move_in(self, temporary: str, path: str) -> None:
@@ -152,7 +152,7 @@ class LocalDirectories:
 
         Raises: OSError, ServiceUnavailable.
         """
-        directory = os.path.dirname(path)
+        directory = path.rpartition("/")[0]
         below_blobs = self._created_on_demand(directory)
         for _ in range(_TRIES_MAX):
             try:
@@ -179,7 +179,7 @@ class LocalDirectories:
 
     def _created_on_demand(self, directory: str) -> tuple[str, ...]:
         """Return the directories that `move_in` may create to reach `directory`, the outermost first."""
-        return os.path.dirname(directory), directory
+        return directory.rpartition("/")[0], directory
 
     def _make(self, directory: str) -> None:
         """Durably create a directory and any missing parents. Raises: OSError."""
