@@ -11,6 +11,7 @@ from contextlib import ExitStack, closing
 from random import Random
 from typing import Any
 
+import boto3
 import pytest
 
 from bleepstore import create_app
@@ -171,6 +172,23 @@ def test_a_change_in_another_process_applies_to_the_next_read(sealing: RunningSe
     iam.delete_user_policy(UserName="bob", PolicyName="no")
     assert all(both_replies(fast_path, request))
     iam.update_access_key(UserName="bob", AccessKeyId=bob.access_key, Status="Inactive")
+    assert not any(both_replies(fast_path, request))
+
+
+def test_an_sdk_with_a_session_needs_no_view_until_the_user_loses_access(
+    sealing: RunningServer, fast_path: FastPath
+) -> None:
+    iam = iam_of(sealing)
+    cem = new_user(iam, "cem")
+    sts = boto3.Session(cem.access_key, cem.secret_key).client("sts", "us-east-1", endpoint_url=sealing.endpoint)
+    session = sts.get_session_token()["Credentials"]
+    headers = [("x-amz-security-token", session["SessionToken"]), ("x-amz-user-agent", "aws-sdk-js/3")]
+    draft = Draft("GET", "/sealed/4096?x-id=GetObject", headers)
+    request = sign(draft, Keys(session["AccessKeyId"], session["SecretAccessKey"]))
+    short, of_view = both_replies(fast_path, request)
+    assert short is not None
+    assert short == of_view
+    iam.delete_user_policy(UserName="cem", PolicyName="own")
     assert not any(both_replies(fast_path, request))
 
 

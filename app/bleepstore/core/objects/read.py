@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 else:
     cipher = LazyModule("bleepstore.core.encryption.cipher")  # most servers encrypt nothing
 
+YIELD_AFTER_BYTES = 4 << 20  # the hub decrypts this much in about 2 ms, and then lets other requests run (I8)
 PARTS_PAGE = 100  # part rows read ahead while a large object is sent
 
 _OpenPart = Callable[[Part, int, int], OpenBody]  # takes the start and the length of a range
@@ -147,7 +148,7 @@ class Chunks:
         if isinstance(body, bytes):
             self._body = b""
             return body
-        if self._unyielded_bytes >= CHUNK_MAX_BYTES:
+        if self._unyielded_bytes >= YIELD_AFTER_BYTES:
             self._unyielded_bytes = 0
             runtime.yield_now()
         if (ready := self._next_at_once()) is not None:

@@ -43,6 +43,7 @@ _LOCKING = (
     ("s3:PutObjectRetention", ("x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date")),
     ("s3:PutObjectLegalHold", ("x-amz-object-lock-legal-hold",)),
 )
+_NEED_AN_ACTION = ("x-amz-tagging", "x-amz-object-lock-", "x-amz-acl", "x-amz-grant-")  # prefixes of a write's headers
 _CHARGED = (("x-amz-request-charged", "requester"),)
 _OWNER_ONLY_ACLS = (None, "private", "bucket-owner-read", "bucket-owner-full-control")
 _NEEDS_VERSION = frozenset({Needs.VERSION, Needs.CONTENT})
@@ -240,7 +241,7 @@ def _has_state_condition(request: S3Request) -> bool:
     """
     headers = request.headers
     named = headers.beginning_with(_STATE_CONDITIONS)
-    return any(name in _STATE_CONDITIONS and headers.get(name) != "*" for name in named)
+    return bool(named) and any(name in _STATE_CONDITIONS and headers.get(name) != "*" for name in named)
 
 
 def may_compare(request: S3Request, key: str) -> bool:
@@ -288,6 +289,8 @@ def _check_object_headers(request: S3Request, bucket: Bucket) -> None:
         return  # a replica's headers are checked with its twin (replicas.py)
     principal, key, write = request.principal, request.key, request.rule.action
     headers = request.policy_headers
+    if not request.late_tags and not headers.beginning_with(_NEED_AN_ACTION):
+        return
     if _sets_tags(request) and not access.permits_with_write(
         principal, "s3:PutObjectTagging", write, bucket, key, PolicyContext(request)
     ):

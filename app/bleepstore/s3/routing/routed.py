@@ -17,7 +17,9 @@ from bleepstore.s3.routing.rule import Rule
 _PLAIN_READS = frozenset({"GetObject", "HeadObject"})
 TAGS_FORM = "GET tagging"
 EXTRACT = "x-minio-extract"
-_PLAIN_READ_HEADERS = frozenset({"x-amz-date", "x-amz-content-sha256", "x-amz-checksum-mode"})
+_PLAIN_READ_HEADERS = frozenset(
+    {"x-amz-date", "x-amz-content-sha256", "x-amz-checksum-mode", "x-amz-security-token", "x-amz-user-agent"}
+)
 
 
 class Incoming(NamedTuple):
@@ -119,7 +121,9 @@ def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
     "GET" or "GET tagging". See `Routed` for the full list.
     """
     is_tag_read = rule.operation == "GetObjectTagging" and tuple(query) == ("tagging",)
-    if not (is_tag_read or (rule.operation in _PLAIN_READS and query.is_plain)) or not headers.asks_for_all:
+    # The SDKs for Go, JavaScript and Rust repeat the operation's name in the parameter x-id.
+    is_object_read = rule.operation in _PLAIN_READS and (query.is_plain or tuple(query) == ("x-id",))
+    if not (is_tag_read or is_object_read) or not headers.asks_for_all:
         return None
     if not _PLAIN_READ_HEADERS.issuperset(headers.amz_names) or EXTRACT in headers.values:
         return None

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from operator import itemgetter
 
 from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.auth.presigned_parser import SIGNATURE_CHARS
@@ -29,7 +30,7 @@ class HeadTemplate:
 
     __slots__ = (
         "_authorization", "_before_path", "_constants", "_date", "_head", "_id", "_length", "_router", "_signature",
-        "_slices", "_values",
+        "_take_constants", "_values",
     )  # fmt: skip
 
     def __init__(self, section: str, head: RequestHead, router: TemplateRouter) -> None:
@@ -59,12 +60,12 @@ class HeadTemplate:
         number, whole = spans["authorization"]
         self._signature = number, slice(whole.stop - SIGNATURE_CHARS, whole.stop)
         self._authorization = self._values[number][:-SIGNATURE_CHARS]
-        end, self._slices = 0, []
+        end, slices = 0, []
         for _, hole in sorted(filter(None, (self._date, self._id, self._signature)), key=lambda each: each[1].start):
-            self._slices.append(slice(end, hole.start))
+            slices.append(slice(end, hole.start))
             end = hole.stop
-        self._slices.append(slice(end, None))
-        self._constants = [section[each] for each in self._slices]
+        self._take_constants = itemgetter(*slices, slice(end, None))
+        self._constants = self._take_constants(section)
 
     def read(self, block: bytes) -> CachedHead | None:
         """Parse a request quickly by comparing it with this template, an earlier request on the same connection.
@@ -73,7 +74,7 @@ class HeadTemplate:
         route. Return None if the request does not match the template, in which case the caller must parse it in full.
         """
         line, _, section = block.decode("latin-1").partition("\r\n")
-        if len(section) != self._length or [section[each] for each in self._slices] != self._constants:
+        if len(section) != self._length or self._take_constants(section) != self._constants:
             return None
         before = self._before_path
         target = line[len(before) - 1 : -9]

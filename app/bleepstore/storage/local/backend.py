@@ -171,8 +171,10 @@ class LocalStorage(ObjectStorage):
         fd = open_cached(self.path(ref))
         if fd is None:
             return None
-        with as_s3_errors():
+        try:
             return _span(fd, ref, start, length)
+        except OSError:
+            return None  # `read` reports the error
 
     def delete(self, ref: BlobRef) -> None:
         # The directory is not fsynced. If a power cut brings the blob back, the sweep finds it as an orphan.
