@@ -17,9 +17,7 @@ PRELOADED_MODULES = (
     "bleepstore.core.lifecycle.worker",
     "bleepstore.core.gc.sweep",
     "bleepstore.core.tasks",
-    "concurrent.futures.thread",
-    "gevent.threadpool",
-    "gevent.time",
+    "gevent.lock",
 )
 
 
