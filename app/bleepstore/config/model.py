@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from bleepstore.config.addresses import (
     AUTO,
@@ -49,6 +49,7 @@ from bleepstore.config.queue import Queue
 from bleepstore.config.select import Select
 from bleepstore.config.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
 from bleepstore.config.tiered import Tiered
+from bleepstore.util.frozen import frozen_dataclass
 
 WORKERS_MAX = 64
 PORT_MAX = 65_535
@@ -61,7 +62,7 @@ GRACE_MAX_S = 30 * 86_400
 SIZE_MAX_BYTES = 1 << 50
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Tls:
     cert_file: str = setting("", FilePath(), "PEM file with the certificate chain; set it and key_file to serve HTTPS")
     key_file: str = setting("", FilePath(), "PEM file with the certificate's private key")
@@ -73,7 +74,7 @@ class Tls:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class ServerLimits:
     header_timeout_s: int = setting(20, Integer(1, SECONDS_MAX), "seconds allowed for receiving a request's headers")
     body_stall_timeout_s: int = setting(
@@ -100,7 +101,7 @@ class ServerLimits:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Server:
     host: str = setting("127.0.0.1", Text(hostname), "address to listen on")
     port: int = setting(9000, Integer(1, PORT_MAX), "port to listen on")
@@ -197,7 +198,7 @@ class Server:
     read_only: bool = setting(False, Flag(), "reject writes and do no background work; for a copy of a store")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Sqlite:
     path: str = setting(
         "./data/metadata.db", FilePath(), "SQLite file for the metadata; must not be on a network file system"
@@ -209,7 +210,7 @@ class Sqlite:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Metadata:
     engine: str = setting(
         "sqlite",
@@ -241,7 +242,7 @@ def entry_settings() -> dict[str, Setting]:
     return settings_of_entries(walk(Storage()))
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Storage:
     backend: str = setting("local", Text(), "storage backend: local, erasure, tiered, memory, sqlite, aws, gcp, azure")
     inline_max_bytes: int = setting(
@@ -312,7 +313,7 @@ class Storage:
         return self.backend in ("local", "tiered")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Encryption:
     """Encryption settings. The loader reads `keys` from `keys_file` if that is set."""
 
@@ -349,14 +350,14 @@ class Encryption:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Lifecycle:
     day_seconds: int = setting(
         86_400, Integer(1, 86_400), "length of a day in lifecycle rules, in seconds; shorten it to test rules"
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Feed:
     keep_hours: int = setting(
         24,
@@ -373,7 +374,7 @@ class Feed:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Observability:
     metrics: bool = setting(True, Flag(), "collect metrics and serve /metrics")
     metrics_bind: str = setting(
@@ -399,7 +400,7 @@ class Observability:
     audit_file: str = setting("", FilePath(), "audit log file, with one JSON line per request; empty: disabled")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Config:
     server: Server = Server()
     auth: Auth = Auth()

@@ -26,9 +26,9 @@ def pages(list_page: Callable[[Query], Page[Entry]], query: Query) -> Iterator[S
             return
         query = replace(query, after=page.last)
         if isinstance(query, VersionQuery):
-            query = replace(query, after_version_id=page.last_id)
+            query = replace(query, after_version_id=page.last_id)  # type: ignore[call-arg]  # no query has two types
         elif isinstance(query, UploadQuery):
-            query = replace(query, after_upload_id=page.last_id)
+            query = replace(query, after_upload_id=page.last_id)  # type: ignore[call-arg]  # no query has two types
 
 
 def entries(list_page: Callable[[Query], Page[Entry]], query: Query) -> Iterator[Entry]:

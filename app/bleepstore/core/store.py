@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Any, Protocol
 
 from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
@@ -22,6 +22,7 @@ from bleepstore.domain.names import new_version_id
 from bleepstore.domain.types import BlobRef, Body
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import ObjectStorage
+from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.config.targets import TargetSettings
@@ -34,7 +35,7 @@ SINGLE_PUT_MAX_BYTES = 5 << 30
 COPY_MAX_BYTES = 5 << 30
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Limits:
     max_object_size_bytes: int = 53_687_091_200_000
     inline_max_bytes: int = 65_536  # 0 stores every object as a blob
@@ -46,7 +47,7 @@ class Limits:
     orphan_keep_s: int = 0  # how long orphans stay in quarantine; 0 disables the quarantine
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class KnownUsers:
     """Looks up the users that an ACL grant can name, in the configuration and in the metadata store.
 
@@ -99,7 +100,7 @@ def no_identities() -> Identities:
     raise S3NotImplemented("This server's metadata engine keeps no users.")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Store:
     """The shared resources that every operation needs: the metadata engine, storage, clocks, master keys and limits.
 

@@ -8,7 +8,7 @@ the reason is logged and the workers keep the current configuration.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from logging import getLogger
 from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.config.kinds import ConfigError, walk
 from bleepstore.config.minio import check_env_file_remains
+from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -25,7 +26,7 @@ Reread = Callable[[], "Config"]
 _log = getLogger("bleepstore.server")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen_dataclass
 class Reloading:
     """The callbacks that the server uses to reload its configuration.
 
