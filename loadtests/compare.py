@@ -39,10 +39,8 @@ QUIET_CHECK_S = 1.0
 FREE_BYTES_MIN = 10 << 30
 IN_EVERY_SETUP = ("minio",)  # the other stores run only in the plain setup
 NOT_REPEATED_WITH_SSE = (cases.Kind.COLD, *cases.HANDSHAKE_KINDS, *cases.RESUMED_KINDS)  # keeps the default run short
-# By default both servers keep the data of deleted objects for minutes. It would fill the disk, and its removal would
-# disturb later measurements.
+# By default the data of deleted objects stays for a minute, and its removal would disturb later measurements.
 OUR_CLEANUP = {"BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "0"}
-MINIO_CLEANUP = {"MINIO_API_DELETE_CLEANUP_INTERVAL": "1s"}
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -77,7 +75,7 @@ def _compare(options: argparse.Namespace) -> dict[Path, Comparison]:
             raise ValueError("--strict needs an idle machine")
     path = options.output or RESULTS / f"compare-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.json"
     path.parent.mkdir(parents=True, exist_ok=True)
-    comparisons = {}
+    comparisons: dict[Path, Comparison] = {}
     for setup in options.setups:
         own = path.with_stem(f"{path.stem}-{setup.name.replace(',', '-')}") if len(options.setups) > 1 else path
         is_short = setup.sse and bool(comparisons) and not (options.cases or options.all)
@@ -143,7 +141,7 @@ def _server(name: str, directory: Path, setup: Setup, options: argparse.Namespac
     if program is None:
         raise PeerFailed(f"{name} is not on the PATH, and {name.upper()}_BIN is not set")
     if name == "minio":
-        return peers.minio(directory, program, environ=MINIO_CLEANUP, setup=setup)
+        return peers.minio(directory, program, setup=setup)
     return peers.PEERS[name](directory, program)
 
 

@@ -20,9 +20,9 @@ from pathlib import Path
 
 from loadtests.compare import RESULTS
 from loadtests.support import conditions, interrupts, peers, sink
+from loadtests.support.checks import StageFailed
 from loadtests.support.delivery import BUCKET, Feature, Round, Setup, create_bucket, measure_round
 from loadtests.support.peers import OURS, PeerFailed, Server
-from loadtests.support.stage import StageFailed
 from tests.support.servers import ServerDied, boto_client
 
 MINIO = "minio"

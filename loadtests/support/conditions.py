@@ -54,10 +54,12 @@ def settle(at_most_s: float = 1.5, quiet_share: float = 0.05) -> None:
         pass
 
 
-def await_space(directory: Path, free_bytes: int, at_most_s: float = 7.0, slack_bytes: int = 64 << 20) -> None:
-    """Wait until the disk has about this much free space."""
-    until_s = time.monotonic() + at_most_s
-    while time.monotonic() < until_s and shutil.disk_usage(directory).free < free_bytes - slack_bytes:
+def await_space(directory: Path, free_bytes: int, patience_s: float = 6.0, slack_bytes: int = 32 << 20) -> None:
+    """Wait until the disk has about this much free space, or until it has gained none for `patience_s`."""
+    seen_bytes, until_s = 0, time.monotonic() + patience_s
+    while time.monotonic() < until_s and (now_bytes := shutil.disk_usage(directory).free) < free_bytes - slack_bytes:
+        if now_bytes > seen_bytes + slack_bytes:
+            seen_bytes, until_s = now_bytes, time.monotonic() + patience_s
         time.sleep(0.1)
 
 

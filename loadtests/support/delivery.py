@@ -25,9 +25,9 @@ from pathlib import Path
 from typing import Protocol
 
 from loadtests.support import conditions
+from loadtests.support.checks import StageFailed
 from loadtests.support.measure import Job, Result, measure, quantile
 from loadtests.support.peers import Server
-from loadtests.support.stage import StageFailed
 from tests.support.process_tree import cpu_s, tree
 from tests.support.servers import boto_client
 

@@ -152,7 +152,7 @@ class Files:
             with open(name, "wb", buffering=0) as file:
                 file.write(view[:size])
             synced: Future[None] = Future()
-            self._entries.put((b"%b %d\n%b" % (name, size, view[:size]), synced))
+            self._entries.put((b"%b %d\n%b" % (name, size, buffer[:size]), synced))
             yield synced
         self._buffers.append(buffer)
         yield from stream.send(_head(0, headers))

@@ -64,6 +64,11 @@ class Server:
     directory: Path | None = None  # holds all of the server's files
     root: Signer | None = None  # set if `signer` is another user
 
+    def empty_trash(self) -> None:
+        """Remove the data of the objects that MinIO has deleted. It would keep them for five minutes."""
+        for path in self.directory.glob("data/.minio.sys/tmp/.trash/*") if self.directory else ():
+            shutil.rmtree(path, ignore_errors=True)
+
     def as_user(self, access_key: str, secret_key: str) -> Server:
         return replace(
             self, root=self.signer, signer=replace(self.signer, access_key=access_key, secret_key=secret_key)

@@ -115,7 +115,7 @@ def minio_user(port: int, root: tuple[str, str], trusted: str | None) -> tuple[s
     """Create the user with POLICY through MinIO's admin API, and return its keys. `trusted` is the TLS certificate."""
     import urllib3
     from minio import MinioAdmin
-    from minio.credentials import StaticProvider
+    from minio.credentials.providers import StaticProvider
 
     secret_key = secrets.token_hex(16)
     with urllib3.PoolManager(ca_certs=trusted) as pool:

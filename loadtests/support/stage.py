@@ -192,6 +192,7 @@ class Stage:
         """Delete the large objects that the finished rounds have written."""
         while self._written:
             self._delete_written(self._written.pop())
+        self.server.empty_trash()
         self.written_bytes = 0
 
     def evict(self) -> None:
