@@ -51,6 +51,10 @@ class _LazyApp(Generic[A]):
         self._app: A | None = None
         self._lock = Lock()
 
+    @property
+    def is_loaded(self) -> bool:
+        return self._app is not None
+
     def get(self) -> A:
         """Return the application. Concurrent callers wait until it has been created."""
         # Loading takes about 0.1 s of Python execution. Run it in a thread so that other requests can proceed
@@ -104,7 +108,7 @@ class WsgiApp:
         * `make_administration` is called on first use to create the admin API. That API is a separate Flask
           application, because its code takes megabytes of memory and few servers need it.
         * `make_console` does the same for the web console. `console_url` is the setting `server.console_url`.
-        * `serve_s3` serves S3, IAM and STS requests without Flask. If it is None, they go through Flask.
+        * `serve_s3` serves S3, IAM and STS requests until Flask has been loaded. If it is None, they load Flask.
         """
         self.lifecycle = lifecycle
         self._flask = _LazyApp(make_flask)
@@ -163,7 +167,8 @@ class WsgiApp:
             start_response("302 Found", [("Location", page), ("Content-Length", "0"), *SERVICE_HEADERS])
             return []
         elif not asks_service(environ, self._domains):
-            serve_s3: Application = self._serve_s3 or self.load()
+            # A program that has called `load()` may have added hooks to the Flask application.
+            serve_s3: Application = self.load() if self._flask.is_loaded or self._serve_s3 is None else self._serve_s3
             return serve_s3(environ, start_response)
         elif probe is None or self._health is None:
             administers = self._administration is not None and is_for_admin(environ)
