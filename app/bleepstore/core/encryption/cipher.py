@@ -103,6 +103,12 @@ def _frames_of_file(
 ) -> Iterator[Buffer]:
     """Read the frames in a range of a file. They share one buffer, so each is valid only until the next is requested."""
     frame = memoryview(bytearray(min(_SEALED_FRAME, end - start)))
+    if end - start > 2 * _SEALED_FRAME:
+        # Start with a short read, which makes the kernel read ahead in the background. A long first read would block
+        # until all of its data had been read.
+        read(fd, (frame[:LEAD_BYTES],), start)
+    if end - start > CHUNK_MAX_BYTES:
+        syscalls.advise_sequential(fd)
     for at in range(start, end, _SEALED_FRAME):
         yield frame[: read(fd, (frame[: end - at],), at)]
 
@@ -113,11 +119,6 @@ def _frames(body: Body, length: int, done_bytes: int = 0) -> Iterator[Buffer]:
     The first `done_bytes` of a file are skipped.
     """
     if isinstance(body, FileSpan):
-        # Start with a short read, which makes the kernel read ahead in the background. A long first read would block
-        # until all of its data had been read.
-        os.pread(body.fd, LEAD_BYTES, body.offset + done_bytes)
-        if length > CHUNK_MAX_BYTES:
-            syscalls.advise_sequential(body.fd)
         yield from _frames_of_file(os.preadv, body.fd, body.offset + done_bytes, body.offset + length)
         return
     rest = b""
@@ -292,7 +293,7 @@ class DecryptingReader:
     def next_at_once(self, max_bytes: int = AT_ONCE_BYTES) -> bytes | None:
         """Return the next chunk from the page cache, or b"" at the end. After None, iterate in a thread instead."""
         if self._cached_frames is None:
-            return None
+            return None if self._left else b""
         try:
             return self._decrypt(self._cached_frames, max_bytes)
         except (OSError, DamagedData):  # a partly cached frame looks truncated, so only a blocking read can tell

@@ -70,7 +70,8 @@ class StoredBlob:
 
     def decrypted_later(self, reader: cipher.DecryptingReader) -> OpenBody:
         """Wrap the reader of an encrypted blob that is already open."""
-        return OpenBody(reader, self._storage.threads, True, self._repair_or_report, reader.next_at_once)
+        has_chunks = self._row.size_bytes > CHUNK_MAX_BYTES
+        return OpenBody(reader, self._storage.threads, has_chunks, self._repair_or_report, reader.next_at_once)
 
     def verify(self) -> None:
         """Read and verify the whole blob. Concurrent callers share one successful read. Raises: as `open`."""

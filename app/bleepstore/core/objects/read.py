@@ -151,7 +151,7 @@ class Chunks:
         if self._unyielded_bytes >= YIELD_AFTER_BYTES:
             self._unyielded_bytes = 0
             runtime.yield_now()
-        if (ready := self._next_at_once()) is not None:
+        if self._ahead is None and (ready := self._next_at_once()) is not None:
             self._unyielded_bytes += len(ready)
             return ready
         wait, self._ahead = self._ahead, None
