@@ -142,7 +142,9 @@ def test_body_times_out_only_when_its_rate_falls_below_the_minimum(
         def pass_on(pieces: int, size: int) -> None:
             for _ in range(pieces):
                 client.sendall(BODY[:size])
-                assert (wire.receive(MIB) if reader == "hub" else wire.wait() and wire.read(MIB)) == BODY[:size]
+                room = memoryview(bytearray(size + 1))
+                received = wire.receive(MIB) if reader == "hub" else wire.wait() and room[: wire.read_into(room)]
+                assert received == BODY[:size]
 
         pass_on(25, 4_000)
         with pytest.raises(RequestTimeout):
