@@ -15,7 +15,11 @@ from pathlib import Path
 import gevent
 import pytest
 
+from bleepstore.auth.parsed_signature import Authenticated
+from bleepstore.auth.payload_mode import UNSIGNED
 from bleepstore.domain.errors import BadRequest, IncompleteBody, RequestTimeout
+from bleepstore.s3.parsing.body import RequestPayload
+from bleepstore.s3.request import Headers
 from bleepstore.server.http import receiver
 from bleepstore.server.http.body import BodyReader as BodyWire
 from bleepstore.server.http.limits import WireLimits
@@ -26,6 +30,7 @@ from tests.server.conftest import SHORT_MS, SHORT_S, UNTIMED, AppServer, StartAp
 from tests.server.test_bodies import SHORT_STALL, drip_bodies, fall_silent
 from tests.server.wire import get
 from tests.support.waiting import NEVER_S, eventually, takes_at_least
+from tests.unit.auth.test_request_payload import OWNER
 
 MIB = 1 << 20
 DISK_THREADS = 16  # bleepstore.runtime.DISK_THREADS
@@ -149,6 +154,16 @@ def test_body_times_out_only_when_its_rate_falls_below_the_minimum(
         pass_on(25, 4_000)
         with pytest.raises(RequestTimeout):
             pass_on(25, 2_000)  # below the minimum rate
+
+
+def test_a_chunked_payload_is_complete_after_the_read_that_reaches_its_end() -> None:
+    """A thread whose turn ends with that read does not read again."""
+    with body_in_process(b"Transfer-Encoding: chunked") as (wire, client):
+        payload = RequestPayload(wire, Authenticated(OWNER, UNSIGNED), Headers([]))
+        client.sendall(b"5\r\nhello\r\n0\r\n\r\n")
+        assert payload.read_into(memoryview(bytearray(100))) == 5
+        assert payload.is_ended
+        assert payload.finish() == {}
 
 
 @pytest.mark.full

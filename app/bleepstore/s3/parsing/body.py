@@ -196,8 +196,7 @@ class RequestPayload:
             if count:
                 self.received_bytes += count
                 self._decoded += count
-        if count is None:
-            self._is_ended = self._wire.is_consumed
+        self._is_ended = self._wire.is_consumed
         return count
 
     def decode(self, received: bytes) -> bytes:
