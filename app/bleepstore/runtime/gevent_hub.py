@@ -113,8 +113,8 @@ class GeventHub:
         The caller may be a raw `greenlet.greenlet` or a `gevent.Greenlet`.
         """
         hub = self.hub
-        assert ticket.greenlet is not hub, "the hub waits for nobody"
         try:
+            assert ticket.greenlet is not hub, "the hub waits for nobody"
             while not ticket.is_done:
                 hub.switch()
         finally:
