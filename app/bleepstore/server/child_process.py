@@ -7,7 +7,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import suppress
-from logging import getLogger
+from logging import ERROR, INFO, getLogger
 from typing import Any
 
 from bleepstore.runtime.back_off import BackOff
@@ -22,6 +22,7 @@ class ChildProcess(ABC):
         self._name = name
         self._back_off = BackOff()
         self._child: subprocess.Popen[bytes] | None = None
+        self._exit_level = ERROR  # of the log event for the current child's exit
 
     @abstractmethod
     def _spawn(self) -> subprocess.Popen[bytes]: ...
@@ -54,6 +55,11 @@ class ChildProcess(ABC):
         self._back_off.started()
         self._child = self._spawn()
 
+    def _replace(self) -> None:
+        if self._child is not None:
+            self._exit_level = INFO
+            self._child.terminate()
+
     def _keep_running(self) -> None:
         if self._child is not None and (status := self._child.poll()) is not None:
             self._schedule_restart(f"signal {-status}" if status < 0 else f"exit status {status}")
@@ -65,7 +71,8 @@ class ChildProcess(ABC):
 
     def _schedule_restart(self, reason: str) -> None:
         self._child = None
-        _log.error(f"{self._name}.exited", extra={"reason": reason, "restart_in_s": self._back_off.failed()})
+        level, self._exit_level = self._exit_level, ERROR
+        _log.log(level, f"{self._name}.exited", extra={"reason": reason, "restart_in_s": self._back_off.failed()})
 
     def _end(self, patience_s: float) -> None:
         if self._child is not None:

@@ -73,8 +73,8 @@ class GrpcProcess(ChildProcess):
                 _log.warning("grpc.not_reloaded", extra={"reason": "turning TLS on or off needs a restart"})
                 new = replace(new, certificate=old.certificate, private_key=old.private_key, client_cas=old.client_cas)
             self._pass_on(new)
-        if self._has_other_cas and self._child is not None:
-            self._child.terminate()
+        if self._has_other_cas:
+            self._replace()
 
     def use_certificate(self, certificate: bytes, private_key: bytes, cas: bytes = b"") -> None:
         """Pass on the contents of a renewed certificate's files."""
