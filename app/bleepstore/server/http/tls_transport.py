@@ -8,14 +8,19 @@ from __future__ import annotations
 
 import os
 from ssl import SSLSocket, SSLWantReadError, SSLWantWriteError
+from typing import Any
 
 from bleepstore.server.http.next_tick import NextTick
 from bleepstore.server.http.receiver import PIECES_MAX, Disconnected
 from bleepstore.server.http.transport import Transport
+from bleepstore.storage.buffers import Buffers
 from bleepstore.util import syscalls
 
 RECORD_BYTES = 1 << 14  # the most data that one record can hold
 WRITE_BYTES = 1 << 18  # encrypted in one call, which does not hold the GIL
+
+# Page-aligned. A block from malloc often starts at nearly the same page offset as OpenSSL's, which slows the copy.
+_BUFFERS = Buffers()
 
 
 class TlsTransport(Transport):
@@ -50,10 +55,11 @@ class TlsTransport(Transport):
         return self.receive_now(1)  # one record, because asking in vain for another costs as much as reading one
 
     def _receive_into(self, room: memoryview) -> int | None:
-        receive_into, filled, size = self._sock.recv_into, 0, len(room)
+        read: Any = self._sock.read  # with a buffer, it returns a count; `recv_into` would add a call for each record
+        filled, size = 0, len(room)
         try:
             for _ in range(PIECES_MAX):
-                count = receive_into(room[filled:], size - filled)
+                count = read(size - filled, room[filled:])
                 filled += count
                 if filled == size or not count:
                     break
@@ -92,10 +98,14 @@ class TlsTransport(Transport):
 
     def _sendfile(self, fd: int, offset: int, count: int) -> int:
         """Nothing is kept for a slow client: an unfinished write reads its part of the file again."""
-        data = os.pread(fd, min(count, WRITE_BYTES), offset)
-        if data and not self.send_now(data):
-            raise BlockingIOError
-        return len(data)
+        buffer = _BUFFERS.take()
+        try:
+            count = os.preadv(fd, (buffer[: min(count, WRITE_BYTES)],), offset)
+            if count and not self.send_now(buffer[:count]):
+                raise BlockingIOError
+            return count
+        finally:
+            _BUFFERS.give_back(buffer)
 
     def _cork(self, is_corked: bool) -> None:
         if is_corked != self._is_corked:
