@@ -17,6 +17,7 @@ from typing import Any
 import apsw
 
 from bleepstore import cli
+from bleepstore.core.integrity.recent import VerifiedBlobs
 from bleepstore.metadata.sqlite.cache import PointCache
 from bleepstore.server.http.head_cache import HeadCache
 from bleepstore.server.worker import BleepWorker
@@ -36,7 +37,8 @@ class _MallocInfo(ctypes.Structure):
 
 
 def main() -> int:
-    object_caches, head_caches, run = _instances_of(PointCache), _instances_of(HeadCache), BleepWorker.run
+    object_caches, head_caches, verified = map(_instances_of, (PointCache, HeadCache, VerifiedBlobs))
+    run = BleepWorker.run
     malloc_info = getattr(ctypes.CDLL(None), "mallinfo2", _MallocInfo)  # zeros without glibc
     malloc_info.restype = _MallocInfo  # type: ignore[union-attr]
 
@@ -50,6 +52,7 @@ def main() -> int:
                 "SQLite MiB": apsw.memory_used() / MIB,
                 "object cache MiB": sum(each.size_bytes for each in object_caches) / MIB,
                 "cached heads": sum(len(each._young) + len(each._old) for each in head_caches),
+                "verified blobs": sum(len(each._until_s) for each in verified),
                 "Python blocks": sys.getallocatedblocks(),
                 "threads": len(os.listdir("/proc/self/task")),
             }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import OrderedDict
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from bleepstore.domain.types import BlobRef
@@ -32,9 +33,15 @@ class VerifiedBlobs:
 
     def add(self, ref: BlobRef) -> None:
         self.forget(ref)
-        self._until_s[ref] = self._monotonic() + TRUST_S
+        now_s = self._monotonic()
+        self._until_s[ref] = now_s + TRUST_S
         if len(self._until_s) > BLOBS_MAX:
             self._until_s.popitem(last=False)
+        # The new entry replaces an expired one, or a quiet server's memory would grow for hours.
+        with suppress(RuntimeError, KeyError, StopIteration):  # another thread has changed the dictionary
+            oldest, until_s = next(iter(self._until_s.items()))
+            if until_s <= now_s:
+                self.forget(oldest)
 
     def forget(self, ref: BlobRef) -> None:
         self._until_s.pop(ref, None)
