@@ -72,9 +72,10 @@ def test_a_stopping_server_finishes_its_calls(start: Start) -> None:
     with unfinished_upload(client, "photos", "k") as (call, finish):
         server.process.terminate()
         assert eventually(lambda: not serves(client))
+        # The upload keeps the connection open. After the last call, grpcio closes it even if bytes are still in transit.
+        assert received + sum(len(each.data) for each in download) == UNFINISHED_BYTES
         finish()
         assert call.result().etag
-    assert received + sum(len(each.data) for each in download) == UNFINISHED_BYTES
     assert server.process.wait(PATIENCE_S) == 0
     assert have_ended([pid])
     assert "grpc.exited" not in server.log()
