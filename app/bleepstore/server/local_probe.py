@@ -6,12 +6,12 @@ of two fixed request lines without TLS. Only the server's own machine gets an an
 
 from __future__ import annotations
 
-import ipaddress
 import socket
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, Final
 
+from bleepstore.config.addresses import is_loopback
 from bleepstore.s3.routing.service_paths import LISTENER
 from bleepstore.server.listeners import METRICS
 
@@ -26,7 +26,7 @@ def probed_path(sock: socket.socket) -> str | None:
     if path is None or sock.family == socket.AF_UNIX:
         return None
     peer = sock.getpeername()[0]
-    return path if peer == sock.getsockname()[0] or ipaddress.ip_address(peer).is_loopback else None
+    return path if peer == sock.getsockname()[0] or is_loopback(peer) else None
 
 
 def answer(sock: socket.socket, application: Callable[..., Iterable[bytes]], base_environ: dict[str, Any]) -> bool:
