@@ -47,7 +47,7 @@ def test_the_example_is_applied_once(start_server, engine, workers):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("engine", "workers"), [("sqlite", 2), ("memory", 1), ("local", 1)])
+@pytest.mark.parametrize(("engine", "workers"), [("sqlite", 2), ("sqlite", 0), ("memory", 1), ("local", 1)])
 def test_sighup_applies_a_new_file_without_pruning_and_refuses_a_wrong_one(start_server, tmp_path, engine, workers):
     (file := tmp_path / "state.yaml").write_text("buckets: [{name: first}]")
     server = start_server(*flags_for(file, engine), workers=workers)

@@ -20,7 +20,7 @@ from bleepstore.config.locations import describe_locations
 from bleepstore.core.integrity import damage
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.identity_errors import ValidationError
-from bleepstore.observe.metrics.process_collector import read_process, start_time_s
+from bleepstore.observe.metrics.process_collector import read_process, server_start_s
 from bleepstore.observe.metrics.store_collector import disks_of, read_disk
 from bleepstore.observe.metrics.worker_files import live_workers
 from bleepstore.version import __version__
@@ -38,7 +38,7 @@ _LARGEST_MAX = 10_000
 @allowed("admin:ServerInfo")
 def get_status() -> dict[str, Any]:
     parts, config = _parts(), call().server.config
-    began_s = start_time_s(os.getppid())  # the start of the master process, which is this worker's parent
+    began_s = server_start_s()
     return {
         "status": "ok" if all(each["status"] == "ok" for each in parts.values()) else "error",
         "version": __version__,

@@ -37,6 +37,7 @@ def check(config: Config, given: Mapping[str, Given]) -> None:
     config.client.check()
     _check_listeners(config, given)
     _check_grpc(config, given)
+    _check_single_process(config, given)
     _check_domains(config, given)
     _check_users(config, given)
     _check_openid(config, given)
@@ -46,6 +47,22 @@ def check(config: Config, given: Mapping[str, Given]) -> None:
         from bleepstore.config.queue_target import target_of
 
         target_of(config.queue)
+
+
+def _check_single_process(config: Config, given: Mapping[str, Given]) -> None:
+    if config.server.workers != 0:
+        return
+    for feature, is_used in (
+        ("cluster.peers", config.is_cluster),
+        ("keeping the metadata on storage.erasure.disks", config.manages_rqlite),
+        ("storage.backend: tiered", config.storage.backend == "tiered"),
+        ("server.grpc_bind", config.server.grpc_bind),
+    ):
+        if is_used:
+            raise ConfigError(
+                f"{source_of(given, 'server.workers')}: 0 means a single process, but {feature} needs several. "
+                "Use 1 or more workers, or auto"
+            )
 
 
 def _check_masks(config: Config, given: Mapping[str, Given]) -> None:

@@ -127,7 +127,9 @@ class Server:
         (), TextList(), "origins allowed to access buckets that have no CORS rules; * is a wildcard"
     )
     workers: int | Auto = setting(
-        "auto", AutoOr(Integer(1, WORKERS_MAX)), "number of worker processes; auto: one per available CPU core, up to 8"
+        "auto",
+        AutoOr(Integer(0, WORKERS_MAX)),
+        "number of worker processes; auto: one per available CPU core, up to 8; 0: a single process without a master",
     )
     log_level: str = setting(
         "info", Choice(("debug", "info", "warning", "error")), "minimum log level: debug, info, warning or error"

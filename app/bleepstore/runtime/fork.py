@@ -7,6 +7,7 @@ import sys
 import traceback
 from collections.abc import Callable
 from contextlib import suppress
+from typing import NoReturn
 
 from bleepstore.runtime.lifetime import end_with_parent
 
@@ -29,10 +30,15 @@ def fork(work: Callable[[], int | None], *, ends_with_parent: bool = False) -> i
         if not isinstance(error, KeyboardInterrupt | SystemExit):
             traceback.print_exc()
     finally:
-        try:
-            _flush()
-        finally:
-            os._exit(status)
+        exit_now(status)
+
+
+def exit_now(status: int) -> NoReturn:
+    """Exit the process without joining threads, closing files or calling exit handlers."""
+    try:
+        _flush()
+    finally:
+        os._exit(status)
 
 
 def wait_for_exit(pid: int) -> int:

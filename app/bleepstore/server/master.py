@@ -16,16 +16,14 @@ from functools import partial
 from logging import getLogger
 from typing import TYPE_CHECKING, Any
 
-from bleepstore import registry
 from bleepstore.config.kinds import ConfigError
-from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging
 from bleepstore.observe.metrics import registry as metrics
+from bleepstore.server import final_checkpoint
 from bleepstore.server.bind_errors import bind_problem
 from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.listeners import names_of
-from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.preload import preload
 from bleepstore.server.recovery import needs_recovery, recover_in_child
 from bleepstore.server.reload import Reloading, reload
@@ -39,10 +37,6 @@ if TYPE_CHECKING:
     from bleepstore.server.certificate import Certificate
     from bleepstore.server.grpc_process import GrpcProcess
     from bleepstore.server.worker import BleepWorker
-
-
-CHECKPOINT_LOCK_WAIT_MS = 1_000  # how long to wait for a killed worker to exit and release its lock
-CHECKPOINT_MAX_S = 10.0
 
 _log = getLogger("bleepstore.server")
 
@@ -79,6 +73,8 @@ class MasterHooks:
 
     def on_starting(self, server: Any) -> None:
         """Run startup recovery, before the listeners are bound. Exit if the store or a listen address is unusable."""
+        if self.config.server.workers == 0 and not getattr(server, "becomes_worker", False):
+            sys.exit("bleepstore: cannot start: server.workers: 0 works only with `bleepstore serve`")
         syscalls.prepare_to_fork()
         self._configure_observability()
         warn(self.config)
@@ -113,8 +109,10 @@ class MasterHooks:
         server.handle_usr2 = _ignoring_handler("usr2", "two masters must not share one directory")
         if self.reloading is not None:
             server.handle_hup = partial(reload, server, server.handle_hup, self.reloading, self.config)
-        if not self.shared:
-            _keep_the_only_worker(server)
+        if self.config.server.workers == 0:
+            _keep_the_only_worker(server, "with server.workers: 0, changes need a restart")
+        elif not self.shared:
+            _keep_the_only_worker(server, "the chosen engines allow one process at a time")
         announce(self.config, server.cfg.bind)
         if self.config.storage.backend == "tiered":
             from bleepstore.server.shipper_process import ShipperProcess
@@ -158,24 +156,7 @@ class MasterHooks:
         server.master_state.shares.give_back(worker.slot)
 
     def on_exit(self, server: Any) -> None:
-        """Checkpoint each database's write-ahead log after the last worker has exited.
-
-        This helps operators who copy only the main database file. Correctness does not depend on it.
-        """
-        config: Config = server.master_state.config
-        if (data_dir := config.data_dir) is None:
-            return
-        if not os.path.isdir(data_dir):  # the volume was unmounted, so do not recreate the directory
-            return
-        try:
-            with DataLock(data_dir).exclusive(CHECKPOINT_LOCK_WAIT_MS):
-                try:
-                    registry.object_storages(config).settle(CHECKPOINT_MAX_S)
-                except (ConfigError, S3Error, OSError) as error:
-                    _log.warning("storage.not_settled", extra={"reason": str(error)})
-                registry.metadata_store(config.metadata.engine, config).settle(CHECKPOINT_MAX_S)
-        except (DataLocked, ConfigError, S3Error, OSError) as error:
-            _log.warning("metadata.not_settled", extra={"reason": str(error)})
+        final_checkpoint.run(server.master_state.config)
 
     def _start_grpc(self, server: Any) -> None:
         from bleepstore.server.grpc_process import GrpcProcess
@@ -226,9 +207,8 @@ def _setup_keeping_listeners(server: Any, setup: Callable[[Any], None], app: Any
         _log.warning("reload.listeners_kept", extra={"kept": ",".join(bound), "wanted": ",".join(wanted)})
 
 
-def _keep_the_only_worker(server: Any) -> None:
+def _keep_the_only_worker(server: Any, reason: str) -> None:
     """Refuse the signals that would start a second worker. SIGHUP can still make the first apply the state file."""
-    reason = "the chosen engines allow one process at a time"
     server.handle_hup, server.handle_ttin = _ignoring_handler("hup", reason), _ignoring_handler("ttin", reason)
     lifecycle = getattr(server.app.wsgi(), "lifecycle", None)
     if provisioner := getattr(lifecycle, "provisioner", None):

@@ -68,6 +68,8 @@ def reload(
         wanted = _with_former_key(in_force or at_startup, reloading.reread())
         check_env_file_remains(in_force or at_startup, wanted)
         config = _with_data_of(at_startup, wanted)
+        if config.server.workers == 0:
+            raise ConfigError("server.workers: a change to 0 needs a restart")
         check_certificate(config)
         grpc = server.master_state.grpc
         if config.server.tls.client_ca_file and grpc is not None and not grpc.is_secure:

@@ -75,7 +75,13 @@ def run_gunicorn(given: Mapping[str, Any], load: Callable[[], Application]) -> N
         def load(self) -> Application:
             return load()
 
-    Embedded(prog="bleepstore").run()
+    application = Embedded(prog="bleepstore")
+    if application.cfg.workers == 0:
+        from bleepstore.server.single_process import SingleProcess
+
+        SingleProcess(application).run()
+    else:
+        application.run()
     raise SystemExit(0)
 
 

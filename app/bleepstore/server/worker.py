@@ -1,6 +1,6 @@
 """The worker process. Gunicorn starts, monitors and stops it, but server/http/ handles its connections.
 
-Sequence: fork -> init_process (new gevent hub) -> load_wsgi (lock, open engines) -> run -> SIGTERM -> drain -> _exit.
+Sequence: fork -> init_process (new gevent hub) -> load_wsgi (lock, open engines) -> run -> SIGTERM -> drain -> exit.
 
 Nothing relies on a clean shutdown. Once the requests in flight are done, the process exits without joining threads.
 """
@@ -12,7 +12,6 @@ import logging
 import os
 import sys
 import traceback
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from itertools import zip_longest
@@ -27,6 +26,7 @@ from gunicorn.workers.base import Worker
 from bleepstore import runtime
 from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.core.ownership.monitor import OwnershipMonitor
+from bleepstore.runtime.fork import exit_now
 from bleepstore.s3.routing.service_paths import CONSOLE, WEBSITE
 from bleepstore.s3.wsgi_app import WsgiApp
 from bleepstore.server.http.accept import Acceptor, fitting_limits
@@ -39,6 +39,7 @@ from bleepstore.server.locks import DataLock
 if TYPE_CHECKING:
     from bleepstore.server.certificate import Certificate
     from bleepstore.server.grpc_process import GrpcProcess
+    from bleepstore.server.single_process import SingleProcess
 
 HEARTBEAT_S = 1.0
 SWITCH_INTERVAL_S = 0.0005  # a CPU-bound thread hands the GIL back to the hub after this long
@@ -62,6 +63,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     * `listener_names` gives the name of the listener that each socket belongs to, in the order of the sockets.
     * `grpc` is the gRPC process, whose calls this worker also serves, or None if there is none.
     * `certificate` is the TLS certificate in use, or None if the master has loaded none.
+    * `own_master` is set if there is no fork, because the master itself becomes this worker.
     """
 
     sockets: list[Any]
@@ -74,8 +76,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     listener_names: tuple[str, ...] = (S3,)
     grpc: GrpcProcess | None = None
     certificate: Certificate | None = None
+    own_master: SingleProcess | None = None
     _is_troubled = False
-
     # -- start ---------------------------------------------------------------------------------------------------
 
     def init_process(self) -> None:
@@ -88,6 +90,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     def init_signals(self) -> None:
         self._wake = Event()
         super().init_signals()
+        if self.own_master is not None:
+            self.own_master.handle_signals_in(self)
 
     def load_wsgi(self) -> None:
         runtime.enable_gevent()
@@ -141,7 +145,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             # If the write-ahead log was deleted, this check rescues its content while this process still has it open.
             runtime.offload(lifecycle.store.metadata.check)
             lifecycle.leave()
-        _exit(0)
+        self._exit(wants_successor=self.alive)
 
     def _log_trouble(self, trouble: str) -> None:
         """Log once when the metadata becomes unwritable, and once when it becomes writable again.
@@ -216,7 +220,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         for a worker that has no such pipe.
         """
         self.tmp.notify()
-        if self.ppid != os.getppid():
+        if self.own_master is None and self.ppid != os.getppid():
             self._end_as_orphan()
 
     def _watch_master(self) -> None:
@@ -230,7 +234,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         Without a master, nothing would ever stop this worker, and it would keep the port and the data directory locked.
         """
         _log.info("worker.orphaned", extra={"pid": os.getpid()})
-        _exit(0)
+        exit_now(0)
 
     # -- shutdown ------------------------------------------------------------------------------------------------
 
@@ -254,18 +258,23 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         connections = sum(service.connections for service in services)
         _log.warning("worker.stopped_unfinished", extra={"pid": os.getpid(), "connections": connections})
 
+    def _exit(self, *, wants_successor: bool) -> NoReturn:
+        if self.own_master is not None:
+            self.own_master.exit(wants_successor=wants_successor)
+        exit_now(0)
+
     def handle_exit(self, sig: int, frame: FrameType | None) -> None:
         self.alive = False
         gevent.get_hub().loop.run_callback(self._wake.set)
 
     def handle_quit(self, sig: int, frame: FrameType | None) -> NoReturn:
         """Exit at once on SIGINT and SIGQUIT. No cleanup is needed, because the server runs recovery at every start."""
-        _exit(0)
+        self._exit(wants_successor=False)
 
     def handle_abort(self, sig: int, frame: FrameType | None) -> NoReturn:
         """Log the stack and exit. The master sends SIGABRT when this worker's heartbeat has timed out."""
         _log.critical("worker.stood_still", extra={"pid": os.getpid(), "stack": "".join(traceback.format_stack(frame))})
-        _exit(1)
+        exit_now(1)
 
 
 def _lifecycle_of(application: object) -> Lifecycle | None:
@@ -281,17 +290,6 @@ def _is_outdated(lifecycle: Lifecycle) -> bool:
     """Return whether the metadata was rolled back while this worker ran, for example by a restore from a backup."""
     gate = lifecycle.store.delete_gate
     return isinstance(gate, OwnershipMonitor) and gate.is_outdated
-
-
-def _exit(status: int) -> NoReturn:
-    """Exit the process without joining threads, closing files or calling exit handlers.
-
-    This is safe because the server is crash-only: it never relies on a clean shutdown.
-    """
-    for stream in (sys.stdout, sys.stderr):
-        with suppress(OSError, ValueError):
-            stream.flush()
-    os._exit(status)
 
 
 def _follow_renewals(certificate: Certificate, services: dict[str, Service]) -> NoReturn:

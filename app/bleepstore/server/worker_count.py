@@ -12,11 +12,11 @@ CGROUP_ROOT = Path("/sys/fs/cgroup")
 def resolve_workers(setting: int | Literal["auto"], affinity: int, cgroup_root: Path, *, shared: bool) -> int:
     """Return the number of worker processes.
 
-    If `shared` is False, only one process may use the store, so the result is 1. Otherwise a `setting` of "auto" means
-    the smallest of three numbers: the control group's CPU quota rounded up, `affinity` (the number of CPUs that this
-    process may run on) and AUTO_WORKERS_MAX.
+    If `shared` is False, only one process may use the store, so the result is at most 1. Otherwise a `setting` of
+    "auto" means the smallest of three numbers: the control group's CPU quota rounded up, `affinity` (the number of CPUs
+    that this process may run on) and AUTO_WORKERS_MAX.
     """
-    if not shared:
+    if not shared and setting != 0:
         return 1
     if setting != "auto":
         return setting

@@ -9,7 +9,6 @@ from __future__ import annotations
 import base64
 import json
 import os
-import signal
 import socket
 import sys
 import traceback
@@ -24,6 +23,7 @@ from bleepstore.config import Config, ConfigError, all_settings, load_config
 from bleepstore.config.kinds import fill, unknown
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe.metrics.registry import for_config
+from bleepstore.runtime.fork import exit_now
 from bleepstore.server.run import run_gunicorn
 from bleepstore.server.settings import gunicorn_settings
 from bleepstore.testing.client_clock import ClientClock
@@ -32,7 +32,7 @@ from bleepstore.testing.controls import Controls, MovableClock
 WAIT_S: Final = 3_600.0
 
 # A moved clock must never meet stored data, because it would expire objects and end their locks.
-_FIXED: Final = {"metadata.engine": "memory", "storage.backend": "memory", "server.workers": "1"}
+_FIXED: Final = {"metadata.engine": "memory", "storage.backend": "memory", "server.workers": "0"}
 _REFUSED: Final = ("metadata.", "storage.", "cluster.", "server.workers", "server.host", "server.port", "server.tls.")
 
 
@@ -49,7 +49,6 @@ def main(listener_fd: int, control: socket.socket, client_clock: ClientClock) ->
     settings = gunicorn_settings(config)
     settings["bind"][0] = f"fd://{listener_fd}"
     settings["post_worker_init"] = lambda _: runtime.spawn(_obey, messages, control, controls)
-    settings["child_exit"] = lambda _master, _worker: os._exit(1)  # a new worker would have no data
     run_gunicorn(settings, lambda: application)
 
 
@@ -84,7 +83,6 @@ def _messages(control: socket.socket) -> Iterator[Any]:
 
 
 def _obey(messages: Iterator[Any], control: socket.socket, controls: Controls) -> None:
-    master = os.getppid()
     try:
         for number, name, *arguments in messages:
             try:
@@ -95,8 +93,7 @@ def _obey(messages: Iterator[Any], control: socket.socket, controls: Controls) -
     except Exception:
         traceback.print_exc()
     finally:
-        if os.getppid() == master:
-            os.kill(master, signal.SIGQUIT)
+        exit_now(0)
 
 
 if __name__ == "__main__":

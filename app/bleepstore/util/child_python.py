@@ -8,7 +8,7 @@ import sys
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 from bleepstore.util.syscalls import IS_MACOS
 
@@ -17,8 +17,12 @@ _NEEDED_VARIABLES: Final = ("LD_LIBRARY_PATH", "PYTHONHOME", "PYTHONDONTWRITEBYT
 
 def start_module(name: str, *arguments: str, environ: Mapping[str, str], **options: Any) -> subprocess.Popen[bytes]:
     """Start `python -m name` with this process's import path, which gunicorn.conf.py may have extended."""
-    environ = {**environ, "PYTHONPATH": os.pathsep.join(sys.path)}
-    return subprocess.Popen([sys.executable, "-P", "-m", name, *arguments], env=environ, **options)
+    return subprocess.Popen(_command(name, *arguments), env=_with_import_path(environ), **options)
+
+
+def exec_module(name: str, *arguments: str) -> NoReturn:
+    """Replace this process with `python -m name`. Raises: OSError."""
+    os.execve(sys.executable, _command(name, *arguments), _with_import_path(os.environ))  # noqa: S606  no shell
 
 
 def bare_environ() -> dict[str, str]:
@@ -50,6 +54,14 @@ def heap_size_bytes() -> int:
         return _data_bytes()
     except OSError:
         return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if IS_MACOS else 1_024)
+
+
+def _command(name: str, *arguments: str) -> list[str]:
+    return [sys.executable, "-P", "-m", name, *arguments]
+
+
+def _with_import_path(environ: Mapping[str, str]) -> dict[str, str]:
+    return {**environ, "PYTHONPATH": os.pathsep.join(sys.path)}
 
 
 def _data_bytes() -> int:

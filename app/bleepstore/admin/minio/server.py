@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import os
 import time
 from collections.abc import Mapping
 from typing import Any
@@ -12,7 +11,7 @@ from bleepstore import runtime
 from bleepstore.admin.minio.call import Call, NoSuchOperation, json_response
 from bleepstore.domain.names import shown
 from bleepstore.events.notifications import targets
-from bleepstore.observe.metrics.process_collector import start_time_s
+from bleepstore.observe.metrics.process_collector import server_start_s
 from bleepstore.s3.request import S3Response
 from bleepstore.version import __version__
 
@@ -27,8 +26,7 @@ def info(call: Call) -> S3Response:
         "state": "online",
         "endpoint": request.headers.get("host") or "",
         "scheme": "https" if request.is_secure else "http",
-        # The uptime of the master process, which is this worker's parent.
-        "uptime": int(time.time() - start_time_s(os.getppid())),
+        "uptime": int(time.time() - server_start_s()),
         "version": f"BleepStore {__version__}",
     }
     document: dict[str, Any] = {

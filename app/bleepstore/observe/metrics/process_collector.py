@@ -6,7 +6,7 @@ import os
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore.observe.metrics.store_collector import Samples, gauge
-from bleepstore.observe.metrics.worker_files import MASTER_STARTED_S, live_workers
+from bleepstore.observe.metrics.worker_files import IMPORTED_BY_PID, MASTER_STARTED_S, live_workers
 from bleepstore.util import syscalls
 
 if TYPE_CHECKING:
@@ -47,22 +47,23 @@ def start_time_s(pid: int) -> float:
     return booted_s + int(_stat(pid)[_START_TIME]) / TICKS_PER_S
 
 
+def server_start_s() -> float:
+    """Return the start time of this worker's master, which is its parent or else itself. Raises: OSError."""
+    return start_time_s(IMPORTED_BY_PID if os.getpid() == IMPORTED_BY_PID else os.getppid())
+
+
 def _stat(pid: int) -> list[str]:
     with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as file:
         return file.read().rpartition(")")[2].split()
 
 
 def process_metrics() -> list[Metric]:
-    """Return the metrics of all live workers. Call it in a worker, whose parent is the master."""
+    """Return the metrics of all live workers. Call it in a worker."""
     seen = {str(worker_index): read_process(pid) for worker_index, pid in live_workers()}
     live = {worker_index: process for worker_index, process in seen.items() if process is not None}
     of_server = [
         gauge("workers", "Live worker processes", {(): len(live)}),
-        gauge(
-            "process_start_time_seconds",
-            "Server start time in seconds since the epoch",
-            {(): start_time_s(os.getppid())},
-        ),
+        gauge("process_start_time_seconds", "Server start time in seconds since the epoch", {(): server_start_s()}),
     ]
     if not syscalls.HAS_PROC:
         return of_server

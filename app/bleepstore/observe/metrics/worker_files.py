@@ -30,7 +30,8 @@ DIRECTORY_PREFIX = "bleepstore-metrics-"
 WORKERS_MAX = 1_024
 OWNER_BYTES = 48
 CREATE_ATTEMPTS_MAX = 3
-MASTER_STARTED_S = time.time()  # the master imports this module as it starts, and the workers inherit the value
+# The master imports this module as it starts, and the workers inherit these values.
+MASTER_STARTED_S, IMPORTED_BY_PID = time.time(), os.getpid()
 
 
 class LiveWorker(NamedTuple):
