@@ -16,7 +16,7 @@ from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.config import load_config
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.fast_path import FastPath
-from bleepstore.server.http.head_template import TemplateMatcher
+from bleepstore.server.http.head_template import MISMATCHES_MAX, TemplateMatcher
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.parser import parse_head
 from tests.server.wire import Answer, Wire
@@ -108,6 +108,12 @@ def test_reads_from_one_client_match_the_same_template(short_way: FastPath, firs
         assert is_read_as_parsed(short_way, samples, signed(target).head()[:-4])
 
 
+@pytest.mark.parametrize("header", [("Connection", "close"), ("Expect", "100-continue")])
+def test_template_keeps_what_a_header_says_about_the_connection(short_way: FastPath, header: tuple[str, str]) -> None:
+    request = sign(Draft("GET", "/bucket/key", [header]), KEYS)
+    assert is_read_as_parsed(short_way, learned(short_way, request), request.head()[:-4])
+
+
 PIECES = st.sampled_from([b"\r\n", b"\n", b" ", b"\t", b":", b"\0", b"%2F", b"?", b"#", b"..", b"/", b"\xff", b"HEAD"])
 
 
@@ -155,6 +161,18 @@ def test_each_of_many_reads_gets_its_own_object(alike: RunningServer) -> None:
         for turn in range(40):
             answer = ask(wire, read(f"/{BUCKET}/key{turn % 4}", keys(alike), signs_id=turn < 20))
             assert (answer.status, answer.body) == (200, f"body {turn % 4}".encode())
+
+
+@pytest.mark.ci
+def test_first_requests_share_a_template_but_not_its_result(alike: RunningServer) -> None:
+    right, wrong = keys(alike), Keys(alike.access_key, "guessed")
+    for turn in range(MISMATCHES_MAX + 8):  # by then, these requests have replaced any earlier template
+        draft = Draft("GET", f"/{BUCKET}/key{turn % 4}", [("Connection", "close")])
+        with Wire(alike.port) as wire:
+            assert ask(wire, sign(draft, right)).body == f"body {turn % 4}".encode()
+            assert wire.is_closed()
+        with Wire(alike.port) as wire:
+            assert ask(wire, sign(draft, wrong)).code == "SignatureDoesNotMatch"
 
 
 def spoiled(request: Signed, name: str, old: str, new: str) -> Signed:

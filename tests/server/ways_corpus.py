@@ -132,6 +132,10 @@ def reads() -> Iterator[Case]:
             ("small?response-content-disposition=%0D%0Ax", 400),
         ):  # fmt: skip
             yield from by_all(status, method, f"/plain/{target}")
+        for key in ("empty", "large"):
+            for each in by_all(200, method, f"/plain/{key}", "Connection: close"):
+                yield each
+                yield Case(f"{each.name}, HTTP/1.0", 200, (each.steps[0].replace(b"HTTP/1.1", b"HTTP/1.0"),), method)
         for bucket in ("versions", *CONFIGURED):
             yield from by_all(200, method, f"/{bucket}/k")
         yield from by_all(404, method, "/versions/gone")

@@ -94,15 +94,25 @@ class Acceptor:
                     self._service.note_rejected("connection_limit")  # the listener is readable, so a client is waiting
                 self._retry_after(FULL_PAUSE_S)
                 return
-            if self._yields < YIELDS_MAX and self._is_ahead is not None and self._is_ahead():
-                self._yields += 1
-                self._retry_after(YIELD_PAUSE_S)
+            if self._should_yield():
+                if not taken:  # otherwise no further client may be waiting, and the next iteration will tell
+                    self._yields += 1
+                    self._retry_after(YIELD_PAUSE_S)
                 return
             self._yields = 0
             if not self._accept_one():
                 if self._is_exhausted:
                     self._retry_after(FULL_PAUSE_S)
                 return
+
+    def _should_yield(self) -> bool:
+        """Connections for a single request need no balancing, because each goes to a worker that has time for it."""
+        return (
+            not self._service.vacancies
+            and self._yields < YIELDS_MAX
+            and self._is_ahead is not None
+            and self._is_ahead()
+        )
 
     def _retry_after(self, after_s: float) -> None:
         self._watcher.stop()

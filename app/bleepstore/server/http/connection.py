@@ -148,22 +148,26 @@ class Connection:
                 return
             self.requests_served += 1
             service.requests_served += 1
+            head = read.head
             if isinstance(cached, BlobResponse):
                 if cached.body.whole is None:
                     yield
-                service.greenlets.run(partial(self._serve, partial(self._send_blob, read.head, cached)))
+                self._finish_in_greenlet(partial(self._send_blob, head, cached))
                 return
             if is_short := len(cached.body) <= HELD_MAX_BYTES:
                 yield
-            data = render_cached(cached)
+            data = render_cached(cached, keeps_alive=head.keeps_alive)
             sent = self._send_at_once(cached, data)
-            if sent < len(data):
-                service.greenlets.run(partial(self._serve, partial(self._send_rest, cached, data, sent)))
+            if sent < len(data) or (not head.keeps_alive and self._transport.has_arrived()):
+                self._finish_in_greenlet(partial(self._send_rest, head, cached, data, sent))
                 return
-            if is_short:
+            if is_short and head.keeps_alive:
                 yield
             cached.finish(len(cached.body))
-            self._await_next()
+            if head.keeps_alive:
+                self._await_next()
+            else:
+                self._end()
         except Disconnected as error:
             self._log_lost(error)
             self._end()
@@ -171,12 +175,16 @@ class Connection:
             self._end()
             raise
 
+    def _finish_in_greenlet(self, send: Callable[[], bool]) -> None:
+        self._service.greenlets.run(partial(self._serve, lambda: send() or self._linger_if_unread()))
+
     def _read_single(self, block: bytes) -> CachedHead | None:
         """Parse a GET or HEAD without a body. Return None for any other request, and for an invalid request head."""
         if b"\r\n\r\n" in block:
             return None
         service = self._service
-        read = self._templates.read(block)
+        templates = self._templates if self.requests_served else service.first_requests
+        read = templates.read(block)
         if read is not None and read.routed is not None:
             self._offer_to_cache(block, read.head, read.routed)
             return read
@@ -188,7 +196,7 @@ class Connection:
             return None
         routed = self._route(block, head, NO_BODY)
         if routed is not None and service.fast_path is not None:
-            self._templates.learn(block, head, routed, service.fast_path.alike)
+            templates.learn(block, head, routed, service.fast_path.alike)
         return CachedHead(head, routed)
 
     def _begin(self) -> None:
@@ -265,7 +273,9 @@ class Connection:
         self._service.requests_served += 1
         if keeps:
             wire.drop_rest()
-        elif not wire.is_consumed or self._transport.buffered or self._transport.has_arrived():
+        elif wire.is_consumed:
+            self._linger_if_unread()
+        else:
             self._linger()
         return keeps
 
@@ -287,7 +297,7 @@ class Connection:
                 if isinstance(cached, BlobResponse):
                     return self._send_blob(head, cached)
                 if cached is not None:
-                    return self._send_cached(cached)
+                    return self._send_cached(head, cached)
             body = self._run(head, wire, routed, response)
             return response.send(body, may_keep=not self._service.is_stopping)
         except (Disconnected, TooSlow):
@@ -335,9 +345,9 @@ class Connection:
         return service.application(environ, response.start_response)
 
     def _look_up(self, head: RequestHead, routed: Routed | None) -> Found | None:
-        """Find the object of a request that may get a cached response. That needs HTTP/1.1 with keep-alive."""
+        """Find the object of a request that may get a cached response. HTTP/1.0 with keep-alive cannot."""
         fast_path = self._service.fast_path
-        if fast_path is None or routed is None or not head.keeps_alive or head.minor_version == 0:
+        if fast_path is None or routed is None or (head.minor_version == 0 and head.keeps_alive):
             return None
         return fast_path.look_up(routed)
 
@@ -348,10 +358,10 @@ class Connection:
             return None
         return service.fast_path.repeat(found, head.fields, self._peer[0], service.tls is not None)
 
-    def _send_cached(self, cached: CachedResponse) -> bool:
+    def _send_cached(self, head: RequestHead, cached: CachedResponse) -> bool:
         """Send a cached response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
-        data = render_cached(cached)
-        return self._send_rest(cached, data, self._send_at_once(cached, data))
+        data = render_cached(cached, keeps_alive=head.keeps_alive)
+        return self._send_rest(head, cached, data, self._send_at_once(cached, data))
 
     def _send_blob(self, head: RequestHead, blob: BlobResponse) -> bool:
         """Send cached headers and a blob. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
@@ -376,7 +386,7 @@ class Connection:
             cached.finish(0, has_waited=True)
             raise
 
-    def _send_rest(self, cached: CachedResponse, data: bytes, sent: int) -> bool:
+    def _send_rest(self, head: RequestHead, cached: CachedResponse, data: bytes, sent: int) -> bool:
         """Send the remainder of a cached response, of which `sent` bytes have already been sent.
 
         Return whether the connection can be reused.
@@ -388,7 +398,7 @@ class Connection:
                 sent = len(data)
         finally:
             cached.finish(max(0, sent - (len(data) - len(cached.body))), has_waited=has_waited)
-        return not self._service.is_stopping
+        return head.keeps_alive and not self._service.is_stopping
 
     def _send_failure(self, error: Exception, head: RequestHead, response: Response, *, is_counted: bool) -> bool:
         """Send an error response for an application exception, unless part of another response was already sent.
@@ -462,6 +472,11 @@ class Connection:
         _log.info("request.refused", extra={"code": error.code, "remote_address": self._peer[0]})
         data = render_error(error, resource=resource, with_body=method != "HEAD")
         self._transport.send(data, self._service.limits.send_pace())
+
+    def _linger_if_unread(self) -> None:
+        """Closing a socket with unread input would reset the connection, and the client might lose the response."""
+        if self._transport.buffered or self._transport.has_arrived():
+            self._linger()
 
     def _linger(self) -> None:
         limits = self._service.limits

@@ -1,4 +1,4 @@
-"""Parses signed GET and HEAD requests quickly, by matching them against an earlier request on the same connection.
+"""Parses signed GET and HEAD requests quickly, by matching them against an earlier request.
 
 A client that reads many objects sends nearly the same request each time. Only the target, timestamp and signature
 differ. These values are extracted at known offsets, and the remaining bytes are compared with the earlier request in
@@ -19,6 +19,7 @@ from bleepstore.server.http.head_cache import CachedHead
 from bleepstore.server.http.parser import RequestHead
 
 LINE_MAX_CHARS = 2_048
+MISMATCHES_MAX = 64
 
 # A canonical path without escapes, optionally followed by a query of printable ASCII without "#".
 _PLAIN_TARGET = re.compile(r"[A-Za-z0-9\-._~/]++(?:\?[!-\"$-~]*+)?").fullmatch
@@ -68,7 +69,7 @@ class HeadTemplate:
         self._constants = self._take_constants(section)
 
     def read(self, block: bytes) -> CachedHead | None:
-        """Parse a request quickly by comparing it with this template, an earlier request on the same connection.
+        """Parse a request quickly by comparing it with this template.
 
         `block` is the raw request line and headers, without the final empty line. Return the parsed request and its
         route. Return None if the request does not match the template, in which case the caller must parse it in full.
@@ -103,16 +104,21 @@ class HeadTemplate:
         if routed is None:
             return None
         like = self._head
-        head = RequestHead(like.method, target, 1, like.names, fields=like.fields.with_values(values))
+        fields = like.fields.with_values(values)
+        head = RequestHead(
+            like.method, target, 1, like.names, None, False, like.expects_continue, like.keeps_alive, fields
+        )
         return CachedHead(head, routed)
 
 
 class TemplateMatcher:
-    """Keeps an earlier request of one connection as a template (`HeadTemplate`) for parsing similar requests quickly.
+    """Keeps an earlier request as a template (`HeadTemplate`) for parsing similar requests quickly.
+
+    Each connection has a matcher, and one more serves the first requests of all connections.
 
     A request that does not match the template can become the new template. However, if several clients share a
-    connection, most requests may not match, and building a template from each would be wasteful. The template is
-    therefore replaced only at the 1st, 2nd, 4th, 8th … mismatch.
+    matcher, most requests may not match, and building a template from each would be wasteful. The template is therefore
+    replaced only at the 1st, 2nd, 4th, 8th … mismatch, but at least after every MISMATCHES_MAX.
     """
 
     __slots__ = ("_mismatches", "_template")
@@ -133,14 +139,12 @@ class TemplateMatcher:
     ) -> None:
         """Report a request that had to be parsed in full. It may become the new template.
 
-        Only the 1st, 2nd, 4th, 8th … such request replaces the template.
-
         The callback `alike` builds the router for requests that match the new template. Pass `FastPath.alike`.
         """
         if head.minor_version == 0 or "authorization" not in head.fields:
             return
         self._mismatches += 1
-        if self._mismatches & (self._mismatches - 1):
+        if self._mismatches & (self._mismatches - 1) and self._mismatches % MISMATCHES_MAX:
             return
         router = alike(routed, head.fields)
         if router is None:

@@ -90,8 +90,10 @@ class Response:
         return self._write_chunk
 
     def start_prepared(self, blob: BlobResponse) -> SentBody:
-        """Take the place of `start_response` on an HTTP/1.1 keep-alive connection, and return the body."""
+        """Take the place of `start_response`, and return the body. `render_cached` says for which requests."""
         (before, after, _, _), request_id, body = blob
+        if not self._request.keeps_alive:
+            after = _closing(after)
         self._status = "200 OK"
         self._prepared = b"".join((_opening_bytes(int(time())), before, request_id.encode(), after))
         self._declared = self._left = body.length
@@ -360,10 +362,16 @@ class _DateCache:
 http_date = _DateCache()
 
 
-def render_cached(cached: CachedResponse) -> bytes:
-    """Serialise a cached response for an HTTP/1.1 keep-alive connection."""
+def render_cached(cached: CachedResponse, *, keeps_alive: bool = True) -> bytes:
+    """Serialise a cached response. It lacks the header with which HTTP/1.0 would keep a connection alive."""
     before, after, _, _ = cached.described
+    if not keeps_alive:
+        after = _closing(after)
     return b"".join((_opening_bytes(int(time())), before, cached.outcome.request_id.encode(), after, cached.body))
+
+
+def _closing(end_of_head: bytes) -> bytes:
+    return end_of_head[:-2] + b"Connection: close\r\n\r\n"
 
 
 @lru_cache(maxsize=2)

@@ -12,6 +12,7 @@ from gevent.event import Event
 
 from bleepstore.runtime.greenlet_pool import GreenletPool
 from bleepstore.server.http.head_cache import HeadCache
+from bleepstore.server.http.head_template import TemplateMatcher
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.lockstep import Lockstep
 from bleepstore.server.http.next_tick import NextTick
@@ -66,10 +67,12 @@ class Service:
         self.note_rejected: Callable[[str], None] = note_rejected or _nothing
         self.is_stopping = False
         self.requests_served = 0
+        self.vacancies = 0  # connections that have lately ended after one request, and that no new one has replaced
         self.logs_refusal_at = 0.0  # the monotonic time before which no further refused handshake is logged
         self.loop = gevent.get_hub().loop
         self.greenlets = GreenletPool(gevent.get_hub())
         self.head_cache = HeadCache()
+        self.first_requests = TemplateMatcher()  # a new connection has no template of its own
         self.lockstep = Lockstep(gevent.get_hub())
         self.next_tick = NextTick(gevent.get_hub())
         self._connections: set[ManagedConnection] = set()
@@ -85,11 +88,15 @@ class Service:
 
     def enter(self, connection: ManagedConnection) -> None:
         self._connections.add(connection)
+        if self.vacancies:
+            self.vacancies -= 1
         self.is_empty.clear()
         self._note_connections(len(self._connections))
 
     def leave(self, connection: ManagedConnection) -> None:
         self._connections.discard(connection)
+        if connection.requests_served == 1:
+            self.vacancies += 1
         self._note_connections(len(self._connections))
         if not self._connections:
             self.is_empty.set()
@@ -134,6 +141,7 @@ class Service:
             since = connection.idle_since
             if since is not None and now - since >= (further_s if connection.requests_served else first_s):
                 connection.give_up()
+        self.vacancies = 0
 
 
 def _nothing(value: object) -> None:
