@@ -24,6 +24,7 @@ from tests.conftest import StartServer
 from tests.server.certificates import LOOPBACK, signed
 from tests.support.commands import administered, command
 from tests.support.components import require_python
+from tests.support.namespaces import own_network
 from tests.support.ports import free_port
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
 from tests.support.waiting import PATIENCE_S, eventually
@@ -170,6 +171,24 @@ def test_plain_http_gets_at_most_one_health_response(site: Site, target: str, st
     with socket.create_connection(("127.0.0.1", site.server.port), PATIENCE_S) as plain, plain.makefile("rb") as file:
         plain.sendall(f"GET {target} HTTP/1.1\r\nHost: h\r\n\r\nGET / HTTP/1.1\r\nHost: h\r\n\r\n".encode())
         assert [int(each[:3]) for each in file.read().split(b"HTTP/1.1 ")[1:]] == [status]
+
+
+def test_plain_http_from_another_address_gets_no_health_response(tmp_path: Path) -> None:
+    own, other = "10.0.0.1", "10.0.0.2"
+    flags = [f"--{name}={value}" for name, value in Site(tmp_path).tls.items()]
+    server = RunningServer(tmp_path / "data", args=flags, host=own, scheme="https")
+
+    def status_for(source: str) -> int:
+        with socket.create_connection((own, server.port), PATIENCE_S, (source, 0)) as plain:
+            plain.sendall(b"GET /readyz?local HTTP/1.1\r\nHost: h\r\n\r\n")
+            return int(plain.recv(12, socket.MSG_WAITALL)[-3:])
+
+    with own_network(own, other):
+        try:
+            server.start()
+            assert (status_for(own), status_for(other)) == (200, 400)
+        finally:
+            server.kill9()
 
 
 @pytest.mark.parametrize("known", [0, 2, 3])

@@ -95,6 +95,16 @@ class NetworkedCluster(Cluster):
 
 
 @contextmanager
+def own_network(*addresses: str) -> Iterator[None]:
+    """Move the calling thread into a new namespace that has only these addresses and the loopback ones."""
+    require_root()
+    with _namespace(f"bleepstore-{secrets.token_hex(4)}") as name:
+        _ip(name, *(f"address add {each}/32 dev lo" for each in addresses))
+        with _inside(name):
+            yield
+
+
+@contextmanager
 def _namespace(name: str) -> Iterator[str]:
     subprocess.run([require("ip"), "netns", "add", name], check=True)
     try:
