@@ -27,7 +27,7 @@ STARTS = 5
 OBJECTS = 10_000
 THREADS = 64
 IDLE_MAX_BYTES = 50 * MIB
-USED_MAX_BYTES = 60_000_000  # the goal is 50 MB; decision 0022 says what stands in the way
+USED_MAX_BYTES = {0: 50_000_000, 1: 60_000_000}  # by `server.workers`; decision 0022 explains the difference
 # 110 MB was measured. The ceiling in decision 0022 assumes more clients and a full cache.
 BURDENED_PAIR_MAX_BYTES = 140_000_000
 BODY = b"a small object"
@@ -53,13 +53,14 @@ def test_server_with_ten_thousand_objects_restarts_quickly_after_a_kill(
         assert caller.call("GET", f"/bucket/{name(OBJECTS - 1)}").body == BODY
 
 
-def test_server_with_one_worker_uses_little_memory(start_server: StartServer, figure: Figure) -> None:
-    server = start_server(workers=1)
+@pytest.mark.parametrize("workers", USED_MAX_BYTES)
+def test_small_server_uses_little_memory(start_server: StartServer, figure: Figure, workers: int) -> None:
+    server = start_server(workers=workers)
     at_start = own_bytes(server.pid)
     use(server, rounds=100)
     after_use = own_bytes(server.pid)
-    figure("memory with one worker, after the start", at_start / MIB, "MiB", at_most=IDLE_MAX_BYTES / MIB)
-    figure("memory with one worker, after some use", after_use / 1e6, "MB", at_most=USED_MAX_BYTES / 1e6)
+    figure(f"memory with --workers {workers}, after the start", at_start / MIB, "MiB", at_most=IDLE_MAX_BYTES / MIB)
+    figure(f"memory with --workers {workers}, in use", after_use / 1e6, "MB", at_most=USED_MAX_BYTES[workers] / 1e6)
 
 
 def test_two_workers_use_little_memory_under_a_mixed_load(start_server: StartServer, figure: Figure) -> None:
