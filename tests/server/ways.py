@@ -23,7 +23,7 @@ from tests.support.waiting import eventually
 
 # Values that differ between responses: request ids, times, and the ids of new versions, uploads and rules.
 _HEADERS = re.compile(
-    rb"^(Date|Last-Modified|x-amz-object-lock-retain-until-date|x-amz-request-id|x-amz-version-id|x-amz-object-version-id|x-amz-copy-source-version-id): (?!null\r)[^\r]*", re.MULTILINE | re.IGNORECASE
+    rb"^(Date|Last-Modified|x-bleepstore-bucket-created|x-amz-object-lock-retain-until-date|x-amz-request-id|x-amz-version-id|x-amz-object-version-id|x-amz-copy-source-version-id): (?!null\r)[^\r]*", re.MULTILINE | re.IGNORECASE
 )  # fmt: skip
 _ELEMENTS = re.compile(
     rb"<(RequestId|LastModified|RetainUntilDate|CreationDate|Initiated|UploadId|UploadIdMarker|NextUploadIdMarker|VersionId|DeleteMarkerVersionId|"
