@@ -176,7 +176,12 @@ class Connection:
             raise
 
     def _finish_in_greenlet(self, send: Callable[[], bool]) -> None:
-        self._service.greenlets.run(partial(self._serve, lambda: send() or self._linger_if_unread()))
+        def finish() -> bool:
+            if not (keeps := send()):
+                self._linger_if_unread()
+            return keeps
+
+        self._service.greenlets.run(partial(self._serve, finish))
 
     def _read_single(self, block: bytes) -> CachedHead | None:
         """Parse a GET or HEAD without a body. Return None for any other request, and for an invalid request head."""
