@@ -7,6 +7,7 @@ import csv
 import gzip
 import io
 import json
+import os
 import random
 import zipfile
 from collections.abc import Iterator
@@ -153,3 +154,15 @@ def test_a_zip_archive_is_recognised() -> None:
     with zipfile.ZipFile(file := io.BytesIO(), "w") as archive:
         archive.writestr("people.csv", "name\nAnn\n")
     assert "is a ZIP archive" in failure(ALL, file.getvalue())
+
+
+@pytest.mark.parametrize("is_linux", [True, False])
+def test_a_scan_lowers_its_priority_only_where_each_thread_has_its_own(
+    monkeypatch: pytest.MonkeyPatch, is_linux: bool
+) -> None:
+    increments: list[int] = []
+    shrink_batches(monkeypatch, 2)
+    monkeypatch.setattr("bleepstore.util.syscalls.IS_LINUX", is_linux)
+    monkeypatch.setattr(os, "nice", increments.append)
+    assert run("SELECT COUNT(*) FROM S3Object", b"a\n1\n2\n3\n") == '{"_1":3}'
+    assert bool(increments) == is_linux

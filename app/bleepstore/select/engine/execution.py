@@ -109,13 +109,19 @@ class _Execution:
             yield from (batch(sessions[0], scan) for batch in batches)
             return
         running: deque[Future[list[Any]]] = deque()
-        with ThreadPoolExecutor(len(sessions), initializer=os.nice, initargs=(THREAD_NICENESS,)) as pool:
+        with ThreadPoolExecutor(len(sessions), initializer=_lower_thread_priority) as pool:
             for batch, session in zip(batches, cycle(sessions)):
                 if len(running) == len(sessions):
                     yield running.popleft().result()
                 running.append(pool.submit(list, batch(session, scan)))
             while running:
                 yield running.popleft().result()
+
+
+def _lower_thread_priority() -> None:
+    # On other systems, this would affect the whole process and its later queries, and only root could undo it.
+    if syscalls.IS_LINUX:
+        os.nice(THREAD_NICENESS)
 
 
 def _records(session: Session, sql: str) -> Iterator[tuple[int, bytes]]:
