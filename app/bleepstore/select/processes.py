@@ -23,8 +23,13 @@ IDLE_MAX_S: Final = 60.0
 CHECK_EVERY_S: Final = 1.0
 
 _ENGINE: Final = "bleepstore.select.engine"
-# Keeps glibc from returning the memory of each batch to the kernel, only to fault it in again.
-_MALLOC: Final = {"MALLOC_MMAP_THRESHOLD_": str(16 << 20), "MALLOC_TRIM_THRESHOLD_": str(64 << 20)}
+_MALLOC: Final = {
+    # Keeps glibc from returning the memory of each batch to the kernel, only to fault it in again.
+    "MALLOC_MMAP_THRESHOLD_": str(16 << 20),
+    "MALLOC_TRIM_THRESHOLD_": str(64 << 20),
+    # Planning a statement allocates and frees thousands of small nodes. By default, a thread caches 7 of each size.
+    "GLIBC_TUNABLES": "glibc.malloc.tcache_count=256",
+}
 
 
 class QueryProcess:

@@ -21,6 +21,9 @@ _SETTINGS: Final = {
     "autoload_known_extensions": "false",
     "python_enable_replacements": "false",
     "enable_external_file_cache": "false",  # the memory files change with every batch
+    "async_threads": "0",  # reading a memory file takes less time than handing the read to another thread
+    # These passes copy or compare whole expressions, and only help statements that read several tables.
+    "disabled_optimizers": "join_order, projection_pullup, projection_placement, aggregate_reuse, common_subplan",
 }
 _RAISED_BY_MACRO: Final = re.compile(r"Invalid Input Error: \[(\w+)\] (.*)")
 
