@@ -32,6 +32,19 @@ def test_types(compression: str) -> None:
     assert run(sql, data, ParquetInput(), CsvOutput()) == "x,0.5,0.1,"
 
 
+def test_a_small_file_is_read_with_one_request() -> None:
+    source, starts = source_of(data := parquet({"a": [1], "b": [2], "c": [3]})), []
+
+    def fetch(start: int, length: int, stop: int) -> bytes:
+        starts.append(start)
+        return data[start : start + length]
+
+    source.fetch = fetch
+    assert run("SELECT a, c FROM S3Object", source, ParquetInput()) == '{"a":1,"c":3}'
+    assert starts == [0]
+    assert source.scanned_bytes < len(data)
+
+
 def test_names_are_checked_against_the_schema() -> None:
     data = parquet({"\ufeffId": [1], "user": [{"name": "Ann"}]})
     for name in ("other", "x.id", 's."id"', "_3", "s.user.other", "1 IN s.other", "x.id IS MISSING"):

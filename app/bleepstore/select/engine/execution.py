@@ -17,7 +17,7 @@ from bleepstore.select.formats import csv_reader, json_reader, parquet_reader
 from bleepstore.select.formats.base import MEMORY_FILES_SHARE, Batch, Session, Source
 from bleepstore.select.formats.text import locating_errors
 from bleepstore.select.query import RECORD_MAX_BYTES, CsvInput, JsonInput, ParquetInput, Query
-from bleepstore.select.sql.plan import Plan
+from bleepstore.select.sql.plan import Plan, Planner
 from bleepstore.select.sql.statement import CONDITIONS_MAX, JSON_CONDITIONS_MAX, Statement, parse
 from bleepstore.select.sql.tables import Table
 from bleepstore.util import syscalls
@@ -44,9 +44,11 @@ def execute(query: Query, source: Source, sessions: Sequence[Session], memory_by
         # With a limit, each batch depends on those before it. A row group and its result may be too large to hold two.
         if statement.limit is not None or isinstance(query.input, ParquetInput):
             sessions = sessions[:1]
+        # The batches of a ragged CSV file differ in their columns.
+        plan: Planner = lru_cache(8)(lambda table: Plan(statement, table, query.output))
         with locating_errors(source, query), s3_errors():
-            batches = _batches(query, statement, source, sessions[0], memory_bytes)
-            execution = _Execution(query, statement, sessions)
+            batches = _batches(query, statement, plan, source, sessions[0], memory_bytes)
+            execution = _Execution(plan, statement.limit, sessions)
             yield from execution.aggregate(batches) if statement.aggregates else execution.filter(batches)
     except RecursionError:
         raise UnsupportedSqlStructure("The SQL expression is nested too deeply.") from None
@@ -56,7 +58,7 @@ def execute(query: Query, source: Source, sessions: Sequence[Session], memory_by
 
 
 def _batches(
-    query: Query, statement: Statement, source: Source, session: Session, memory_bytes: int
+    query: Query, statement: Statement, plan: Planner, source: Source, session: Session, memory_bytes: int
 ) -> Iterator[Batch]:
     if isinstance(query.input, JsonInput):
         return json_reader.batches(source, query, statement)
@@ -64,14 +66,12 @@ def _batches(
         raise InvalidKeyPath("A path in the FROM clause works only with JSON.")
     if isinstance(query.input, CsvInput):
         return csv_reader.batches(source, query, query.input)
-    return parquet_reader.batches(source, query, statement, session, int(memory_bytes * MEMORY_FILES_SHARE))
+    return parquet_reader.batches(source, query, plan, session, int(memory_bytes * MEMORY_FILES_SHARE))
 
 
 class _Execution:
-    def __init__(self, query: Query, statement: Statement, sessions: Sequence[Session]) -> None:
-        self._sessions, self._rows_left = sessions, statement.limit
-        # The batches of a ragged CSV file differ in their columns.
-        self._plan: Callable[[Table], Plan] = lru_cache(8)(lambda table: Plan(statement, table, query.output))
+    def __init__(self, plan: Planner, limit: int | None, sessions: Sequence[Session]) -> None:
+        self._plan, self._rows_left, self._sessions = plan, limit, sessions
 
     def filter(self, batches: Iterator[Batch]) -> Iterator[bytes]:
         def scan(session: Session, table: Table, relation: str) -> Iterator[tuple[int, bytes]]:

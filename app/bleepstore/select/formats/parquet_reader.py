@@ -15,20 +15,19 @@ from bleepstore.domain.errors import OverMaxParquetBlockSize, ParquetParsingErro
 from bleepstore.select.formats.base import BATCH_BYTES, BadValue, Batch, Scan, Session, Source, batch_sizes
 from bleepstore.select.query import Query
 from bleepstore.select.sql.fields import Shape
-from bleepstore.select.sql.plan import Plan
-from bleepstore.select.sql.statement import Statement
+from bleepstore.select.sql.plan import Planner
 from bleepstore.select.sql.tables import ParquetTable
 
 FOOTER_MAX_BYTES: Final = 32 << 20
+TAIL_BYTES: Final = 64 << 10  # read with one request; usually contains the footer, and all of a small file
 _MAGIC: Final = b"PAR1"
 _TRAILER_BYTES: Final = 8  # the footer's length, and _MAGIC
 # Without can_have_nan, DuckDB concludes from the file's statistics, which omit NaN, that there is none.
 _OPTIONS: Final = "can_have_nan = true, int96_as = 'struct'"
 _CHUNKS: Final = """
-    SELECT row_group_id, row_group_num_rows, column_id,
-        coalesce(least(nullif(dictionary_page_offset, 0), nullif(data_page_offset, 0)), 0),
+    SELECT row_group_id, row_group_num_rows, column_id, dictionary_page_offset, data_page_offset,
         total_compressed_size, total_uncompressed_size
-    FROM parquet_metadata({}) WHERE row_group_num_rows > 0 ORDER BY row_group_id, column_id
+    FROM parquet_metadata({})
 """
 
 
@@ -43,10 +42,10 @@ class _Chunk(NamedTuple):
     plain_bytes: int
 
 
-def batches(source: Source, query: Query, statement: Statement, session: Session, max_bytes: int) -> Iterator[Batch]:
+def batches(source: Source, query: Query, plan: Planner, session: Session, max_bytes: int) -> Iterator[Batch]:
     with _parsing(session, duckdb.Error):
         file = _File(source, session, max_bytes)
-    Plan(statement, file.table, query.output)  # records which columns the statement uses
+    plan(file.table)  # records which columns the statement uses
     offsets = None if query.scan_range is None else query.scan_range.offsets(source.size_bytes)
     sizes = batch_sizes()
     wanted, first_row, next_row, room_bytes = list[_Chunk](), 0, 0, next(sizes)
@@ -68,18 +67,25 @@ def batches(source: Source, query: Query, statement: Statement, session: Session
 class _File:
     def __init__(self, source: Source, session: Session, max_bytes: int) -> None:
         self._source, self._max_bytes = source, max_bytes
+        size_bytes = source.size_bytes
+        self._tail_start = start = max(0, size_bytes - TAIL_BYTES)
+        self._tail = source.fetch(start, size_bytes - start, size_bytes) if size_bytes else b""
         self._footer = self._read_footer()
         self._load(session, [])
         execute, path = session.cursor.execute, session.path
         # read_parquet renames columns whose names differ only in case.
-        elements = execute(f"FROM parquet_schema({path}) SELECT name, num_children, type OFFSET 1").fetchall()
+        elements = execute(f"FROM parquet_schema({path}) SELECT name, num_children, type").fetchall()[1:]
         schema, has_int96 = iter(elements), any(type_ == "INT96" for _, _, type_ in elements)
         columns = [(name, _count_leaves(children, schema)) for name, children, _ in schema]
         types = session.cursor.sql(f"FROM read_parquet({path}, {_OPTIONS})").types
         shapes = [Shape.of(each, has_int96=has_int96) for each in types]
         self.table = ParquetTable([name for name, _ in columns], shapes)
         self.column_of_leaf = dict(enumerate(index for index, (_, leaves) in enumerate(columns) for _ in range(leaves)))
-        chunks = map(_Chunk._make, execute(_CHUNKS.format(path)).fetchall())
+        chunks = sorted(
+            _Chunk(group, rows, leaf, min(dictionary or data or 0, data or dictionary or 0), stored, plain)
+            for group, rows, leaf, dictionary, data, stored, plain in execute(_CHUNKS.format(path)).fetchall()
+            if rows > 0
+        )
         self.row_groups = [list(group) for _, group in groupby(chunks, lambda chunk: chunk.group)]
 
     def scan(self, chunks: Sequence[_Chunk], rows: range, session: Session, scan: Scan) -> Iterator[Any]:
@@ -127,6 +133,9 @@ class _File:
         if not 0 <= start <= stop <= self._source.size_bytes:
             raise ParquetParsingError
         self._source.scanned_bytes += length
+        if start >= self._tail_start:
+            yield self._tail[start - self._tail_start : stop - self._tail_start]
+            return
         for at in range(start, stop, BATCH_BYTES):
             yield self._source.fetch(at, min(BATCH_BYTES, stop - at), stop)
 

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from sqlglot import exp
 
@@ -40,7 +40,10 @@ class Plan:
         self._record, self._subtotals = f"encode(concat({record}, {literal(delimiter)}))", translator.subtotals
 
     def records(self, relation: str, limit: int | None) -> str:
-        return f"SELECT {self._record} FROM (FROM {relation} WHERE {self._where} {_limit(limit)})"
+        matches = f"{relation} WHERE {self._where}"
+        if limit is not None:  # the subquery keeps records beyond the limit from being serialised
+            matches = f"(FROM {matches} LIMIT {limit})"
+        return f"SELECT {self._record} FROM {matches}"
 
     def subtotals(self, relation: str) -> str:
         """Return a statement whose only row has the type and the text of each aggregate over a batch."""
@@ -56,6 +59,9 @@ class Plan:
             columns.append(f"unnest(json_extract_string({texts}, '$[*]'))::{type_} AS s{index}")
         totals = ", ".join(f"{each.combine}(s{index}) AS t{index}" for index, each in enumerate(self._subtotals))
         return f"SELECT {self._record} FROM (SELECT {totals} FROM (SELECT {', '.join(columns)})) {_limit(limit)}"
+
+
+Planner = Callable[[Table], Plan]
 
 
 def _limit(limit: int | None) -> str:
@@ -123,7 +129,7 @@ def _csv_record(texts: str, output: CsvOutput, *, keeps_positions: bool) -> str:
         escaped = dialect.escape.replace("\\", r"\\") + r"\0"
         arguments = needs_quotes, _any_of(dialect.quote + dialect.escape), escaped, dialect.quote
         field = f"csv_field({field}, {', '.join(map(literal, arguments))})"
-    return f"list_aggregate(list_transform({texts}, lambda field: {field}), 'string_agg', {literal(dialect.field)})"
+    return f"concat_ws({literal(dialect.field)}, list_transform({texts}, lambda field: {field}))"
 
 
 def _any_of(characters: str) -> str:
