@@ -156,7 +156,7 @@ class Translator:
     def _in_array(self, node: Node, path: Path) -> Value:
         value = self.value(node)
         # A value from the record is computed once, and not for each element.
-        sought = value._replace(sql="sought", utc=None) if value.columns else value
+        sought = value._replace(sql="sought", utc=None, text=None) if value.columns else value
         sql = self._table.any_element(
             path, lambda element: operators.is_in(element._replace(columns=(path_text(path),)), [sought])
         )

@@ -69,14 +69,19 @@ class Shape:
 @dataclass(frozen=True, slots=True)
 class JsonField:
     sql: str
+    text: str | None = None  # see `Value`
 
     def value(self) -> Value:
-        return Value(call("json_known", self.sql), Type.JSON, f"({self.sql} IS NULL)")
+        return Value(call("json_known", self.sql), Type.JSON, f"({self.sql} IS NULL)", text=self.text)
 
     def child(self, step: Step) -> Field:
         if not isinstance(step, Name):
             return JsonField(f"json_extract({self.sql}, '$[{step}]')")
-        return JsonField(call("json_member" if step.is_exact else "json_member_any_case", self.sql, literal(step.text)))
+        key = "{1}" if step.is_exact else "json_key_any_case({0}, {1})"
+        if "~" in step.text or "/" in step.text:  # a JSON pointer needs escapes for these
+            key = f"replace(replace({key}, '~', '~0'), '/', '~1')"
+        arguments = self.sql, literal(step.text)
+        return JsonField(*(bind(f"{macro}({{0}}, {key})", *arguments) for macro in ("json_member", "json_member_text")))
 
     def each(self, wildcard: Wildcard | None, function: Callable[[Field], str]) -> str:
         """Return a list of the function's results for the children that a wildcard selects.

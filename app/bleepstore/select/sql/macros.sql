@@ -1,11 +1,9 @@
 -- The semantics of S3 Select where they differ from DuckDB's. values.py describes the types.
 
--- Raises an S3 error, unless the message is NULL.
-CREATE MACRO fail(code, message) AS error('[' || code || '] ' || message);
+-- error('[Code] message') raises an S3 error, unless its argument is NULL.
 -- Here and below, `origin` names the columns that the value comes from.
-CREATE MACRO cast_failed(x, origin, target) AS fail(
-    'CastFailed',
-    'The value ' || to_json(left(x::VARCHAR, 100)) || origin || ' cannot be converted to ' || target || '.');
+CREATE MACRO cast_failed(x, origin, target) AS error(printf(
+    '[CastFailed] The value %s%s cannot be converted to %s.', to_json(left(x::VARCHAR, 100)), origin, target));
 CREATE MACRO parse_bool(s, origin) AS coalesce(TRY_CAST(s AS BOOLEAN), cast_failed(s, origin, 'BOOL'));
 CREATE MACRO parse_time(s, origin) AS coalesce(TRY_CAST(s AS TIME_NS), cast_failed(s, origin, 'a time of day'));
 
@@ -16,7 +14,8 @@ CREATE MACRO enclose(opening, l, closing) AS
     opening || CASE WHEN len(l) = 0 THEN '' ELSE list_aggregate(l, 'string_agg', ',') END || closing;
 CREATE MACRO only_match(l, name) AS list_transform(
     l,
-    lambda k, n: CASE WHEN n = 1 THEN k ELSE fail('AmbiguousFieldName', name || ' matches more than one attribute.') END
+    lambda k, n: CASE WHEN n = 1 THEN k
+        ELSE error(printf('[AmbiguousFieldName] %s matches more than one attribute.', name)) END
 )[1];
 
 -- Numbers. DuckDB's own casts would round '1.5' to an integer, and accept '1_0', '0x10' and 'nan'.
@@ -35,7 +34,7 @@ CREATE MACRO truncated(x, origin) AS coalesce(TRY_CAST(trunc(x) AS BIGINT), cast
 CREATE MACRO fraction(x) AS x - trunc(x);
 CREATE MACRO decimal_parts(x) AS
     CASE WHEN x IS NOT NULL THEN {whole: trunc(x)::HUGEINT, rest: fraction(x)::DECIMAL(38, 38)} END;
-CREATE MACRO divisor(x) AS CASE WHEN x = 0 THEN fail('EvaluatorInvalidArguments', 'Division by zero.') ELSE x END;
+CREATE MACRO divisor(x) AS CASE WHEN x = 0 THEN error('[EvaluatorInvalidArguments] Division by zero.') ELSE x END;
 CREATE MACRO decimal_text(x) AS
     regexp_replace(regexp_replace(x::VARCHAR, '^(-?)\.', '\10.'), '\.0*$|(\.\d*[1-9])0+$', '\1');
 CREATE MACRO decimal_json(x) AS decimal_text(x)::JSON;
@@ -74,7 +73,7 @@ CREATE MACRO json_finite(j) AS CASE WHEN regexp_matches(j, 'NaN|Infinity') THEN 
     'string_agg', '')::JSON ELSE j END;
 CREATE MACRO json_int(j, origin) AS CASE
     WHEN json_type(j) = 'DOUBLE' THEN truncated(j::DOUBLE, origin)
-    ELSE list_transform([json_text(j)], lambda s: parse_int(s, origin))[1] END;
+    ELSE invoke(lambda s: parse_int(s, origin), json_text(j)) END;
 CREATE MACRO json_float_or_nan(j) AS CASE WHEN j IS NOT NULL THEN coalesce(TRY_CAST(j::VARCHAR AS DOUBLE), 'nan') END;
 CREATE MACRO json_compare(a, b) AS CASE
     WHEN a::VARCHAR GLOB '[-0-9]*' AND b::VARCHAR GLOB '[-0-9]*' THEN CASE
@@ -85,14 +84,14 @@ CREATE MACRO json_compare(a, b) AS CASE
 CREATE MACRO json_equal(a, b) AS
     CASE WHEN a IS NOT NULL AND b IS NOT NULL THEN coalesce(json_compare(a, b) = 0, false) END;
 CREATE MACRO json_equals_string(j, s) AS json_type(j) = 'VARCHAR' AND json_extract_string(j, '$') = s;
-CREATE MACRO json_member(j, name) AS
-    CASE WHEN starts_with(j, '{') THEN json_extract(j, '/' || replace(replace(name, '~', '~0'), '/', '~1')) END;
-CREATE MACRO json_member_any_case(j, name) AS
-    json_member(j, only_match(list_filter(json_keys(j), lambda k: lower(k) = lower(name)), name));
+CREATE MACRO json_member(j, name) AS CASE WHEN starts_with(j, '{') THEN json_extract(j, '/' || name) END;
+CREATE MACRO json_member_text(j, name) AS CASE WHEN starts_with(j, '{') THEN json_extract_string(j, '/' || name) END;
+CREATE MACRO json_key_any_case(j, name) AS
+    only_match(list_filter(json_keys(j), lambda k: lower(k) = lower(name)), name);
 
 -- Strings. Positions before the first character count towards the length.
 CREATE MACRO substring_for(s, start, length) AS CASE
-    WHEN length < 0 THEN fail('EvaluatorInvalidArguments', 'The length in SUBSTRING is negative.')
+    WHEN length < 0 THEN error('[EvaluatorInvalidArguments] The length in SUBSTRING is negative.')
     WHEN start + length IS NOT NULL
     THEN substring(s, greatest(start, 1), greatest(length + least(start, 1) - 1, 0)) END;
 CREATE MACRO substring_from(s, start) AS substring(s, CASE WHEN start < 1 THEN 1 ELSE start END);

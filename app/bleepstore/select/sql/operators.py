@@ -26,6 +26,8 @@ _ARITHMETIC: Final = {"add": "+", "sub": "-", "mul": "*", "div": "//", "mod": "%
 _SHORT_CONSTANT: Final = re.compile(r"'-?[0-9.]{1,15}'::[\w(, )]+")  # a FLOAT holds 15 digits exactly
 _QUOTED_NUMBER: Final = re.compile(r"'-?[0-9]+(\.[0-9]+)?'")
 _STRING_CONSTANT: Final = re.compile("'(?:[^']|'')*'")
+# A string constant that cannot be the text of a JSON value of another type.
+_PLAIN_STRING: Final = re.compile(r"(?!'(?i:[-0-9\[{]|true|false|nan|inf))" + _STRING_CONSTANT.pattern)
 
 
 def number(text: str) -> Value:
@@ -72,7 +74,9 @@ def compare(operator: str, left: Value, right: Value) -> str:
         return dates.compare(operator, left, right)
     a, b = _operands([left, right], type_)
     if type_ is Type.JSON and operator in ("=", "<>"):
-        if _STRING_CONSTANT.fullmatch(right.sql):  # the usual case, which DuckDB plans much faster
+        if left.text and _PLAIN_STRING.fullmatch(right.sql):  # the usual case, which DuckDB plans much faster
+            return f"({left.text} {operator} {right.sql})"
+        if _STRING_CONSTANT.fullmatch(right.sql):
             return f"({call('json_equals_string', a, right.sql)} {operator} true)"
         return f"({call('json_equal', a, b)} {operator} true)"
     if type_ in (Type.JSON, Type.NUMBER):

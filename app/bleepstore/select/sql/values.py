@@ -50,6 +50,7 @@ class Value(NamedTuple):
     digits: Digits | None = None  # known for every decimal, and for literals without an exponent
     columns: tuple[str, ...] = ()  # those that it is computed from
     utc: str | None = None  # a stored date or timestamp without nanoseconds, as a plain TIMESTAMP that compares fast
+    text: str | None = None  # a part of a JSON value, extracted directly as a string
 
     @property
     def origin(self) -> str:
@@ -104,16 +105,18 @@ def bind(template: str, *arguments: str) -> str:
 
     DuckDB expands a macro by copying its arguments, so nested calls would grow exponentially. A lambda binds them.
     """
-    bound = {index: each for index, each in enumerate(arguments) if not _ATOM.fullmatch(each)}
-    body = template.format(*(f"arg.a{index}" if index in bound else each for index, each in enumerate(arguments)))
-    fields = ", ".join(f"a{index}: {each}" for index, each in bound.items())
-    return f"list_transform([{{{fields}}}], lambda arg: {body})[1]" if bound else body
+    named = {f"a{index}": each for index, each in enumerate(arguments)}
+    bound = {name: each for name, each in named.items() if not _ATOM.fullmatch(each)}
+    body = template.format(*(name if name in bound else each for name, each in named.items()))
+    return f"invoke(lambda {', '.join(bound)}: {body}, {', '.join(bound.values())})" if bound else body
 
 
 def convert(value: Value, to: Type) -> str:
     """Return the SQL for a value in another type. Raises: InvalidDataType."""
     if value.type is to:
         return value.sql
+    if value.text and to is Type.STRING:
+        return value.text
     macro = "" if value.type is Type.NULL else _CONVERSIONS[value.type].get(to)
     if macro and macro.startswith(_CAN_FAIL):
         return call(macro, value.sql, value.origin)
