@@ -77,6 +77,21 @@ def test_an_optional_attribute_is_missing_even_if_no_record_has_it() -> None:
     assert run(sql, b'{"a":1}', JsonInput()) == '{"a":1}'
 
 
+@pytest.mark.parametrize("text", ["1", "-1.5", "true", "false", "[]", "{}"])
+def test_a_string_does_not_equal_another_value_with_the_same_text(text: str) -> None:
+    data = f'{{"v":{text}}}\n{{"v":"{text}"}}\n{{"v":null}}\n{{}}'.encode()
+    assert run(f"{ALL} WHERE v = '{text}'", data, JsonInput()) == f'{{"v":"{text}"}}'
+    assert run("SELECT COUNT(*) FROM S3Object WHERE v <> 'null'", data, JsonInput()) == '{"_1":2}'
+
+
+@pytest.mark.parametrize("damage", [b"NaN", b"?"])
+def test_a_damaged_record_fails_only_its_own_batch(monkeypatch: pytest.MonkeyPatch, damage: bytes) -> None:
+    shrink_batches(monkeypatch, 16)
+    data = b'{"a":\n1}\n' * 4 + b'{"a":%s}' % damage
+    assert run(f"{ALL} LIMIT 4", data, JsonInput()).split() == ['{"a":1}'] * 4
+    assert failure(f"{ALL} LIMIT 5", data, JsonInput()).startswith("JSONParsingError: Line 9:")
+
+
 def test_an_optional_attribute_may_be_quoted() -> None:
     sql = """SELECT "a", "user-id", LOWER("b") AS b FROM S3Object WHERE "c" = 'x' OR "d" IS NULL OR "user-id" = a"""
     assert run(sql, b'{"a":1}', JsonInput()) == '{"a":1,"b":null}'

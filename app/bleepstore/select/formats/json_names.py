@@ -19,9 +19,12 @@ SAMPLE_RECORDS: Final = 100
 _decode: Final = json.JSONDecoder(parse_int=len, parse_float=len).decode
 
 
-def check(statement: Statement, first: Iterable[str], read_all: Callable[[], Iterable[str]]) -> None:
+def check(statement: Statement, first: Sequence[str], read_all: Callable[[], Iterable[str]]) -> None:
     """Check the names against the first records, and in doubt against all. Raises: MissingHeaderName."""
     written = [each for each in statement.references if not statement.expects_missing(each)]
+    if written and first:  # usually, the first record already has every name
+        sample = [_decode(first[0])]
+        written = [each for each in written if not _any_has(sample, statement.without_alias(each))]
     sample = [_decode(record) for record in first] if written else []
     doubts = dict(doubt for each in written if sample and (doubt := _doubt(statement, each, sample)))
     if not doubts:

@@ -20,6 +20,7 @@ from bleepstore.select.sql.statement import Name, Path, Statement, matches
 from bleepstore.select.sql.tables import JsonTable
 
 _MISSING: Final = "-"
+_GROUP_CHARS: Final = 32 << 10
 _NOT_SPACE: Final = re.compile(r"[^ \t\r\n]")
 
 
@@ -36,22 +37,23 @@ def _blocks(source: Source, query: Query, path: Path) -> Iterator[bytes]:
     """Yield at least one block, with a line for each record."""
     sizes = batch_sizes()
     block, size_bytes = bytearray(), next(sizes)
-    for record in _Parser(source, query).records(path):
-        # In valid JSON, a line end or a tab can only be white space.
-        block += record.replace("\n", "").replace("\r", "").replace("\t", "").encode() + b"\n"
-        if len(block) >= size_bytes:
-            yield bytes(block)
-            block, size_bytes = bytearray(), next(sizes)
+    for lines in _Parser(source, query).lines(path):
+        # In valid JSON, a carriage return or a tab can only be white space.
+        block += lines.replace("\r", "").replace("\t", "").encode() + b"\n"
+        while len(block) >= size_bytes:
+            end = block.index(b"\n", size_bytes - 1) + 1
+            yield bytes(memoryview(block)[:end])
+            block, size_bytes = block[end:], next(sizes)
     yield bytes(block)
 
 
 def _check_names(source: Source, query: Query, statement: Statement, block: bytes) -> None:
     def read_all() -> Iterator[str]:
         parser = _Parser(Source(source.fetch, source.size_bytes), replace(query, scan_range=None))
-        return (record for record in parser.records(statement.path) if record != _MISSING)
+        return (each for lines in parser.lines(statement.path) for each in lines.split("\n") if each != _MISSING)
 
     first = block.decode().split("\n", json_names.SAMPLE_RECORDS)[:-1]
-    json_names.check(statement, (record for record in first if record != _MISSING), read_all)
+    json_names.check(statement, [record for record in first if record != _MISSING], read_all)
 
 
 def _scan(block: bytes, first_record: int, place: str, session: Session, scan: Scan) -> Iterator[Any]:
@@ -78,33 +80,42 @@ class _Parser:
         self._decode = json.JSONDecoder(parse_constant=self._reject, parse_int=len, parse_float=len).raw_decode
         self._buffer, self._at, self._has_more = "", 0, True
 
-    def records(self, path: Path) -> Iterator[str]:
-        """Yield the text of each value at the path, below every top-level value. Raises: BadRecord."""
+    def lines(self, path: Path) -> Iterator[str]:
+        """Yield the values at the path, below every top-level value, in groups with one line for each value.
+
+        Raises: BadRecord.
+        """
         try:
             while self._peek():
                 yield from self._follow(path)
-                if not path:
-                    yield from self._plain_lines()
+                while not path and (lines := self._plain_lines()):
+                    yield lines
         except RecursionError:
             raise BadRecord(JSONParsingError, self._offset(), "the value is nested too deeply") from None
 
-    def _plain_lines(self) -> Iterator[str]:
+    def _plain_lines(self) -> str:
         """Consume buffered objects while each starts a line and is short and valid. This only saves time."""
-        buffer, decode = self._buffer, self._decode
-        while buffer.startswith("\n{", self._at):
-            self._at = start = self._at + 1
-            try:
+        buffer, decode, records = self._buffer, self._decode, []
+        at, stop = self._at, self._at + _GROUP_CHARS
+        try:
+            while at < stop and buffer.startswith("\n{", at):
+                self._at = start = at + 1
                 end = decode(buffer, start)[1]
-            except json.JSONDecodeError:
-                return
-            if end - start > RECORD_MAX_BYTES // 4:  # a character has up to four bytes
-                return
-            self._at = end
-            yield buffer[start:end]
+                if end - start > RECORD_MAX_BYTES // 4:  # a character has up to four bytes
+                    break
+                records.append(buffer[start:end].replace("\n", ""))
+                at = end
+        except json.JSONDecodeError:
+            pass  # the rest of the record may not have been read yet
+        except (BadRecord, RecursionError):
+            if not records:  # otherwise the next call raises it, unless these records complete the result
+                raise
+        self._at = at
+        return "\n".join(records)
 
     def _follow(self, path: Path) -> Iterator[str]:
         if not path:
-            yield self._value()
+            yield self._value().replace("\n", "")
             return
         step, is_found = path[0], False
         for key in self._children():
