@@ -73,7 +73,7 @@ CREATE MACRO json_finite(j) AS CASE WHEN regexp_matches(j, 'NaN|Infinity') THEN 
     'string_agg', '')::JSON ELSE j END;
 CREATE MACRO json_int(j, origin) AS CASE
     WHEN json_type(j) = 'DOUBLE' THEN truncated(j::DOUBLE, origin)
-    ELSE invoke(lambda s: parse_int(s, origin), json_text(j)) END;
+    ELSE list_transform([json_text(j)], lambda s: parse_int(s, origin))[1] END;
 CREATE MACRO json_float_or_nan(j) AS CASE WHEN j IS NOT NULL THEN coalesce(TRY_CAST(j::VARCHAR AS DOUBLE), 'nan') END;
 CREATE MACRO json_compare(a, b) AS CASE
     WHEN a::VARCHAR GLOB '[-0-9]*' AND b::VARCHAR GLOB '[-0-9]*' THEN CASE

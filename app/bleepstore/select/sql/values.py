@@ -104,11 +104,15 @@ def bind(template: str, *arguments: str) -> str:
     """Fill a template so that each argument is evaluated once.
 
     DuckDB expands a macro by copying its arguments, so nested calls would grow exponentially. A lambda binds them.
+    `invoke` would be simpler than a list, but a comparison of JSON values then needs two thirds more memory.
     """
-    named = {f"a{index}": each for index, each in enumerate(arguments)}
-    bound = {name: each for name, each in named.items() if not _ATOM.fullmatch(each)}
-    body = template.format(*(name if name in bound else each for name, each in named.items()))
-    return f"invoke(lambda {', '.join(bound)}: {body}, {', '.join(bound.values())})" if bound else body
+    bound = {index: each for index, each in enumerate(arguments) if not _ATOM.fullmatch(each)}
+    if len(bound) == 1:
+        name, (item,) = "arg", bound.values()
+    else:
+        name, item = "arg.a{}", "{" + ", ".join(f"a{index}: {each}" for index, each in bound.items()) + "}"
+    body = template.format(*(name.format(index) if index in bound else each for index, each in enumerate(arguments)))
+    return f"list_transform([{item}], lambda arg: {body})[1]" if bound else body
 
 
 def convert(value: Value, to: Type) -> str:
