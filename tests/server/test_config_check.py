@@ -13,6 +13,8 @@ import apsw
 import boto3
 import pytest
 
+from bleepstore.config import load_config
+from bleepstore.server.startup_log import config_warnings
 from tests import ROOT
 from tests.conftest import StartServer
 from tests.support.databases import Postgres, Redis
@@ -215,3 +217,9 @@ def test_check_shows_startup_warnings(tmp_path: Path) -> None:
     done = bleepstore(tmp_path / "data", "config", "check", "--auth.secret_key", "${S3_SECRET}")
     assert done.returncode == 0
     assert "warning: config.secret_not_expanded" in done.stderr
+
+
+@pytest.mark.parametrize(("folder", "warns"), [("absent", True), ("data", False), (".", False)])
+def test_a_missing_directory_for_the_audit_log_gets_a_warning(tmp_path: Path, folder: str, warns: bool) -> None:
+    given = {"data_dir": str(tmp_path / "data"), "observability.audit_file": str(tmp_path / folder / "audit.log")}
+    assert ("audit.no_directory" in dict(config_warnings(load_config(given, {})))) == warns

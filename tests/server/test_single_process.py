@@ -13,6 +13,7 @@ import pytest
 
 from tests import ROOT
 from tests.reliability.counting import ask
+from tests.server.test_reload import Configured
 from tests.server.test_scrape import START_EARLY_S, scraped, single
 from tests.server.wire import Wire, get
 from tests.support.commands import command
@@ -75,7 +76,7 @@ def test_the_signals_for_a_master_do_not_end_the_server(start_server):
     for number in (signal.SIGTTOU, signal.SIGWINCH, signal.SIGUSR1, signal.SIGHUP, signal.SIGTTIN, signal.SIGUSR2):
         os.kill(server.pid, number)
     wait_until(lambda: server.log().count("signal.refused") == 3, "the refusals")
-    assert "changes need a restart" in server.log()
+    assert "users need a restart" in server.log()
     assert read(server, "small") == [b"small"]
     assert list(tree(server.pid)) == [server.pid]
 
@@ -106,3 +107,37 @@ def test_gunicorns_own_command_refuses_to_listen_without_workers(tmp_path):
     )
     assert ended.returncode == 1
     assert "works only with `bleepstore serve`" in ended.stderr
+
+
+class WithoutStreams(RunningServer):
+    def command(self):
+        return ["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", *super().command()]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("workers", [0, 1])
+def test_a_server_with_closed_standard_streams_serves_and_stops_cleanly(tmp_path, workers):
+    server = WithoutStreams(tmp_path / "data", workers=workers)
+    try:
+        assert read(with_objects(server.start()), "small") == [b"small"]
+        assert server.terminate() == 0
+        assert not (server.data_dir / "metadata.db-wal").exists()
+    finally:
+        server.kill9()
+
+
+@pytest.mark.full
+def test_a_reload_cannot_leave_a_master_without_workers(tmp_path):
+    class FromFile(Configured):
+        def environment(self):
+            return {name: value for name, value in super().environment().items() if name != "BLEEPSTORE_SERVER_WORKERS"}
+
+    server = FromFile(tmp_path / "data", workers=1)
+    server.configure("ann", more="server: {workers: 1}")
+    try:
+        server.start()
+        server.configure("ann", more="server: {workers: 0}")
+        assert "a change to 0 needs a restart" in server.refuse_reload()
+        assert server.answer("ann") == ""
+    finally:
+        server.kill9()

@@ -110,7 +110,7 @@ class MasterHooks:
         if self.reloading is not None:
             server.handle_hup = partial(reload, server, server.handle_hup, self.reloading, self.config)
         if self.config.server.workers == 0:
-            _keep_the_only_worker(server, "with server.workers: 0, changes need a restart")
+            _keep_the_only_worker(server, "with server.workers: 0, changed settings and users need a restart")
         elif not self.shared:
             _keep_the_only_worker(server, "the chosen engines allow one process at a time")
         announce(self.config, server.cfg.bind)

@@ -185,11 +185,8 @@ def recover_in_child(
         return recover(config, server_id, master_pid)
 
     child = fork(work, ends_with_parent=is_supervised)
-    try:
-        meanwhile()
-    finally:
-        status = wait_for_exit(child)
-    return status == 0
+    meanwhile()
+    return wait_for_exit(child) == 0
 
 
 def use_data_dir_for_temp_files(config: Config) -> None:

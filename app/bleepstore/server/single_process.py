@@ -9,6 +9,7 @@ import faulthandler
 import signal
 from collections.abc import Callable
 from functools import partial
+from logging import getLogger
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
 
 # The master's handlers of these signals stay in use. They reread the state file, or log why the signal is refused.
 MASTER_SIGNALS = (signal.SIGHUP, signal.SIGTTIN, signal.SIGTTOU, signal.SIGUSR2)
+
+_log = getLogger("bleepstore.server")
 
 
 class SingleProcess(Arbiter):  # type: ignore[misc]  # gunicorn has no types
@@ -35,6 +38,7 @@ class SingleProcess(Arbiter):  # type: ignore[misc]  # gunicorn has no types
         worker: BleepWorker = self.worker_class(1, None, self.LISTENERS, self.app, self.timeout, self.cfg, self.log)
         self.cfg.pre_fork(self, worker)
         worker.pid, worker.own_master = self.pid, self
+        _log.info("server.single_process", extra={"pid": self.pid})
         worker.init_process()
 
     def handle_signals_in(self, worker: BleepWorker) -> None:
@@ -46,6 +50,7 @@ class SingleProcess(Arbiter):  # type: ignore[misc]  # gunicorn has no types
         def stop(number: int, frame: FrameType | None) -> None:
             if worker.alive:  # a master would kill a worker that takes longer, for example because a disk hangs
                 faulthandler.dump_traceback_later(self.cfg.graceful_timeout, exit=True)
+                defer(partial(_log.info, "server.stopping"))
             worker.handle_exit(number, frame)
 
         for each in MASTER_SIGNALS:
@@ -58,4 +63,6 @@ class SingleProcess(Arbiter):  # type: ignore[misc]  # gunicorn has no types
         """A worker that wants to be replaced exits with 1, so that a service manager starts the server again."""
         for each in self.SIGNALS:
             signal.signal(each, signal.SIG_IGN)  # the checkpoint has a time limit
+        if wants_successor:
+            _log.error("server.needs_restart", extra={"reason": "there is no master to replace this worker"})
         final_checkpoint.run_and_exit(self.master_state.config, int(wants_successor))

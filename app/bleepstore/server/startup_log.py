@@ -37,6 +37,12 @@ def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
         from bleepstore.config.cluster_checks import UNUSED
 
         yield "config.cluster_unused", {"reason": UNUSED}
+    if audit_file := config.observability.audit_file:
+        folder = os.path.dirname(os.path.abspath(audit_file))
+        if not os.path.isdir(folder) and folder != os.path.abspath(
+            config.data_dir or ""
+        ):  # the server creates that one
+            yield "audit.no_directory", {"path": folder, "reason": "audit records are lost until you create it"}
     if config.ignored_variables:
         yield "config.variables_ignored", {"variables": ",".join(config.ignored_variables)}
     for reason in config.notifications.ignored:

@@ -62,7 +62,10 @@ def service(call: Call) -> S3Response:
         raise NoSuchOperation(f"BleepStore does not have the service action {shown(action)}.")
     call.permissions.require("admin:ServiceRestart")
     if not is_dry:
-        advice = "changes made with mc need no restart; to apply a changed configuration file, send SIGHUP"
+        advice = (
+            "changes made with mc need no restart; to apply a changed configuration file, send SIGHUP, "
+            "or stop and start the server if it refuses that signal"
+        )
         _log.warning("admin.restart_skipped", extra={"by": call.by.name, "advice": advice})
     return json_response({"action": action, "dryRun": is_dry, "results": [{"host": call.request.headers.get("host")}]})
 
