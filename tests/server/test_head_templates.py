@@ -114,6 +114,15 @@ def test_template_keeps_what_a_header_says_about_the_connection(short_way: FastP
     assert is_read_as_parsed(short_way, learned(short_way, request), request.head()[:-4])
 
 
+@pytest.mark.parametrize("query", ["", "?a=b"])
+@pytest.mark.parametrize(
+    "path", ["/.bleepstore/docs/docs.css", "/minio/admin/v3/info", "/minio/health/live", "/metrics"]
+)
+def test_template_does_not_take_other_services_for_buckets(short_way: FastPath, path: str, query: str) -> None:
+    signed = partial(read, keys=KEYS, moment_s=time.time())
+    assert learned(short_way, signed("/bucket/first")).read(signed(path + query).head()[:-4]) is None
+
+
 PIECES = st.sampled_from([b"\r\n", b"\n", b" ", b"\t", b":", b"\0", b"%2F", b"?", b"#", b"..", b"/", b"\xff", b"HEAD"])
 
 

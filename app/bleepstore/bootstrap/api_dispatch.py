@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS
 from bleepstore.s3.routing.routed import Api, Incoming
+from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS
 from bleepstore.util.lazy_import import LazyModule
 
 _FORM: Final = "application/x-www-form-urlencoded"

@@ -24,6 +24,7 @@ from bleepstore.s3 import xml
 from bleepstore.s3.outcome import HandledOutcome, Outcome
 from bleepstore.s3.request import Headers, S3Response
 from bleepstore.s3.routing.routed import Api, Incoming
+from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS
 
 if TYPE_CHECKING:
     from bleepstore.s3.access.rate_limits import FailureLimit
@@ -36,7 +37,6 @@ _WRITE_CONDITIONS = ("If-None-Match", "If-Match", "x-amz-if-match-size", "x-amz-
 
 # These paths belong to MinIO's admin API if the request is signed without a region (bootstrap/api_dispatch.py).
 # Otherwise they name objects in a bucket called "minio".
-MINIO_ADMIN_PATHS = ("/minio/admin/", "/minio/kms/")
 NOT_SIGNED_FOR_MINIO_ADMIN = (
     "Requests to MinIO's admin API must be signed for no region, because a bucket can also be called minio. Omit the "
     "region, as mc does: MinioAdmin(endpoint=…, credentials=…)."

@@ -31,7 +31,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import bucket_of_host, check_key, new_request_id
 from bleepstore.domain.types import Bucket
 from bleepstore.s3.access.authorize import authorise, look_up_target
-from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS, ErrorResponder, with_admin_hint
+from bleepstore.s3.error_responses import ErrorResponder, with_admin_hint
 from bleepstore.s3.outcome import Counts, HandledOutcome, Recorder, RequestTracker
 from bleepstore.s3.parsing.body import RequestPayload
 from bleepstore.s3.parsing.headers import MINIO_HEADERS, reject_write_offset
@@ -41,6 +41,7 @@ from bleepstore.s3.response_cache import ResponseCache
 from bleepstore.s3.routing.routed import Api, Incoming, Routed, TemplateRouter, form_of
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.rule import Rule
+from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS
 from bleepstore.s3.routing.target import ACCOUNT_ID, is_control, parse_target
 from bleepstore.s3.settings import Settings
 from bleepstore.util.lazy_import import LazyModule

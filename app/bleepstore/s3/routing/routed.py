@@ -13,7 +13,9 @@ from bleepstore.s3.outcome import PLAIN, Protocols
 from bleepstore.s3.parsing.body import Wire
 from bleepstore.s3.request import Headers, Query, S3Response, Target
 from bleepstore.s3.routing.rule import Rule
+from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS, SERVICE_PATHS, SERVICE_PREFIX
 
+_OTHER_SERVICES = (SERVICE_PREFIX, *MINIO_ADMIN_PATHS)
 _PLAIN_READS = frozenset({"GetObject", "HeadObject"})
 TAGS_FORM = "GET tagging"
 EXTRACT = "x-minio-extract"
@@ -95,7 +97,7 @@ class TemplateRouter:
         """
         path, _, raw_query = target.partition("?")
         query = query_signed_in_header(raw_query) if raw_query else ""
-        if query is None:
+        if query is None or path.startswith(_OTHER_SERVICES) or path in SERVICE_PATHS:
             return None
         parsed_signature = self._signed.parse_signature(path, query, timestamp, invocation_id, signature)
         if parsed_signature is None:
