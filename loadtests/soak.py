@@ -43,7 +43,7 @@ SIZES = (100, 1_000, 1_000, 4_000, 16_000, 60_000, 100_000, MIB)
 SAMPLES = 240  # per run
 SHOWN_EVERY = 10
 SLOPE_MAX_MIB_PER_H = 1.0
-WAL_MAX_BYTES = 256 * MIB  # the server's `wal_limit_bytes`, above which it rejects writes
+WAL_MAX_BYTES = 256 * MIB  # the server's `wal_restart_bytes`, above which writes wait for readers
 
 
 @dataclass(frozen=True)

@@ -32,7 +32,7 @@ from tests.support.damage import flip
 from tests.support.fault_proxy import ALWAYS, Fault
 from tests.support.jobs import client
 from tests.support.process_tree import tree
-from tests.support.waiting import PATIENCE_S, wait_until
+from tests.support.waiting import PATIENCE_S, attempts, wait_until
 from tests.tiering.conftest import BUCKET
 
 pytestmark = pytest.mark.full
@@ -48,6 +48,21 @@ FIRST_RUN = 3  # this many come before anything is shipped, and the next one at 
 
 def body(key, size_bytes=100_000):
     return random.Random(key).randbytes(size_bytes)
+
+
+def put_unless_stuck(site, key, fault):
+    """Return whether the write succeeded. A shipper that hangs in `fault` may never make room in the hot tier."""
+    for _ in attempts():
+        try:
+            site.put(key, body(key))
+        except ClientError as error:
+            if "hot tier is full" not in str(error):
+                raise
+            if fault.met:
+                return False
+        else:
+            return True
+    pytest.fail("the shipper makes no room")
 
 
 def assert_rebuilds_exactly(site):
@@ -75,7 +90,8 @@ def test_a_kill_at_any_request_of_the_shipper_loses_nothing(site, seed):
         if number <= FIRST_RUN:
             site.server.restart()
         for key in (f"{seed}-{number}-{each}" for each in range(3)):
-            site.put(key, written.setdefault(key, body(key)))
+            if put_unless_stuck(site, key, fault):
+                written[key] = body(key)
         wait_until(lambda: fault.met, f"{method} {target}")  # noqa: B023 - called at once
         site.server.kill9()
         site.proxy.clear()
