@@ -102,11 +102,12 @@ def read_parquet(data: bytes) -> bool:
     import duckdb
 
     from bleepstore.select.formats import parquet_reader
+    from bleepstore.select.sql.plan import Plan
     from bleepstore.select.sql.statement import parse
 
-    session = _session()
+    session, plan = _session(), lambda table: Plan(parse(ALL), table, query.output)
     with suppress(S3Error, duckdb.OutOfMemoryException, MemoryError):
-        for batch in parquet_reader.batches(source, query, parse(ALL), session, 1 << 20):
+        for batch in parquet_reader.batches(source, query, plan, session, 1 << 20):
             list(batch(session, lambda *_: iter(())))
         return True
     return False

@@ -18,7 +18,7 @@ from gunicorn.arbiter import Arbiter
 from bleepstore.server import final_checkpoint
 
 if TYPE_CHECKING:
-    from bleepstore.server.worker import BleepWorker
+    from gunicorn.workers.base import Worker
 
 # The master's handlers of these signals stay in use. They reread the state file, or log why the signal is refused.
 MASTER_SIGNALS = (signal.SIGHUP, signal.SIGTTIN, signal.SIGTTOU, signal.SIGUSR2)
@@ -35,13 +35,13 @@ class SingleProcess(Arbiter):  # type: ignore[misc]  # gunicorn has no types
 
     def run(self) -> None:
         self.start()
-        worker: BleepWorker = self.worker_class(1, None, self.LISTENERS, self.app, self.timeout, self.cfg, self.log)
+        worker = self.worker_class(1, None, self.LISTENERS, self.app, self.timeout, self.cfg, self.log)
         self.cfg.pre_fork(self, worker)
         worker.pid, worker.own_master = self.pid, self
         _log.info("server.single_process", extra={"pid": self.pid})
         worker.init_process()
 
-    def handle_signals_in(self, worker: BleepWorker) -> None:
+    def handle_signals_in(self, worker: Worker) -> None:
         from gevent import get_hub
 
         def defer(handler: Callable[[], None], *_: Any) -> None:
