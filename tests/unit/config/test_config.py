@@ -256,7 +256,7 @@ def test_settings_and_variables_named_in_the_documentation_exist() -> None:
         ("server: {port: 70000}", "from 1 to 65535, not 70000"),
         ("server: {port: true}", "not True"),
         ("server: {port:}", "not nothing"),
-        ("server: {workers: many}", "expected auto, or a whole number from 1 to 64, not 'many'"),
+        ("server: {workers: many}", "expected auto, or a whole number from 0 to 64, not 'many'"),
         ("server: {max_object_size_bytes: 5.5GiB}", "expected bytes"),
         ("server: {log_level: loud}", "expected one of debug, info, warning, error, not 'loud'"),
         ("auth: {enabled: maybe}", "expected true or false, not 'maybe'"),
