@@ -35,8 +35,6 @@ BUCKET_REGION = "x-amz-bucket-region"
 _WRITE_CONDITIONS = ("If-None-Match", "If-Match", "x-amz-if-match-size", "x-amz-if-match-last-modified-time")
 
 
-# These paths belong to MinIO's admin API if the request is signed without a region (bootstrap/api_dispatch.py).
-# Otherwise they name objects in a bucket called "minio".
 NOT_SIGNED_FOR_MINIO_ADMIN = (
     "Requests to MinIO's admin API must be signed for no region, because a bucket can also be called minio. Omit the "
     "region, as mc does: MinioAdmin(endpoint=…, credentials=…)."

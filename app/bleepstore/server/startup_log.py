@@ -39,9 +39,8 @@ def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
         yield "config.cluster_unused", {"reason": UNUSED}
     if audit_file := config.observability.audit_file:
         folder = os.path.dirname(os.path.abspath(audit_file))
-        if not os.path.isdir(folder) and folder != os.path.abspath(
-            config.data_dir or ""
-        ):  # the server creates that one
+        # The server creates the data directory itself.
+        if not os.path.isdir(folder) and folder != os.path.abspath(config.data_dir or ""):
             yield "audit.no_directory", {"path": folder, "reason": "audit records are lost until you create it"}
     if config.ignored_variables:
         yield "config.variables_ignored", {"variables": ",".join(config.ignored_variables)}

@@ -78,6 +78,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     certificate: Certificate | None = None
     own_master: SingleProcess | None = None
     _is_troubled = False
+
     # -- start ---------------------------------------------------------------------------------------------------
 
     def init_process(self) -> None:

@@ -21,7 +21,10 @@ HEALTH_PATHS = frozenset(
 # addresses a bucket of that name.
 SERVICE_PATHS = METRICS_PATHS | HEALTH_PATHS | {"/openapi.json", "/docs"}
 SERVICE_PREFIX = "/.bleepstore/"  # no bucket can be called ".bleepstore"
+# These paths belong to MinIO's admin API if the request is signed without a region (bootstrap/api_dispatch.py).
+# Otherwise they name objects in a bucket called "minio".
 MINIO_ADMIN_PATHS = ("/minio/admin/", "/minio/kms/")
+
 LISTENER = "bleepstore.listener"  # WSGI environ key for the listener's name, which is "" for S3
 WEBSITE = "website"  # name of the listener that serves only websites (s3/web/website.py)
 CONSOLE = "console"  # name of the listener that serves the web console, at all paths but the service paths
