@@ -159,6 +159,7 @@ def _tasks(
     return {
         "feed": lambda _: LazyModule("bleepstore.bootstrap.consumers").run(config, store, metrics),
         "reports": lambda holder: LazyModule("bleepstore.bootstrap.reports").run(store, holder, metrics),
+        "origins": lambda _: LazyModule("bleepstore.bootstrap.origins").run(store, metrics),
         "batch": lambda _: LazyModule("bleepstore.bootstrap.batch_jobs").run(config, store, metrics, record),
     }
 

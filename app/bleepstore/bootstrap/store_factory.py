@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from bleepstore.core.identities.directory import Identities
     from bleepstore.core.integrity.converted import ConvertedPool
     from bleepstore.core.ownership.monitor import OwnershipMonitor
-    from bleepstore.core.store import Store
+    from bleepstore.core.store import OriginAccess, Store
     from bleepstore.domain.principals import Principal
     from bleepstore.keys.base import MasterKeys
     from bleepstore.keys.ring import KeyRing
@@ -103,6 +103,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         are_nodes_upgraded=_upgrade_check(config),
         refills_replicas=config.feed.refill_replicas,
         client_certificate=config.client,
+        origins=cache(partial(_origins, config)),
     )
 
 
@@ -172,6 +173,12 @@ def if_enabled(counters: Metrics | NoMetrics | None) -> Metrics | None:
     from bleepstore.observe.metrics.registry import NoMetrics
 
     return None if isinstance(counters, NoMetrics) else counters
+
+
+def _origins(config: Config) -> OriginAccess:
+    from bleepstore.origins.access import Origins
+
+    return Origins(config)
 
 
 def _tiered(config: Config, metadata: MetadataStore, metrics: Metrics | None) -> TieredStorage | None:

@@ -6,14 +6,13 @@ import os
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from urllib.parse import urlsplit
 
 from bleepstore.config.backend_checks import config_of
+from bleepstore.config.model import Config, Metadata, Storage
+from bleepstore.config.origins import Origin
 from bleepstore.config.paths import METADATA_PATHS, STORAGE_PATHS
-
-if TYPE_CHECKING:
-    from bleepstore.config.model import Config, Metadata, Storage
 
 _METADATA_SERVICES: Final = {
     "postgres": "metadata.postgres.url",
@@ -68,6 +67,11 @@ def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
         settings["storage"] = "storage.backend"
     settings |= {f"storage.{backend.name}": "storage.backends" for backend in storage.backends}
     return {name: given.get(setting, "default") for name, setting in settings.items()}
+
+
+def origin_location(origin: Origin) -> str:
+    """Describe where an origin is. Attached buckets store this text, so its form must not change."""
+    return origin.path or _location(Storage(backend=origin.backend, aws=origin.aws, gcp=origin.gcp, azure=origin.azure))
 
 
 def _metadata(metadata: Metadata) -> str:

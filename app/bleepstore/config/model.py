@@ -44,6 +44,7 @@ from bleepstore.config.kinds import (
 )
 from bleepstore.config.metadata import Cosmos, DynamoDb, Firestore, LocalLines, Postgres, Raft, Redis, RocksDb
 from bleepstore.config.notifications import Notifications
+from bleepstore.config.origins import Origin, Origins
 from bleepstore.config.paths import DataPath, FilePath
 from bleepstore.config.queue import Queue
 from bleepstore.config.select import Select
@@ -293,6 +294,9 @@ class Storage:
         Backends(entry_settings),
         "additional backends by name, each with backend, buckets, location, default and that backend's own settings",
         is_secret=True,
+    )
+    origins: tuple[Origin, ...] = setting(
+        (), Origins(), "existing buckets and directories by name, which the server may read and serve", is_secret=True
     )
     adopt: str = setting(
         "",

@@ -19,7 +19,7 @@ from bleepstore.core.ownership.delete_gate import DeleteGate, OpenDeleteGate
 from bleepstore.core.placement import Placement
 from bleepstore.domain.errors import S3NotImplemented, ServiceUnavailable
 from bleepstore.domain.names import new_version_id
-from bleepstore.domain.types import BlobRef, Body
+from bleepstore.domain.types import BlobRef, Body, Version
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.util.frozen import frozen_dataclass
@@ -96,6 +96,23 @@ class TieredBackend(Protocol):
         """Replace a damaged hot copy with the cold one, and return whether the blob is now intact."""
 
 
+class OriginAccess(Protocol):
+    """Reads the versions whose `ref` points to an origin. The package `origins` implements it."""
+
+    def open(self, store: Store, version: Version, ref: BlobRef, start: int, length: int, is_copy: bool) -> Body:
+        """Open a range, as `read.open_content` does. After BlobMissing, the key may have a new row."""
+
+    def read_at_once(self, store: Store, version: Version, ref: BlobRef) -> bytes | None:
+        """Return all the bytes, or None if that would block or fail."""
+
+    def copy_in(self, store: Store, version: Version) -> None:
+        """Copy the bytes into the store, and point the row at them unless it has changed. Raises: S3Error."""
+
+
+def no_origins() -> OriginAccess:
+    raise ServiceUnavailable("This store cannot read origins.")
+
+
 def no_identities() -> Identities:
     raise S3NotImplemented("This server's metadata engine keeps no users.")
 
@@ -140,6 +157,7 @@ class Store:
     refills_replicas: bool = True
     form_clock_s: Callable[[], float] = time.time  # signed POST forms expire by this clock
     client_certificate: ClientCertificate = NO_CERTIFICATE  # replication presents it to its targets
+    origins: Callable[[], OriginAccess] = no_origins  # a function, for the same reason as `identities`
 
     def require_writable(self) -> None:
         """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""

@@ -78,6 +78,9 @@ REPORTS = _declare("reports/bucket/*", _DATABASE, "the state of a bucket's repor
 REPORTS_SUMMARY = _declare("reports/summary", _DATABASE, "the summary of all reports")
 REPORTS_CHANGED = _declare("reports/changed", _DATABASE, "the generation of reports")
 
+ORIGINS = _declare("origins/bucket/*", Transfer.CONVERSION, "the status of a bucket's origin")  # without it, no scans
+ORIGINS_CHANGED = _declare("origins/changed", _DATABASE, "the generation of origins")
+
 # Engines write these themselves, and convert or remove them when they copy their database.
 _declare("schema_version", _DATABASE, "the version of rqlite's schema")
 _declare("schema_oldest", _DATABASE, "the oldest schema version that may write to rqlite")
@@ -88,9 +91,11 @@ _declare("rename *", _DATABASE, "the client token of a rename")
 
 def of_bucket(metadata: MetadataStore, bucket: str) -> list[tuple[str, str]]:
     """Return (name, text) for the properties that are deleted with a bucket. Raises: NoSuchBucket."""
-    found = list(metadata.list_notes(REPLICATION.of(f"{metadata.bucket(bucket).id}:").name, PER_BUCKET_MAX))
-    if text := REPORTS.of(bucket).read(metadata):
-        found.append((REPORTS.of(bucket).name, text))
+    id_ = metadata.bucket(bucket).id
+    found = list(metadata.list_notes(REPLICATION.of(f"{id_}:").name, PER_BUCKET_MAX))
+    for each in (REPORTS.of(bucket), ORIGINS.of(str(id_)), LEASES.of(f"origin.{id_}")):
+        if text := each.read(metadata):
+            found.append((each.name, text))
     return found
 
 

@@ -23,7 +23,7 @@ LAYERS = (
     ("observe", "metadata", "storage", "keys", "auth"),
     ("managed_rqlite", "s3_client"),
     ("registry", "core"),
-    ("backup", "events", "healing", "replication", "select"),
+    ("backup", "events", "healing", "origins", "replication", "select"),
     ("jobs", "tiering"),
     ("cluster",),
     ("s3", "cli"),

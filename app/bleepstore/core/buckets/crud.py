@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 
 from bleepstore.auth.authz import resource as access
@@ -76,8 +76,8 @@ class BucketSpec:
     is_account_regional: bool = False  # whether the name is in the account-regional namespace
 
 
-def create_bucket(store: Store, spec: BucketSpec) -> None:
-    """Create a bucket. An existing bucket is never changed.
+def create_bucket(store: Store, spec: BucketSpec, more: Mapping[str, str] | None = None) -> None:
+    """Create a bucket, with any `more` documents. An existing bucket is never changed.
 
     If the caller already owns a bucket with this name, the call succeeds only if all of these are true:
 
@@ -103,7 +103,7 @@ def create_bucket(store: Store, spec: BucketSpec) -> None:
         check_grants(spec.acl, store.directory)
     if granted and spec.ownership == access.BUCKET_OWNER_ENFORCED:
         raise InvalidBucketAclWithObjectOwnership
-    documents = _documents(spec)
+    documents = {**_documents(spec), **(more or {})}
     if backend is not None:
         documents[placement.DOCUMENT] = placement.document(backend)
     versioning = Versioning.UNVERSIONED

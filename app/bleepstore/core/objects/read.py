@@ -54,6 +54,8 @@ def open_content(
         return _plain_inline(version, content.inline, data_key)[start : start + length]
     if length == 0:
         return b""
+    if ref := content.origin_ref:
+        return store.origins().open(store, version, ref, start, length, is_copy)
     if content.blob is not None:
         return _body_of(StoredBlob(store, version, content.blob, version).open(start, length, data_key, is_copy))
     if content.manifest is None:
@@ -72,6 +74,8 @@ def open_at_once(store: Store, version: Version) -> Body | None:
         return _decrypt_at_once(store, version, version.encryption)
     ref = version.content.blob
     assert ref is not None
+    if version.content.origin_ref:
+        return store.origins().read_at_once(store, version, ref)
     storage = store.storage.holder(ref)
     if storage.verifies_reads:
         return None

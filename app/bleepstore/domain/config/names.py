@@ -15,6 +15,10 @@ NOTIFICATION: Final = "notification"
 REPLICATION: Final = "replication"
 REMOTE_TARGETS: Final = "replication_targets"
 LIFECYCLE: Final = "lifecycle"
+ORIGIN: Final = "origin"
+READ_ONLY: Final = "read_only"  # its text says why, after "The bucket is read-only, because"
+
+FIRST_SCAN: Final = "origin-index"  # the operation in the change feed for an origin's first scan, which has no events
 
 # The elements with which MinIO exempts keys or deletions from versioning. This server has no such exceptions.
 MINIO_VERSIONING_ELEMENTS: Final = ("ExcludedPrefixes", "ExcludeFolders", "PurgeOnDelete")

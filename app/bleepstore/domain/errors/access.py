@@ -82,6 +82,12 @@ class AccessDenied(S3Error):
     code, status, default = "AccessDenied", 403, "Access Denied"
 
 
+class BucketReadOnly(AccessDenied):
+    """The bucket has the document READ_ONLY."""
+
+    default = "The bucket is read-only."
+
+
 class ObjectLocked(AccessDenied):
     """The version is protected by a retention period or a legal hold."""
 

@@ -17,6 +17,8 @@ from bleepstore.util.frozen import frozen_dataclass
 BlobRef = NewType("BlobRef", str)
 
 
+ORIGIN_MARK = "@"  # starts a reference to bytes that are in the bucket's origin, and in no backend
+
 NULL_VERSION = "null"
 
 
@@ -120,6 +122,22 @@ class Content(NamedTuple):
     is_inline: bool = False
     inline: bytes | None = None
 
+    @property
+    def origin_ref(self) -> BlobRef | None:
+        """The reference, if only the bucket's origin has the bytes. No other row may get it (I19)."""
+        return self.blob if self.blob is not None and self.blob[0] == ORIGIN_MARK and ":" in self.blob else None
+
+
+class Guard(NamedTuple):
+    """What the server's own job has read before it changes a key. The commit fails if any of that has changed.
+
+    Only a commit with a guard may change a read-only bucket.
+    """
+
+    bucket_id: int
+    generation: int
+    newest: int | None  # the key's highest sequence number, or None if it has neither a version nor a delete marker
+
 
 class Replacement(NamedTuple):
     """The times at which a replica replaces its key's null version. The replica's own time is the sender's choice."""
@@ -156,6 +174,8 @@ class NewVersion(NamedTuple):
     writer: str | None = None  # the user whose quota is charged; None means the owner
     is_replica: bool = False
     replaces: Replacement | None = None  # only for a replica with the id "null", and only with a condition
+    guard: Guard | None = None
+    modified_ms: int | None = None  # only with a guard: the row's exact time, even if the row before it has a later one
 
     @property
     def is_delete_marker(self) -> bool:
@@ -284,6 +304,7 @@ class Removal(NamedTuple):
     date_ms: int | None = None  # the time for object lock checks (`Store.date_ms`); defaults to `created_ms`
     premise: Premise | None = None  # set by lifecycle rules
     replication: str = ""  # the replication state of the delete marker, if one is added
+    guard: Guard | None = None
 
     @property
     def locks_at_ms(self) -> int:

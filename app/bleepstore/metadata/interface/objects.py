@@ -39,6 +39,7 @@ class ObjectMethods(ABC):
     writes_at_once: int
     replicates = False
     checks_replica_conditions = False
+    checks_guards = False
 
     @abstractmethod
     def look_up(self, bucket: str, key: str, version_id: str | None = None, *, inline: bool = False) -> Lookup:

@@ -1,0 +1,68 @@
+"""A bucket's attachment to an origin, and the references to bytes that only the origin has (origins/DESIGN.md)."""
+
+from __future__ import annotations
+
+import enum
+import json
+import secrets
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from bleepstore.domain.config.names import ORIGIN
+from bleepstore.domain.serialize import from_plain, to_plain
+from bleepstore.domain.types import ORIGIN_MARK, BlobRef, Bucket
+
+DOCUMENTS_CACHED_MAX: Final = 256
+SCAN_EVERY_MAX_S: Final = 30 * 86_400
+
+
+class State(enum.StrEnum):
+    INDEXING = "indexing"  # the rows are incomplete
+    FOLLOWING = "following"
+    TAKEN_OVER = "taken-over"
+    DETACHED = "detached"
+
+
+class Copy(enum.StrEnum):
+    NEVER = "never"
+    ON_READ = "on-read"
+    ALL = "all"
+
+
+class Attachment(NamedTuple):
+    """The bucket document ORIGIN. It outlives a detach, so that attaching again changes nothing."""
+
+    origin: str
+    location: str  # where the origin was at its first scan
+    state: State = State.INDEXING
+    copy: Copy = Copy.NEVER
+    scan_every_s: int | None = None  # None: automatic; 0: only on request
+    newest_ms: int | None = None  # the time of the origin's newest object at the take-over, by the origin's clock
+
+    @property
+    def is_scanned(self) -> bool:
+        return self.state in (State.INDEXING, State.FOLLOWING)
+
+    def dump(self) -> str:
+        return json.dumps(to_plain(self), separators=(",", ":"))
+
+
+def attachment_of(bucket: Bucket) -> Attachment | None:
+    text = bucket.documents.get(ORIGIN)
+    return None if text is None else _load(text)
+
+
+def new_reference(origin: str, token: str) -> BlobRef:
+    """Return "@ORIGIN:NONCE.TOKEN". The nonce keeps a reference that the sweep has condemned from recurring."""
+    return BlobRef(f"{ORIGIN_MARK}{origin}:{secrets.token_urlsafe(12)}.{token}")
+
+
+def origin_and_token(ref: BlobRef) -> tuple[str, str]:
+    origin, _, rest = ref.removeprefix(ORIGIN_MARK).partition(":")
+    return origin, rest.partition(".")[2]
+
+
+@lru_cache(DOCUMENTS_CACHED_MAX)
+def _load(text: str) -> Attachment:
+    attachment: Attachment = from_plain(Attachment, json.loads(text))
+    return attachment

@@ -1,0 +1,109 @@
+"""A process's configured origins, through which `core` reads the bytes that have not been copied."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from bleepstore.config import Config
+from bleepstore.config.locations import origin_location
+from bleepstore.config.origins import Origin
+from bleepstore.core import lookup
+from bleepstore.core.integrity.expected import expected_of
+from bleepstore.core.integrity.readers import verifying
+from bleepstore.core.objects.read import Chunks
+from bleepstore.core.store import Store
+from bleepstore.domain.config.origins import attachment_of, origin_and_token
+from bleepstore.domain.errors import DamagedData, S3Error
+from bleepstore.domain.types import NULL_VERSION, BlobRef, Body, Version
+from bleepstore.origins import fill, status
+from bleepstore.origins.read_copies import ReadCopies
+from bleepstore.origins.refresh import refresh
+from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.factory import source_for
+
+OUTAGE_LOGGED_EVERY_S: Final = 10.0
+
+
+class Origins:
+    """Implements `core.store.OriginAccess`."""
+
+    def __init__(self, config: Config) -> None:
+        self.configured = {each.name: each for each in config.storage.origins}
+        self.scratch_dir = config.data_dir
+        self._config = config
+        self._sources: dict[str, Source] = {}
+        self._copies = ReadCopies()
+        self._quiet_until_s: dict[str, float] = {}
+
+    def source(self, store: Store, name: str) -> Source:
+        """Raises: OriginUnavailable."""
+        if name not in self._sources:
+            store_id = lookup.store_id(store) or ""
+            self._sources.setdefault(name, source_for(self._settings(name), self._config, store_id))
+        return self._sources[name]
+
+    def location(self, name: str) -> str:
+        """Raises: OriginUnavailable."""
+        return origin_location(self._settings(name))
+
+    def open(self, store: Store, version: Version, ref: BlobRef, start: int, length: int, is_copy: bool) -> Body:
+        name, token = origin_and_token(ref)
+        try:
+            body = self._open(store, self.source(store, name), version, token, start, length, is_copy)
+        except OriginUnavailable as error:
+            if store.monotonic() >= self._quiet_until_s.get(name, 0.0):
+                self._quiet_until_s[name] = store.monotonic() + OUTAGE_LOGGED_EVERY_S
+                status.log.warning("origin.unavailable", extra={"origin": name, "reason": error.reason})
+            raise
+        if not is_copy:
+            self._copies.offer(store, ref, version)
+        return body
+
+    def read_at_once(self, store: Store, version: Version, ref: BlobRef) -> bytes | None:
+        name, token = origin_and_token(ref)
+        source = self._sources.get(name)
+        body = None if source is None else source.read_at_once(version.key, token, version.size_bytes)
+        if body is not None:
+            self._copies.offer(store, ref, version)
+        return body
+
+    def copy_in(self, store: Store, version: Version) -> None:
+        fill.copy_in(store, version)
+
+    def _open(
+        self, store: Store, source: Source, version: Version, token: str, start: int, length: int, is_copy: bool
+    ) -> Body:
+        expected = expected_of(version)
+        try:
+            opened = source.read(version.key, token, start, length)
+            if length == version.size_bytes and (is_copy or (expected.digest and store.verified.is_enabled)):
+                body = opened.threads.offload(verifying, opened.body, expected)
+                opened = opened._replace(body=body, next_at_once=lambda: None)
+        except (ObjectChanged, Unreadable, DamagedData) as error:
+            self._on_failure(store, version, error)
+            raise
+        if isinstance(opened.body, bytes):
+            return opened.body
+        return Chunks(opened._replace(on_damage=lambda error: self._on_failure(store, version, error)), iter(()))
+
+    def _on_failure(self, store: Store, version: Version, error: S3Error) -> None:
+        """Index a changed object again, so that the reader's second attempt succeeds. Report any other failure."""
+        found = store.metadata.look_up(version.bucket, version.key, NULL_VERSION)
+        bucket, row, attachment = found.bucket, found.version, attachment_of(found.bucket)
+        if attachment is None or row is None or row.content.blob != version.content.blob:
+            return
+        if not (attachment.is_scanned and isinstance(error, ObjectChanged)):
+            status.report_unreadable(store, bucket, row.key, error)
+        elif attachment.location == self.location(attachment.origin) and not store.why_read_only():
+            refresh(store, bucket, attachment, self.source(store, attachment.origin), row)
+
+    def _settings(self, name: str) -> Origin:
+        if name not in self.configured:
+            raise OriginUnavailable(f"this server's storage.origins has no origin named {name}")
+        return self.configured[name]
+
+
+def origins_of(store: Store) -> Origins:
+    origins = store.origins()
+    assert isinstance(origins, Origins)
+    return origins

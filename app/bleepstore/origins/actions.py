@@ -1,0 +1,162 @@
+"""What a round can do: scan, take over, detach and discard. Each is safe to interrupt and to repeat."""
+
+from __future__ import annotations
+
+from contextlib import closing, suppress
+from typing import Final
+
+from bleepstore.core import iterate
+from bleepstore.core.buckets.crud import delete_bucket
+from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.origins import State
+from bleepstore.domain.errors import PreconditionFailed, S3Error
+from bleepstore.domain.names import new_op_id
+from bleepstore.domain.types import NULL_VERSION, ListQuery
+from bleepstore.origins import fill
+from bleepstore.origins.access import origins_of
+from bleepstore.origins.rounds import Refused, Round
+from bleepstore.origins.rows import Rows, has_content, is_ahead
+from bleepstore.origins.scan import Scan
+from bleepstore.origins.sources.base import OriginUnavailable, Source, Unreadable
+from bleepstore.origins.status import Action, Depth, Problem, Request, log
+
+COPY_PASSES_MAX: Final = 3  # a row that changes during its copy needs another
+
+
+def scan(round_: Round, request: Request) -> None:
+    """Scan the origin or, after the take-over, only count what is left to copy."""
+    if round_.attachment.is_scanned and request.depth is not Depth.NONE:
+        with round_.recording("scan_error"):
+            _check_location(round_, request)
+            Scan(round_, _source(round_), request, origins_of(round_.store).scratch_dir).run()
+        if round_.attachment.state is State.INDEXING:
+            round_.amend(lambda old: old._replace(state=State.FOLLOWING))
+    else:
+        fill.count_uncopied(round_)
+    solved = [each for each in round_.status.unreadable if _is_solved(round_, each)]
+    round_.record(
+        lambda old: old._replace(scan_error="", unreadable=tuple(each for each in old.unreadable if each not in solved))
+    )
+
+
+def take_over(round_: Round, request: Request) -> None:
+    if round_.attachment.is_scanned:
+        round_.amend(lambda old: old)  # no earlier round may commit after the last scan has begun
+        scan(round_, request)
+        result = round_.status.scan
+        if round_.attachment.state is State.INDEXING:
+            raise Refused("The first scan has not finished, so the bucket lacks objects.")
+        if result is not None and not request.accepts_skipped:
+            if result.skipped:
+                raise Refused(
+                    f"The scan skipped {result.skipped:,} of the origin's objects, such as "
+                    f"{_example(result.skipped_examples)}. To go on without them, add --accept-skipped."
+                )
+            if not result.objects:
+                raise Refused("The origin is empty. Is it mounted? To take over nothing, add --accept-skipped.")
+        newest_ms = None if result is None else result.newest_ms
+        round_.amend(lambda old: old._replace(state=State.TAKEN_OVER, newest_ms=newest_ms))
+    # Clients may write only now that no scan can.
+    round_.store.metadata.put_document(round_.confirm().name, READ_ONLY, None, new_op_id())
+
+
+def detach(round_: Round, request: Request) -> None:
+    if round_.attachment.state is State.DETACHED:
+        return
+    round_.record(lambda old: old._replace(copy_after="", unreadable=()))
+    left = fill.count_uncopied(round_)
+    for _ in range(COPY_PASSES_MAX):
+        if left and not round_.status.unreadable:
+            fill.copy_all(round_)
+            left = fill.count_uncopied(round_)
+    if left:
+        raise Refused(
+            f"{left:,} of the objects could not be copied, such as {_example(round_.status.unreadable)}. Restore them "
+            "in the origin, or delete their null versions here. The server's log names them all."
+        )
+    if not request.accepts_skipped:
+        _check_late_writes(round_)
+    round_.amend(lambda old: old._replace(state=State.DETACHED))
+
+
+def discard(round_: Round, request: Request) -> None:
+    """Delete a bucket that has not been taken over."""
+    store, query, done = round_.store, ListQuery(round_.bucket.name), 0
+    if not round_.attachment.is_scanned:
+        raise Refused("The bucket has been taken over in the meantime.")
+    if not request.accepts_deletions:
+        for row in iterate.entries(store.metadata.list_current, query):
+            if row.size_bytes and not row.content.origin_ref:
+                raise Refused(
+                    "The bucket has copies, which are the last ones if the origin has lost their objects. To delete "
+                    "them, add --accept-deletions."
+                )
+    round_.amend(lambda old: old._replace(state=State.INDEXING))  # so that no client sees a partial listing
+    while page := store.metadata.list_current(query).entries:
+        rows = Rows(store, round_.confirm(), round_.attachment)
+        for outcome in store.metadata.remove_all([rows.removal(row) for row in page]):
+            if isinstance(outcome, S3Error) and not isinstance(outcome, PreconditionFailed):
+                raise outcome
+        round_.progress("discarding", done := done + len(page))
+    delete_bucket(store, round_.confirm().name)
+
+
+ACTIONS: Final = {Action.SCAN: scan, Action.TAKE_OVER: take_over, Action.DETACH: detach, Action.DISCARD: discard}
+
+
+def _source(round_: Round) -> Source:
+    return origins_of(round_.store).source(round_.store, round_.attachment.origin)
+
+
+def _check_location(round_: Round, request: Request) -> None:
+    known, name = round_.attachment, round_.bucket.name
+    location = origins_of(round_.store).location(known.origin)
+    if location == known.location:
+        return
+    if not request.accepts_location and round_.store.metadata.list_current(ListQuery(name, limit=1)).entries:
+        raise Refused(
+            f"The origin {known.origin} was {known.location}, and is now {location}. If that is the same data, run "
+            f"`bleepstore admin origin scan {name} --accept-location`."
+        )
+    round_.amend(lambda old: old._replace(location=location))
+
+
+def _check_late_writes(round_: Round) -> None:
+    """Refuse to detach if a client has gone on writing to the origin, which is likely to be deleted next (I18)."""
+    newest_ms, now_ms = round_.attachment.newest_ms, round_.store.now_ms()
+    if newest_ms is None:
+        return
+    listed, late, example = 0, 0, ""
+    try:
+        with closing(_source(round_).pages()) as pages:
+            for page in pages:
+                round_.progress("listing", listed := listed + len(page))
+                for entry in page:
+                    if entry.modified_ms > newest_ms and not is_ahead(entry, now_ms):
+                        problem = Problem.of(entry.key, "it was written after the take-over")
+                        log.warning("origin.skipped", extra={"bucket": round_.bucket.name, **problem._asdict()})
+                        late, example = late + 1, example or problem.key
+    except OriginUnavailable as error:
+        raise Refused(
+            f"Everything is copied, but the origin cannot be checked for writes since the take-over: {error.reason}. "
+            "To detach without that check, add --accept-skipped."
+        ) from None
+    if late:
+        raise Refused(
+            f"{late:,} of the origin's objects were written after the take-over, such as {example!r}. The server's log "
+            "names them all. Upload those that you need, and then add --accept-skipped."
+        )
+
+
+def _is_solved(round_: Round, problem: Problem) -> bool:
+    row = round_.store.metadata.look_up(round_.bucket.name, problem.key, NULL_VERSION).version
+    if row is None or not row.content.origin_ref:
+        return True
+    with suppress(Unreadable, OriginUnavailable):
+        found = _source(round_).describe(row.key)
+        return found is not None and has_content(row, found.entry)
+    return False
+
+
+def _example(problems: tuple[Problem, ...]) -> str:
+    return f"{problems[0].key!r} ({problems[0].reason.rstrip('.')})" if problems else "those that keep changing"

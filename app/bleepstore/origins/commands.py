@@ -1,0 +1,127 @@
+"""The operator's commands. They only record what is wanted, and the background task does the work."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from bleepstore.core import tasks
+from bleepstore.core.buckets.crud import BucketSpec, create_bucket
+from bleepstore.core.store import Store
+from bleepstore.domain.config.names import ORIGIN, READ_ONLY
+from bleepstore.domain.config.origins import SCAN_EVERY_MAX_S, Attachment, Copy, State, attachment_of
+from bleepstore.domain.errors import (
+    BucketAlreadyExists,
+    BucketAlreadyOwnedByYou,
+    ConditionalRequestConflict,
+    InvalidArgument,
+    InvalidBucketState,
+    NoSuchBucket,
+    S3NotImplemented,
+    ServiceUnavailable,
+)
+from bleepstore.domain.names import new_op_id
+from bleepstore.domain.types import Bucket
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import attempts_at
+from bleepstore.origins import fill, status
+from bleepstore.origins.access import origins_of
+from bleepstore.origins.status import Action, Request, Status
+
+WHY_READ_ONLY: Final = "it follows an origin. An administrator can take it over"
+
+
+def attach(
+    store: Store, spec: BucketSpec, origin: str, copy: Copy = Copy.NEVER, scan_every_s: int | None = None
+) -> Bucket:
+    """Create a bucket that follows a configured origin. If it has that origin already, only change the options.
+
+    Raises: InvalidArgument, InvalidBucketState, S3NotImplemented, ServiceUnavailable, and as `create_bucket`.
+    """
+    if not 0 <= (scan_every_s or 0) <= SCAN_EVERY_MAX_S:
+        raise InvalidArgument(f"The pause between scans must be from 0 to {SCAN_EVERY_MAX_S} seconds.")
+    for _ in attempts_at("the bucket's origin"):
+        try:
+            bucket = store.metadata.bucket(spec.name)
+        except NoSuchBucket:
+            _create(store, spec, Attachment(origin, "", copy=copy, scan_every_s=scan_every_s))
+            continue
+        known = attachment_of(bucket)
+        if known is None or known.origin != origin:
+            raise InvalidBucketState(
+                f"The bucket {spec.name} already exists{f' with the origin {known.origin}' if known else ''}. An "
+                "origin needs a new bucket."
+            )
+        wanted = known._replace(copy=copy, scan_every_s=scan_every_s)
+        if wanted == known or known.state is State.DETACHED:
+            break
+        if copy is not Copy.NEVER:
+            fill.require_unencrypted(store, bucket)
+        with suppress(ConditionalRequestConflict):
+            store.metadata.put_document(bucket.name, ORIGIN, wanted.dump(), new_op_id(), bucket.generation)
+            status.change(store, bucket, _restarted)
+            _wake(store)
+    return bucket
+
+
+def submit(store: Store, bucket: Bucket, request: Request) -> None:
+    """Ask for an action, unless it is done or running already. It replaces any other. Raises: InvalidBucketState."""
+    attachment, action = require_attachment(bucket), request.action
+    is_writable = READ_ONLY not in bucket.documents
+    if action is Action.DISCARD and not attachment.is_scanned:
+        raise InvalidBucketState("The bucket has been taken over. Empty and delete it like any other bucket.")
+    if attachment.state is State.DETACHED or (action is Action.TAKE_OVER and is_writable):
+        status.change(store, bucket, lambda old: old._replace(refusal=""))
+        return
+    if action is Action.DETACH and not is_writable:
+        raise InvalidBucketState(
+            "The bucket still follows its origin. Stop the origin's writers, and run `bleepstore admin origin "
+            f"take-over {bucket.name}` first."
+        )
+
+    def edit(old: Status) -> Status:
+        if action is Action.SCAN and old.request is not None and old.request.action is not action:
+            raise InvalidBucketState(f"The bucket's {old.request.action} is still running.")
+        # A running scan may have listed before the change that this request is meant to find.
+        is_running = old.request == request and action in (Action.DETACH, Action.DISCARD)
+        return old if is_running else old._replace(round=old.round + 1, request=request, refusal="")
+
+    status.change(store, bucket, edit)
+    _wake(store)
+
+
+def require_attachment(bucket: Bucket) -> Attachment:
+    attachment = attachment_of(bucket)
+    if attachment is None:
+        raise InvalidBucketState(f"The bucket {bucket.name} has no origin.")
+    return attachment
+
+
+def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
+    origins, metadata = origins_of(store), store.metadata
+    if attachment.origin not in origins.configured:
+        known = ", ".join(origins.configured) or "none"
+        raise InvalidArgument(f"storage.origins has no origin named {attachment.origin}. It has: {known}.")
+    if not (metadata.checks_guards and metadata.keeps_notes):
+        raise S3NotImplemented(f"The metadata engine {metadata.name} does not support origins.")
+    if not store.are_nodes_upgraded():
+        raise ServiceUnavailable("An origin can be attached once all nodes have been upgraded.")
+    if spec.has_object_lock:
+        raise InvalidBucketState("Object Lock cannot protect an origin's objects until the bucket is detached.")
+    if attachment.copy is not Copy.NEVER:
+        fill.require_unencrypted(store, Bucket(0, spec.name, spec.owner_id, store.region, 0))
+    document = attachment._replace(location=origins.location(attachment.origin)).dump()
+    tasks.announce(store, tasks.ORIGINS)
+    with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):  # another process has just created it
+        create_bucket(store, spec, {ORIGIN: document, READ_ONLY: WHY_READ_ONLY})
+    _wake(store)
+
+
+def _restarted(old: Status) -> Status:
+    """Start a round with new options, unless a request is running or the bucket is suspended."""
+    return old if old.request or not old.round else old._replace(round=old.round + 1, activity="starting")
+
+
+def _wake(store: Store) -> None:
+    properties.ORIGINS_CHANGED.offer(store.metadata, new_op_id())
+    tasks.announce(store, tasks.ORIGINS)

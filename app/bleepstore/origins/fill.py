@@ -1,0 +1,119 @@
+"""Copies objects from their origin into the store. Only a row's blob and checksum change, so clients notice nothing."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from functools import partial
+from itertools import islice
+from math import inf
+from typing import Final
+
+from bleepstore import runtime
+from bleepstore.core.encryption.selection import choose_encryption
+from bleepstore.core.maintenance.move_copy import SURE_S
+from bleepstore.core.objects import ingest
+from bleepstore.core.objects.copies import SourcePayload
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import DamagedData, EntityTooLarge, InvalidBucketState, SlowDown
+from bleepstore.domain.types import NULL_VERSION, Bucket, Version, VersionQuery
+from bleepstore.origins import status
+from bleepstore.origins.rounds import Round
+from bleepstore.origins.sources.base import ObjectChanged, Unreadable
+from bleepstore.runtime.back_off import retry
+
+COPIES_AT_ONCE: Final = 8
+BATCH_OBJECTS: Final = 128
+PAUSES_S: Final = (0.5, 2.0, 5.0)  # while the store is busy
+SETTLE_S: Final = 2.0  # a file system's clock may tick this rarely, so a younger file can change and keep its token
+
+
+def copy_in(store: Store, version: Version) -> None:
+    """Copy and verify a version's bytes, and point its row at the copy, unless the row has changed. Raises: S3Error."""
+    store.require_writable()
+    require_unencrypted(store, store.metadata.bucket(version.bucket))
+    if abs(runtime.now_ms() - version.modified_ms) < SETTLE_S * 1_000:
+        runtime.sleep(SETTLE_S)
+    with closing(SourcePayload(store, version, 0, version.size_bytes)) as payload:
+        received = ingest.receive_body(
+            store,
+            store.storage_for(version.bucket, version.storage_class),
+            payload,
+            max_bytes=version.size_bytes,
+            inline_max_bytes=0,
+            algorithm=version.checksum_algorithm,
+        )
+    copy, sure_until_s = received.content.blob, time.monotonic() + SURE_S
+    assert copy is not None
+    with ingest.discarding(store, copy):
+        is_taken = store.metadata.fill_blob(version, copy, received.checksum, store.now_ms(), sure_until_s=sure_until_s)
+    if not is_taken:
+        ingest.discard_blob(store, copy)
+
+
+def require_unencrypted(store: Store, bucket: Bucket) -> None:
+    if choose_encryption(store, bucket, None) is not None:
+        raise InvalidBucketState(
+            "The bucket encrypts by default, but a copy from its origin would not be encrypted. After the take-over, "
+            "copy each object onto itself with CopyObject instead."
+        )
+
+
+def copy_all(round_: Round, until_s: float = inf) -> None:
+    """Copy the bucket's objects from the stored cursor on, until the monotonic time `until_s`. Raises: S3Error."""
+    store, total, done = round_.store, round_.status.uncopied or 0, 0
+
+    def copy(version: Version) -> int:
+        nonlocal done
+        round_.progress("copying", min(done, total), total)
+        try:
+            retry(partial(copy_in, store, version), SlowDown, PAUSES_S)
+        except (ObjectChanged, Unreadable, DamagedData, EntityTooLarge) as error:
+            if is_uncopied(store, version) and not (round_.attachment.is_scanned and isinstance(error, ObjectChanged)):
+                status.report_unreadable(store, round_.bucket, version.key, error)
+            return 0
+        done += 1
+        return version.size_bytes
+
+    def advance(key: str, sizes: list[int], old: status.Status) -> status.Status:
+        left, left_bytes = (old.uncopied or 0) - sum(map(bool, sizes)), old.uncopied_bytes - sum(sizes)
+        return old._replace(copy_after=key, uncopied=max(left, 0), uncopied_bytes=max(left_bytes, 0))
+
+    remaining = _uncopied(round_, round_.status.copy_after)
+    while batch := list(islice(remaining, BATCH_OBJECTS)):
+        sizes = runtime.gather([partial(copy, each) for each in batch], COPIES_AT_ONCE)
+        round_.record(partial(advance, batch[-1].key, sizes))
+        if store.monotonic() >= until_s:
+            return
+    round_.record(lambda old: old._replace(copy_after=""))
+
+
+def count_uncopied(round_: Round) -> int:
+    """Count and record the objects whose bytes only the origin has."""
+    count = size_bytes = 0
+    for version in _uncopied(round_, ""):
+        count, size_bytes = count + 1, size_bytes + version.size_bytes
+        round_.progress("counting", count)
+    round_.record(lambda old: old._replace(uncopied=count, uncopied_bytes=size_bytes))
+    return count
+
+
+def is_uncopied(store: Store, version: Version) -> bool:
+    """Return whether a version that referred to the origin still does."""
+    row = store.metadata.look_up(version.bucket, version.key, NULL_VERSION).version
+    return row is not None and row.content.blob == version.content.blob
+
+
+def _uncopied(round_: Round, after: str) -> Iterator[Version]:
+    """Yield the versions that refer to the origin. They are null versions, and never move to another key (I19)."""
+    metadata = round_.store.metadata
+    while True:
+        page = metadata.list_versions(VersionQuery(round_.confirm().name, after=after))
+        if not page.entries and not page.is_truncated:
+            return
+        # Resuming within a key's versions could miss one while clients change them.
+        after = page.last if page.is_truncated else page.entries[-1].key
+        last = metadata.look_up(round_.bucket.name, after, NULL_VERSION).version
+        versions = [*(each for each in page.entries if each.key != after), last]
+        yield from runtime.paced(each for each in versions if each is not None and each.content.origin_ref)

@@ -1,0 +1,54 @@
+"""Copies objects in the background after clients have read them, in the buckets that ask for it."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import Final
+
+from bleepstore import runtime
+from bleepstore.core.store import Store
+from bleepstore.domain.config.origins import Copy, attachment_of
+from bleepstore.domain.errors import S3Error
+from bleepstore.domain.types import BlobRef, Version
+from bleepstore.origins import fill
+from bleepstore.origins.status import log, reason_of
+
+QUEUE_MAX: Final = 1_000  # an object that finds the queue full is copied after a later read
+COPIES_AT_ONCE: Final = 4
+REFUSAL_KEPT_S: Final = 1.0  # so that a bucket without copies is not looked up for every read
+
+
+class ReadCopies:
+    """One worker's queue. A kill loses it, and no more than that."""
+
+    def __init__(self) -> None:
+        self._waiting: dict[BlobRef, Version] = {}
+        self._running: set[BlobRef] = set()
+        self._refused_until_s: dict[str, float] = {}
+
+    def offer(self, store: Store, ref: BlobRef, version: Version) -> None:
+        """Queue a version that is being read. This never switches greenlets."""
+        if store.monotonic() < self._refused_until_s.get(version.bucket, 0.0):
+            return
+        if len(self._waiting) < QUEUE_MAX and ref not in self._running:
+            self._waiting[ref] = version
+            self._start(store)
+
+    def _start(self, store: Store) -> None:
+        for ref in list(islice(self._waiting, COPIES_AT_ONCE - len(self._running))):
+            self._running.add(ref)
+            runtime.spawn(self._copy, store, ref, self._waiting.pop(ref))
+
+    def _copy(self, store: Store, ref: BlobRef, version: Version) -> None:
+        try:
+            attachment = attachment_of(store.metadata.bucket(version.bucket))
+            if attachment is None or attachment.copy is Copy.NEVER or store.why_read_only():
+                self._refused_until_s[version.bucket] = store.monotonic() + REFUSAL_KEPT_S
+            elif fill.is_uncopied(store, version):
+                fill.copy_in(store, version)
+        except S3Error as error:
+            fields = {"bucket": version.bucket, "key": version.key, "reason": reason_of(error)}
+            log.warning("origin.not_copied", extra=fields)
+        finally:
+            self._running.discard(ref)
+            self._start(store)

@@ -1,0 +1,37 @@
+"""Indexes one key again, when a read has found that its object has changed since the last scan."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from bleepstore.core.store import Store
+from bleepstore.domain.config.origins import Attachment
+from bleepstore.domain.errors import PreconditionFailed
+from bleepstore.domain.types import Bucket, ListQuery, Version
+from bleepstore.origins import status
+from bleepstore.origins.rows import Rows
+from bleepstore.origins.sources.base import OriginUnavailable, Source, Unreadable
+
+WITNESSES_MAX: Final = 4  # from the start of the bucket, and again after the key
+
+
+def refresh(store: Store, bucket: Bucket, attachment: Attachment, source: Source, row: Version) -> None:
+    """Replace or remove a row that has no copy. Raises: OriginUnavailable, Unreadable."""
+    found, rows = source.describe(row.key), Rows(store, bucket, attachment)
+    with suppress(PreconditionFailed):  # another read or a scan was first
+        if found is None:
+            if status.read(store, bucket).scan_error or not _has_other_objects(store, source, row):
+                raise OriginUnavailable("objects are missing, and the origin may be unmounted or emptied")
+            store.metadata.remove(*rows.removal(row))
+        elif publication := rows.publication(found, row):
+            store.metadata.publish(publication[0], None, publication[1])
+
+
+def _has_other_objects(store: Store, source: Source, row: Version) -> bool:
+    for after in (row.key, ""):
+        for other in store.metadata.list_current(ListQuery(row.bucket, after=after, limit=WITNESSES_MAX)).entries:
+            with suppress(Unreadable):
+                if source.describe(other.key) is not None:
+                    return True
+    return False

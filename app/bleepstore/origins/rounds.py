@@ -1,0 +1,89 @@
+"""One round of work on an attached bucket. It reports its progress, and stops when a later round has begun."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any, Final, Literal
+
+from bleepstore.core.store import Store
+from bleepstore.domain.config.names import ORIGIN
+from bleepstore.domain.config.origins import Attachment, attachment_of
+from bleepstore.domain.errors import ConditionalRequestConflict, InvalidBucketState
+from bleepstore.domain.names import new_op_id
+from bleepstore.domain.types import Bucket
+from bleepstore.metadata.base import attempts_at
+from bleepstore.origins import status
+from bleepstore.origins.status import Status
+
+PROGRESS_EVERY_S: Final = 0.5
+
+
+class Superseded(Exception):
+    """Another round has begun, or the bucket has been replaced."""
+
+
+class Refused(InvalidBucketState):
+    """Going on could lose data, so the operator has to decide."""
+
+
+class Round:
+    """Every method raises Superseded or NoSuchBucket once the round must stop."""
+
+    attachment: Attachment
+
+    def __init__(self, store: Store, bucket: Bucket) -> None:
+        self.store, self.bucket = store, bucket
+        self.status = status.change(
+            store, bucket, lambda old: old._replace(round=old.round + 1, activity="starting", done=0, total=0)
+        )
+        self._reported_s = store.monotonic()
+        self.confirm()
+
+    def confirm(self) -> Bucket:
+        """Return the bucket as it is now, to guard the round's next commits with.
+
+        The bucket is read before the round's number. A later round that changes the bucket therefore fences them.
+        """
+        self.store.require_writable()
+        bucket = self.store.metadata.bucket(self.bucket.name)
+        attachment = attachment_of(bucket)
+        if attachment is None or bucket.id != self.bucket.id:
+            raise Superseded
+        self._if_current(status.read(self.store, bucket))
+        self.bucket, self.attachment = bucket, attachment
+        return bucket
+
+    def record(self, edit: Callable[[Status], Status]) -> None:
+        self.store.require_writable()
+        self.status = status.change(self.store, self.bucket, lambda old: edit(self._if_current(old)))
+
+    def progress(self, activity: str, done: int, total: int = 0) -> None:
+        if self.store.monotonic() - self._reported_s >= PROGRESS_EVERY_S:
+            self._reported_s = self.store.monotonic()
+            self.record(lambda old: old._replace(activity=activity, done=done, total=total))
+
+    @contextmanager
+    def recording(self, field: Literal["scan_error", "copy_error"]) -> Iterator[None]:
+        """Record in the status why the block has failed."""
+        try:
+            yield
+        except Exception as error:
+            reason: dict[str, Any] = {field: status.reason_of(error)}
+            self.record(lambda old: old._replace(**reason))
+            raise
+
+    def amend(self, edit: Callable[[Attachment], Attachment]) -> None:
+        """Change the attachment. Even an unchanged one gives the bucket a new generation."""
+        for _ in attempts_at("the bucket's origin"):
+            bucket = self.confirm()
+            amended = edit(self.attachment)
+            with suppress(ConditionalRequestConflict):
+                self.store.metadata.put_document(bucket.name, ORIGIN, amended.dump(), new_op_id(), bucket.generation)
+                self.attachment = amended
+                return
+
+    def _if_current(self, found: Status) -> Status:
+        if found.round != self.status.round:
+            raise Superseded
+        return found

@@ -1,0 +1,82 @@
+"""Compares a bucket's rows with the objects of its origin, and builds the commits that make them equal."""
+
+from __future__ import annotations
+
+from hashlib import md5
+from typing import Final
+
+from bleepstore.core.feed.describe import op_id, removal_op_id
+from bleepstore.core.store import Store
+from bleepstore.domain.config.names import FIRST_SCAN, ORIGIN
+from bleepstore.domain.config.origins import Attachment, State, new_reference, origin_and_token
+from bleepstore.domain.types import NULL_VERSION, Bucket, Content, Guard, NewVersion, Removal, Version
+from bleepstore.origins.sources.base import Description, Entry
+
+AHEAD_MAX_MS: Final = 3_600_000  # a later time is not kept, because the key's next versions would inherit it
+
+_EMPTY_ETAG: Final = md5(usedforsecurity=False).hexdigest()
+_EMPTY: Final = Content(is_inline=True, inline=b"")
+
+
+def has_content(row: Version, entry: Entry) -> bool:
+    if row.size_bytes != entry.size_bytes:
+        return False
+    if ref := row.content.origin_ref:
+        return origin_and_token(ref)[1] == entry.token
+    return not row.size_bytes or row.etag in (entry.etag, _derived_etag(entry))
+
+
+def is_ahead(entry: Entry, now_ms: int) -> bool:
+    return entry.modified_ms > now_ms + AHEAD_MAX_MS
+
+
+class Rows:
+    """Its commits fail with PreconditionFailed if the bucket, or the given row, has changed since it was read."""
+
+    def __init__(self, store: Store, bucket: Bucket, attachment: Attachment) -> None:
+        assert attachment.is_scanned
+        self._store, self._bucket, self._origin = store, bucket, attachment.origin
+        self._operation = FIRST_SCAN if attachment.state is State.INDEXING else ORIGIN
+        self._now_ms = store.now_ms()
+
+    def matches(self, row: Version, entry: Entry) -> bool:
+        """Return whether a listing shows no change. Times are compared in seconds, which is all that a HEAD reports."""
+        return has_content(row, entry) and (
+            row.modified_ms // 1_000 == max(entry.modified_ms, 0) // 1_000 or is_ahead(entry, self._now_ms)
+        )
+
+    def publication(self, found: Description, row: Version | None) -> tuple[NewVersion, str] | None:
+        """Return a version with its operation id, or None if `row` is up to date. A copy of the same bytes is kept."""
+        bucket, entry, checksum = self._bucket, found.entry, found.checksum
+        etag = (entry.etag or _derived_etag(entry)) if entry.size_bytes else _EMPTY_ETAG
+        if row and self.matches(row, entry) and (row.etag, row.attributes, row.tags) == (etag, *found[1:3]):
+            return None
+        if not entry.size_bytes:
+            content = _EMPTY
+        elif row and not row.content.origin_ref and has_content(row, entry):
+            content, checksum = row.content, row.checksum
+        else:
+            content = Content(new_reference(self._origin, entry.token))
+        new = NewVersion(
+            bucket.name, entry.key, NULL_VERSION, bucket.owner_id, self._now_ms, entry.size_bytes, etag, content,
+            found.attributes, found.tags, checksum=checksum, guard=self._guard(row),
+            modified_ms=self._now_ms if is_ahead(entry, self._now_ms) else max(entry.modified_ms, 0),
+        )  # fmt: skip
+        return new, op_id(
+            self._store, bucket, entry.key, size_bytes=entry.size_bytes, etag=etag, operation=self._operation,
+            attributes=found.attributes,
+        )  # fmt: skip
+
+    def removal(self, row: Version) -> tuple[Removal, None, str]:
+        """Return the arguments of `MetadataStore.remove`."""
+        bucket, guard = self._bucket, self._guard(row)
+        removal = Removal(bucket.name, row.key, None, NULL_VERSION, bucket.owner_id, self._now_ms, guard=guard)
+        return removal, None, removal_op_id(self._store, bucket, row.key, None, self._operation)
+
+    def _guard(self, row: Version | None) -> Guard:
+        return Guard(self._bucket.id, self._bucket.generation, None if row is None else row.sequence)
+
+
+def _derived_etag(entry: Entry) -> str:
+    """Return an ETag in the form of a multipart upload's, which no client takes for an MD5 of the bytes."""
+    return md5(f"{entry.token}/{entry.key}".encode(), usedforsecurity=False).hexdigest() + "-1"

@@ -1,0 +1,84 @@
+"""The interface through which the store reads an origin."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Generator, Sequence
+from typing import NamedTuple
+
+from bleepstore.core.objects.blobs import OpenBody
+from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
+from bleepstore.domain.types import Attributes, Checksum, Tags
+
+
+class OriginUnavailable(ServiceUnavailable):
+    """The origin as a whole cannot be used. Clients see only the message; `reason` may name paths, but no secrets."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__("The bucket's origin, which has the object's bytes, is unavailable.")
+        self.reason = reason
+
+
+class ObjectChanged(BlobMissing):
+    """The origin no longer has the content that a token names."""
+
+    default = "The object has been changed or deleted in the bucket's origin."
+
+
+class Unreadable(InternalError):
+    """One object exists but cannot be read. `reason` is a clause such as "it is archived", and clients see it."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(f"The object cannot be read from the bucket's origin: {reason}.")
+        self.reason = reason
+
+
+class Entry(NamedTuple):
+    """An object as the origin lists it. The key lacks the configured prefix, and need not be a valid key."""
+
+    key: str
+    size_bytes: int = 0
+    modified_ms: int = 0
+    token: str = ""  # up to 200 printable ASCII characters that change whenever the content does
+    etag: str = ""  # empty if the origin has none that S3 clients can use
+    obstacle: str = ""  # why it cannot be read, as in `Unreadable`
+
+
+class Description(NamedTuple):
+    """All that a row needs. If `entry.etag` has the form of an MD5, it is the MD5 of the bytes."""
+
+    entry: Entry
+    attributes: Attributes = Attributes()
+    tags: Tags = ()
+    checksum: Checksum | None = None  # of the whole object
+
+
+class Source(ABC):
+    """Reads one origin. The constructor does no I/O.
+
+    Many greenlets call the methods at once, so they must not block the hub (I8). They retry passing failures, and
+    then raise OriginUnavailable. A missing bucket or root directory is such a failure, and never a missing object.
+    """
+
+    @abstractmethod
+    def pages(self) -> Generator[Sequence[Entry], None, None]:
+        """Yield all objects in any order, up to a few thousand at a time. An incomplete listing raises (I16)."""
+
+    @abstractmethod
+    def describe(self, key: str) -> Description | None:
+        """Return an object's present state, or None if it does not exist. Raises: Unreadable."""
+
+    def attributes_of(self, key: str) -> Attributes | None:
+        """Return an object's attributes if its name alone decides them, and it has no tags."""
+        return None
+
+    @abstractmethod
+    def read(self, key: str, token: str, start: int, length: int) -> OpenBody:
+        """Open a range that is not empty, as bytes or as an iterator with `close`, but never as a `FileSpan`.
+
+        Raises: ObjectChanged, Unreadable. An iterator raises them at the latest in place of its last chunk.
+        """
+
+    def read_at_once(self, key: str, token: str, length: int) -> bytes | None:
+        """Return a whole object, or None if that would block or fail."""
+        return None

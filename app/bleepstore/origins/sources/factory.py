@@ -1,0 +1,25 @@
+"""Builds the reader for a configured origin, and imports only the code that its kind needs."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import Final
+
+from bleepstore.config import Config, ConfigError
+from bleepstore.config.origins import Origin
+from bleepstore.origins.sources.base import OriginUnavailable, Source
+from bleepstore.util import extras
+
+_CLASSES: Final = {"directory": "DirectorySource", "aws": "S3Source", "gcp": "GcpSource", "azure": "AzureSource"}
+
+
+def source_for(origin: Origin, config: Config, store_id: str) -> Source:
+    """Return a reader, which uses `store_id` to recognise this very store (I12). Raises: OriginUnavailable."""
+    try:
+        module = import_module(f"bleepstore.origins.sources.{origin.backend}")
+        source: Source = getattr(module, _CLASSES[origin.backend])(origin, config, store_id)
+    except ImportError:
+        raise OriginUnavailable(extras.needs(f"the origin {origin.name}", origin.backend)) from None
+    except ConfigError as error:
+        raise OriginUnavailable(str(error)) from None
+    return source
