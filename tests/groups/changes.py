@@ -17,7 +17,7 @@ from tests.groups import FULL
 AFFECTED = {
     "app/bleepstore/admin": "security server s3 clients console moving-in cluster",
     "app/bleepstore/backup": "s3 server released reliability mutants tiering cluster",
-    "app/bleepstore/cli/migrate": "moving-in",
+    "app/bleepstore/cli/migrate": "moving-in origins",
     "app/bleepstore/cluster": "*cluster* released image kubernetes",
     "app/bleepstore/console": "console security",
     "app/bleepstore/container": "image",
@@ -26,6 +26,7 @@ AFFECTED = {
     "app/bleepstore/healing": "server released reliability mutants *cluster* on-erasure",
     "app/bleepstore/iam": "security clients console",
     "app/bleepstore/jobs": "s3 security released reliability clients",
+    "app/bleepstore/origins": "origins s3 console moving-in",
     "app/bleepstore/replication": "s3 security released reliability clients moving-in",
     "app/bleepstore/select": "s3 server security clients",
     "app/bleepstore/testing": "moving-in pythons",
