@@ -39,6 +39,7 @@ tags:
   - {name: Buckets}
   - {name: Events, description: "The change feed, its consumers, and their dead letters."}
   - {name: Replication}
+  - {name: Origins, description: "Buckets that serve existing data. After a request, poll GetBucketOrigin until `pending` is null, and check `refusal` and `state`."}
   - {name: Declared state, description: "Only the root user may call these, except to apply policies, users and keys."}
 
 paths:
@@ -959,6 +960,182 @@ paths:
         '404': {$ref: '#/components/responses/Error'}
         default: {$ref: '#/components/responses/Error'}
 
+  /admin/origins:
+    get:
+      operationId: ListOrigins
+      tags: [Origins]
+      summary: ListOrigins
+      description: Lists the attached buckets that are not detached, and the configured origins.
+      x-iam-action: [admin:GetBucketOrigin, admin:SetBucketOrigin]
+      parameters:
+        - {$ref: '#/components/parameters/After'}
+        - {$ref: '#/components/parameters/Limit'}
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/OriginPage'}}
+        '400': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/origin:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    get:
+      operationId: GetBucketOrigin
+      tags: [Origins]
+      summary: GetBucketOrigin
+      description: Returns the state of an attached bucket, or 409 if the bucket has no origin.
+      x-iam-action: [admin:GetBucketOrigin, admin:SetBucketOrigin]
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketOrigin'}}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: AttachOrigin
+      tags: [Origins]
+      summary: AttachOrigin
+      description: Creates a bucket that follows a configured origin, or changes its options. An absent option keeps its value.
+      x-iam-action: [admin:SetBucketOrigin]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [origin]
+              properties:
+                origin: {type: string, description: A name from storage.origins.}
+                copy: {enum: [never, on-read, all]}
+                scan_every_s: {type: [integer, 'null'], minimum: 0, maximum: 2592000, description: 'Null means automatic, and 0 only on request.'}
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketOrigin'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        '501': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/origin/scan:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: ScanOrigin
+      tags: [Origins]
+      summary: ScanOrigin
+      description: Requests a scan, and ends a suspension. After the take-over, it only counts the uncopied objects.
+      x-iam-action: [admin:SetBucketOrigin]
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                scan: {enum: [none, quick, full], default: quick}
+                accept_deletions: {type: boolean, description: Go on even if most of the origin's objects are missing.}
+                accept_location: {type: boolean, description: Go on even if the origin's configured location has changed.}
+      responses:
+        '202':
+          description: Requested.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketOrigin'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/origin/take-over:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: TakeOverOrigin
+      tags: [Origins]
+      summary: TakeOverOrigin
+      description: Requests a last scan, after which the bucket is writable.
+      x-iam-action: [admin:SetBucketOrigin]
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                scan: {enum: [none, quick, full], default: full}
+                accept_deletions: {type: boolean, description: Go on even if most of the origin's objects are missing.}
+                accept_location: {type: boolean, description: Go on even if the origin's configured location has changed.}
+                accept_skipped: {type: boolean, description: Go on even if objects were skipped or the origin is empty.}
+      responses:
+        '202':
+          description: Requested.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketOrigin'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/origin/detach:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: DetachOrigin
+      tags: [Origins]
+      summary: DetachOrigin
+      description: Requests that the remaining objects be copied, after which the bucket no longer uses its origin.
+      x-iam-action: [admin:SetBucketOrigin]
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                accept_skipped: {type: boolean, description: Ignore writes to the origin since the take-over.}
+      responses:
+        '202':
+          description: Requested.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketOrigin'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/origin/discard:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: DiscardOrigin
+      tags: [Origins]
+      summary: DiscardOrigin
+      description: Requests the deletion of a bucket that has not been taken over.
+      x-iam-action: [admin:SetBucketOrigin]
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                accept_deletions: {type: boolean, description: Also delete the objects that have been copied.}
+      responses:
+        '202':
+          description: Requested.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketOrigin'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
   /admin/state:
     get:
       operationId: GetState
@@ -1154,6 +1331,7 @@ components:
         workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}
         parts: {type: object, additionalProperties: {$ref: '#/components/schemas/Part'}}
         background: {type: [object, 'null'], description: "The state of each background task (sweep, lifecycle). Null if metrics are disabled.", additionalProperties: {$ref: '#/components/schemas/Task'}}
+        failing_origins: {type: [integer, 'null'], minimum: 0, description: 'Attached buckets with a scan error, a copy error or unreadable objects.'}
         integrity:
           type: [object, 'null']
           description: What verified reads and scrubs have found. Null if the metadata cannot be read.
@@ -1886,6 +2064,63 @@ components:
         replicated_bytes: {type: integer, minimum: 0}
         failed: {type: integer, minimum: 0}
         failed_bytes: {type: integer, minimum: 0}
+    OriginPage:
+      type: object
+      additionalProperties: false
+      required: [origins, next, configured]
+      properties:
+        origins: {type: array, items: {$ref: '#/components/schemas/BucketOrigin'}}
+        next: {type: [string, 'null']}
+        configured:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [name, backend, location]
+            properties:
+              name: {type: string}
+              backend: {enum: [directory, aws, gcp, azure]}
+              location: {type: string}
+    BucketOrigin:
+      type: object
+      additionalProperties: false
+      required: [bucket, origin, location, state, copy, scan_every_s, suspended, pending, refusal, activity, done, total, last_scan,
+        objects, added, changed, removed, skipped, skipped_examples, uncopied, uncopied_bytes, unreadable, scan_error, copy_error]
+      properties:
+        bucket: {type: string}
+        origin: {type: string}
+        location: {type: string, description: Where the indexed objects are.}
+        state: {enum: [indexing, following, taken-over, detached]}
+        copy: {enum: [never, on-read, all]}
+        scan_every_s: {type: [integer, 'null'], minimum: 0, description: 'Null means automatic, and 0 only on request.'}
+        suspended: {type: boolean, description: True from a restore or an import until the next request.}
+        pending: {enum: [scan, take-over, detach, discard, null], description: The request that has not ended yet.}
+        refusal: {type: [string, 'null'], description: Why the last request failed.}
+        activity: {type: [string, 'null'], examples: [listing, copying]}
+        done: {type: integer, minimum: 0, description: Objects that the activity has handled.}
+        total: {type: integer, minimum: 0, description: 0 if it is unknown.}
+        last_scan: {type: [string, 'null'], format: date-time, description: The end of the last successful scan. The next six fields are its results.}
+        objects: {type: [integer, 'null'], minimum: 0}
+        added: {type: integer, minimum: 0}
+        changed: {type: integer, minimum: 0}
+        removed: {type: integer, minimum: 0}
+        skipped: {type: integer, minimum: 0}
+        skipped_examples: {$ref: '#/components/schemas/OriginProblems'}
+        uncopied: {type: [integer, 'null'], minimum: 0, description: Objects whose bytes only the origin had at the last count.}
+        uncopied_bytes: {type: [integer, 'null'], minimum: 0}
+        unreadable: {$ref: '#/components/schemas/OriginProblems', description: Uncopied objects that the origin does not deliver.}
+        scan_error: {type: [string, 'null'], description: Why scans fail or do not run.}
+        copy_error: {type: [string, 'null']}
+    OriginProblems:
+      type: array
+      maxItems: 10
+      items:
+        type: object
+        additionalProperties: false
+        required: [key, reason]
+        properties:
+          key: {type: string}
+          reason: {type: string}
     Quota:
       type: object
       additionalProperties: false

@@ -25,6 +25,7 @@ from bleepstore.admin import (
     events,
     groups,
     monitoring,
+    origins,
     policies,
     replication,
     reports,
@@ -44,7 +45,7 @@ from bleepstore.s3.routing.service_paths import ADMIN_METHODS, path_of
 
 BLUEPRINTS: Final = (
     monitoring.bp, cluster.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp, replication.bp, events.bp, reports.bp,
-    access.bp, audit.bp, declared.bp,
+    access.bp, audit.bp, declared.bp, origins.bp,
 )  # fmt: skip
 _FALLBACK: Final = "nothing_here"
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping
+from enum import StrEnum
 from typing import Any, TypeVar
 
 from bleepstore.config.kinds import nearest
@@ -13,6 +14,7 @@ from bleepstore.domain.names import shown
 from bleepstore.util.text_files import decoded
 
 T = TypeVar("T")
+E = TypeVar("E", bound=StrEnum)
 
 
 class Fields:
@@ -55,6 +57,13 @@ class Fields:
 
     def flag(self, name: str) -> bool | None:
         return self._of(name, bool, "true or false")
+
+    def choice(self, name: str, default: E) -> E:
+        """Return a member of the enumeration that `default` belongs to. Raises: ValidationError."""
+        text, kind = self.text(name), type(default)
+        if text is not None and text not in list(kind):
+            raise ValidationError(f"{name} has to be one of {', '.join(kind)}.")
+        return default if text is None else kind(text)
 
     def number(self, name: str) -> int | None:
         """Return a non-negative integer, or None if the field is absent. Raises: ValidationError."""

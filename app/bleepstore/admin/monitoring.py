@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import flask
 
 from bleepstore import runtime
+from bleepstore.admin import origins
 from bleepstore.admin.call import allowed, call, date
 from bleepstore.admin.errors import NotFound
 from bleepstore.config.display import shown
@@ -38,7 +39,7 @@ _LARGEST_MAX = 10_000
 @allowed("admin:ServerInfo")
 def get_status() -> dict[str, Any]:
     parts, config = _parts(), call().server.config
-    began_s = server_start_s()
+    began_s, has_metadata = server_start_s(), parts["metadata"]["status"] == "ok"
     return {
         "status": "ok" if all(each["status"] == "ok" for each in parts.values()) else "error",
         "version": __version__,
@@ -48,7 +49,8 @@ def get_status() -> dict[str, Any]:
         "workers": _workers(),
         "parts": parts,
         "background": _background(),
-        "integrity": _integrity() if parts["metadata"]["status"] == "ok" else None,
+        "integrity": _integrity() if has_metadata else None,
+        "failing_origins": sum(each.is_failing for each in origins.attached()) if has_metadata else None,
     }
 
 

@@ -36,12 +36,12 @@ Query = Mapping[str, str | None]  # parameters that are None or empty are not se
 class AdminError(Exception):
     """The server rejected a request or could not be reached. The message is meant for the command-line user.
 
-    `status` is the HTTP status of the response, or 0 if there was no response.
+    `status` is the HTTP status of the response, or 0 if there was no response. `code` is the API's error code.
     """
 
-    def __init__(self, text: str, status: int = 0) -> None:
+    def __init__(self, text: str, status: int = 0, code: str = "") -> None:
         super().__init__(text)
-        self.status = status
+        self.status, self.code = status, code
 
 
 class AdminClient:
@@ -103,7 +103,7 @@ class AdminClient:
             cause = why_refused(error) or f"{str(error) or type(error).__name__}{self._hint}"
             raise AdminError(f"no response from {self._url}: {cause}") from None
         if response.status >= 300:
-            raise AdminError(self._reason(response.status, text), response.status)
+            raise self._error(response.status, text)
         return text
 
     def all(self, name: str, **query: str | None) -> Iterator[dict[str, Any]]:
@@ -130,18 +130,19 @@ class AdminClient:
         )
         return dict(signed.headers)
 
-    def _reason(self, status: int, text: str) -> str:
+    def _error(self, status: int, text: str) -> AdminError:
         try:
             error: Mapping[str, str] = json.loads(text)
             reason = f"{error['message']} ({error['code']}, request {error['request_id']})"
         except (ValueError, KeyError, TypeError):
-            return (
+            return AdminError(
                 f"{self._url} responded with {status}, but does not look like the administration API; is this "
-                "its address?"
+                "its address?",
+                status,
             )
         if status in (401, 403) and not self._auth.admin_token and self._auth.secret_key == DEFAULT_SECRET_KEY:
             reason += f". The request was signed with the default keys. {_CONFIG_HINT}, or set the server's variables"
-        return reason
+        return AdminError(reason, status, error["code"])
 
 
 def _automatic_address(config: Config) -> str:

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final
 
 from bleepstore.cli import tables
-from bleepstore.cli.admin import identities, reports
+from bleepstore.cli.admin import identities, origins, reports
 from bleepstore.cli.admin.apply import add_apply
 from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient, AdminError
 from bleepstore.cli.admin.common import (
@@ -51,6 +51,7 @@ def add_commands(commands: Commands) -> None:
     identities.add_groups(group("groups", "Manage groups. A group's policies apply to all of its members."))
     identities.add_policies(group("policies", "Manage policies, which define what users may do."))
     _add_buckets(group("buckets", "Inspect the buckets of all owners, and set their quotas."))
+    origins.add_origins(group("origin", "Serve existing directories and buckets, and take them over."))
     add_events(group)
     reports.add_reports(group("reports", "Inspect and run the inventories and analytics exports of buckets."))
     add_replication(group("replication", "Manage remote targets, and follow the replication of buckets."))
@@ -114,6 +115,8 @@ def _status(client: AdminClient, options: Options) -> None:
         advice = " (`bleepstore scrub` and the log event object.damaged name them)" if integrity["damaged"] else ""
         general["scrub"] = f"{integrity['last_scrub'] or 'never'}{running}"
         general["damaged"] = f"{integrity['damaged']}{advice}"
+    if failing := found.get("failing_origins"):
+        general["origins"] = f"{failing} failing (`bleepstore admin origin list` names them)"
     sys.stdout.write(tables.record(general) + "\n")
     parts = [{"part": name, **part} for name, part in found["parts"].items()]
     sys.stdout.write(tables.table(parts, ("part", "status", "engine", "place", "detail")))

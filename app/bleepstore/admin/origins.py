@@ -1,0 +1,127 @@
+"""Admin API views for origins. A request can only choose among the configured ones, never name a path or endpoint."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
+
+import flask
+
+from bleepstore.admin.call import PAGED, Paging, allowed, call, date
+from bleepstore.config.locations import origin_location
+from bleepstore.core import lookup
+from bleepstore.core.buckets.crud import BucketSpec
+from bleepstore.domain.config.names import ORIGIN
+from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from bleepstore.domain.config import origins as attachments
+    from bleepstore.origins import commands, report, status
+else:
+    attachments = LazyModule("bleepstore.domain.config.origins")
+    commands = LazyModule("bleepstore.origins.commands")
+    report = LazyModule("bleepstore.origins.report")
+    status = LazyModule("bleepstore.origins.status")
+
+bp = flask.Blueprint("origins", __name__)
+
+GET: Final = "admin:GetBucketOrigin"
+SET: Final = "admin:SetBucketOrigin"
+
+Accepted = tuple[dict[str, Any], int]
+
+
+@bp.get("/origins")
+@allowed(GET, SET)
+def list_origins() -> dict[str, Any]:
+    paging = Paging.of(call().query(*PAGED))
+    configured = [
+        {"name": each.name, "backend": each.backend, "location": origin_location(each)}
+        for each in call().server.config.storage.origins
+    ]
+    return paging.page("origins", attached(paging.after), _described, "bucket") | {"configured": configured}
+
+
+@bp.get("/buckets/<bucket>/origin")
+@allowed(GET, SET)
+def get_bucket_origin(bucket: str) -> dict[str, Any]:
+    return _described(report.of_bucket(call().store, lookup.bucket(call().store, bucket)))
+
+
+@bp.put("/buckets/<bucket>/origin")
+@allowed(SET)
+def attach_origin(bucket: str) -> dict[str, Any]:
+    store, fields = call().store, call().fields("origin", "copy", "scan_every_s")
+    origin = fields.need("origin")
+    known = attachments.Attachment(origin, "")
+    with suppress(NoSuchBucket):
+        known = attachments.attachment_of(lookup.bucket(store, bucket)) or known
+    copy = fields.choice("copy", known.copy)
+    scan_every_s = fields.number("scan_every_s") if fields.has("scan_every_s") else known.scan_every_s
+    found = commands.attach(store, BucketSpec(bucket, call().principal.id), origin, copy, scan_every_s)
+    _log(bucket, f"origin={origin}", f"copy={copy}")
+    return _described(report.of_bucket(store, found))
+
+
+@bp.post("/buckets/<bucket>/origin/scan")
+@allowed(SET)
+def scan_origin(bucket: str) -> Accepted:
+    return _submit(bucket, status.Action.SCAN, "scan", "accept_deletions", "accept_location")
+
+
+@bp.post("/buckets/<bucket>/origin/take-over")
+@allowed(SET)
+def take_over_origin(bucket: str) -> Accepted:
+    return _submit(bucket, status.Action.TAKE_OVER, "scan", "accept_deletions", "accept_location", "accept_skipped")
+
+
+@bp.post("/buckets/<bucket>/origin/detach")
+@allowed(SET)
+def detach_origin(bucket: str) -> Accepted:
+    return _submit(bucket, status.Action.DETACH, "accept_skipped")
+
+
+@bp.post("/buckets/<bucket>/origin/discard")
+@allowed(SET)
+def discard_origin(bucket: str) -> Accepted:
+    return _submit(bucket, status.Action.DISCARD, "accept_deletions")
+
+
+def attached(after: str = "") -> Iterable[report.Report]:
+    """Describe the attached buckets. If there are none, the code of origins is not imported."""
+    store = call().store
+    return report.of_store(store, after) if store.metadata.configured(ORIGIN, after, 1) else ()
+
+
+def _submit(name: str, action: status.Action, *known: str) -> Accepted:
+    store, fields = call().store, call().fields(*known)
+    accepted = [each for each in known if each != "scan" and fields.flag(each)]
+    request = status.Request(
+        action,
+        fields.choice("scan", status.Depth.FULL if action is status.Action.TAKE_OVER else status.Depth.QUICK),
+        accepts_deletions="accept_deletions" in accepted,
+        accepts_location="accept_location" in accepted,
+        accepts_skipped="accept_skipped" in accepted,
+    )
+    bucket = lookup.bucket(store, name)
+    found = report.of_bucket(store, bucket)._replace(pending=action, refusal=None)
+    commands.submit(store, bucket, request)
+    _log(name, *([f"scan={request.depth}"] if "scan" in known else []), *accepted)
+    with suppress(NoSuchBucket):  # a discard may have ended already
+        found = report.of_bucket(store, bucket)
+    return _described(found), 202
+
+
+def _log(bucket: str, *options: str) -> None:
+    """Record the options, which the request's own line in the audit log lacks."""
+    operation = call().outcome.operation.removeprefix("Admin")
+    call().identities.log(call().by, operation, " ".join([f"bucket/{bucket}", *options]))
+
+
+def _described(found: report.Report) -> dict[str, Any]:
+    fields = {name.removesuffix("_ms"): value for name, value in found._asdict().items()}
+    problems = {name: [each._asdict() for each in fields[name]] for name in ("skipped_examples", "unreadable")}
+    return fields | problems | {"last_scan": date(found.last_scan_ms)}

@@ -1,0 +1,171 @@
+"""`bleepstore admin origin …`: attaches origins, and takes their buckets through to the detach (docs/origins.md)."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from functools import partial
+from typing import Final
+
+from bleepstore.cli import tables
+from bleepstore.cli.admin.client import AdminClient, AdminError
+from bleepstore.cli.admin.common import Action, Add, Options, named, prints_json
+from bleepstore.cli.admin.origin_waiting import Report, activity_of, goes_on, wait
+from bleepstore.cli.terminal import printable
+from bleepstore.util.sizes import binary_size
+
+_COMMAND: Final = "bleepstore admin origin"
+_COLUMNS: Final = ("bucket", "origin", "state", "copy", "objects", "uncopied_bytes", "last_scan", "problems")
+_FIELDS: Final = ("origin", "copy", "scan_every_s", "scan", "accept_deletions", "accept_location", "accept_skipped")
+_PROBLEMS: Final = ("scan_error", "copy_error", "unreadable", "skipped")
+_GOALS: Final = {
+    "scan": ("following", "taken-over", "detached"),
+    "take-over": ("taken-over", "detached"),
+    "detach": ("detached",),
+    "discard": (),
+}
+_NEXT_STEPS: Final = {
+    "following": f"The bucket is read-only. To write, stop the origin's writers, and run: {_COMMAND} take-over {{}}",
+    "taken-over": f"The bucket is writable. Keep the origin unchanged until you have run: {_COMMAND} detach {{}}",
+    "detached": "The bucket no longer needs its origin.",
+}
+
+
+def add_origins(add: Add) -> None:
+    def waiting(name: str, action: Action, text: str, more: str = "", **accepts: str) -> argparse.ArgumentParser:
+        parser = named(add(name, action, text, f"BUCKET{more}"), "BUCKET")
+        parser.add_argument("--no-wait", action="store_false", dest="waits", help="return once the work is requested")
+        for what, meaning in accepts.items():
+            parser.add_argument(f"--accept-{what}", action="store_true", help=meaning)
+        return parser
+
+    parser = waiting("attach", _attach, "Create a bucket that serves an origin, or change its options.", " ORIGIN")
+    parser.add_argument("origin", metavar="ORIGIN", help="a name from storage.origins")
+    parser.add_argument("--copy", choices=("never", "on-read", "all"), help="when to copy objects; at first: never")
+    parser.add_argument(
+        "--scan-every",
+        type=_seconds,
+        default=argparse.SUPPRESS,
+        dest="scan_every_s",
+        metavar="SECONDS",
+        help="the pause between scans, 0 for only on request, or auto; at first: auto",
+    )
+    add("list", _list, "List the attached buckets and the configured origins.")
+    named(add("status", _status, "Show a bucket's state, its last scan and any problems.", "BUCKET"), "BUCKET")
+    of_scans = {
+        "deletions": "go on even if most of the origin's objects are missing",
+        "location": "go on even if the origin's configured location has changed",
+    }
+    parser = waiting("scan", partial(_act, "scan"), "Scan a bucket's origin now.", **of_scans)
+    parser.add_argument("--full", action="store_const", const="full", dest="scan", help="also compare headers and tags")
+    text, skipped = "Scan for the last time, and make a bucket writable.", "go on without the skipped objects"
+    parser = waiting("take-over", partial(_act, "take-over"), text, **of_scans, skipped=skipped)
+    parser.add_argument("--scan", choices=("full", "quick", "none"), help="the kind of the last scan; default: full")
+    text = "Copy the remaining objects, and stop using the origin."
+    waiting("detach", partial(_act, "detach"), text, skipped="ignore writes to the origin since the take-over")
+    text = "Delete a bucket that has not been taken over. The origin stays as it is."
+    waiting("discard", _discard, text, deletions="also delete the objects that have been copied")
+
+
+def _seconds(text: str) -> int | None:
+    if text != "auto" and not (text.isascii() and text.isdigit()):
+        raise argparse.ArgumentTypeError(f"expected a whole number of seconds or auto, not {text}")
+    return None if text == "auto" else int(text)
+
+
+def _list(client: AdminClient, options: Options) -> None:
+    attached = list(client.all("origins"))
+    configured = client.request("GET", "origins", query={"limit": "1"})["configured"]
+    if not prints_json({"origins": attached, "configured": configured}, options):
+        rows = [each | {"problems": [name.replace("_", " ") for name in _PROBLEMS if each[name]]} for each in attached]
+        print(tables.table(rows, _COLUMNS))
+        rows = [each | {"origin": each["name"]} for each in configured]
+        sys.stdout.write(tables.table(rows, ("origin", "backend", "location")))
+
+
+def _status(client: AdminClient, options: Options) -> None:
+    _print(client.request("GET", "buckets", options.name, "origin"), options)
+
+
+def _attach(client: AdminClient, options: Options) -> None:
+    report = client.request("PUT", "buckets", options.name, "origin", body=_body(options))
+    if _has_failed_to_index(report):  # the cause may have been removed since
+        report = client.request("POST", "buckets", options.name, "origin", "scan")
+    if options.waits and report["state"] == "indexing":
+        report = wait(client, report, lambda now: _has_failed_to_index(now) or _is_indexed(now))
+        if report["state"] == "indexing":
+            prints_json(report, options)
+            raise AdminError(
+                f"the first scan failed: {printable(report['scan_error'])}\n"
+                f"The server keeps trying. To give up, run: {_COMMAND} discard {options.name}"
+            )
+    _conclude(report, options)
+
+
+def _has_failed_to_index(report: Report) -> bool:
+    return bool(report["state"] == "indexing" and report["scan_error"] and not report["pending"])
+
+
+def _is_indexed(report: Report) -> bool:
+    return bool(report["state"] != "indexing" and report["pending"] != "scan")
+
+
+def _act(action: str, client: AdminClient, options: Options) -> None:
+    report = client.request("POST", "buckets", options.name, "origin", action, body=_body(options))
+    if options.waits:
+        report = wait(client, report, lambda now: not now["pending"])
+    if not report["pending"] and (report["refusal"] or report["state"] not in _GOALS[action]):
+        prints_json(report, options)
+        reason = report["refusal"] or f"another request has replaced it, and the bucket is {report['state']}"
+        raise AdminError(f"the {action} failed: {printable(reason)}")
+    _conclude(report, options)
+
+
+def _discard(client: AdminClient, options: Options) -> None:
+    try:
+        _act("discard", client, options)
+    except AdminError as error:
+        if error.code != "NoSuchBucket":
+            raise
+        if not prints_json({"bucket": options.name, "state": "discarded"}, options):
+            print(f"The bucket {printable(options.name)} is gone.")
+
+
+def _body(options: Options) -> dict[str, object]:
+    return {name: getattr(options, name) for name in _FIELDS if name in options}
+
+
+def _conclude(report: Report, options: Options) -> None:
+    """Print the result of a command, any warnings, and the next step."""
+    _print(report, options)
+    is_running = report["pending"] or report["state"] == "indexing"
+    if report["skipped"] and not is_running:
+        warning = f"the bucket lacks {report['skipped']:,} of the origin's objects. The server's log names them all."
+        print(f"warning: {warning}", file=sys.stderr)
+    elif report["objects"] == 0 and report["state"] == "following" and not is_running:
+        print("warning: the origin is empty. Is its location right, and is it mounted?", file=sys.stderr)
+    if not options.as_json:
+        print("\n" + (goes_on(options.name) if is_running else _NEXT_STEPS[report["state"]].format(options.name)))
+
+
+def _print(report: Report, options: Options) -> None:
+    if prints_json(report, options):
+        return
+    shown = {name: report[name] for name in ("bucket", "origin", "location", "state", "copy")}
+    if report["state"] in ("indexing", "following"):
+        every_s = report["scan_every_s"]
+        shown["scans"] = {None: "automatic", 0: "only on request"}.get(every_s, f"every {every_s} s")
+    shown |= {"pending": report["pending"], "activity": activity_of(report)}
+    if report["last_scan"]:
+        counts = ", ".join(f"{report[name]:,} {name}" for name in ("added", "changed", "removed", "skipped"))
+        shown |= {"last_scan": f"{report['last_scan']} ({counts})", "objects": f"{report['objects']:,}"}
+    if report["uncopied"] is not None:
+        shown["uncopied"] = f"{report['uncopied']:,} ({binary_size(report['uncopied_bytes'])})"
+    shown |= {name: report[name] for name in ("scan_error", "copy_error")}
+    if report["refusal"] != report["scan_error"]:
+        shown["last_refusal"] = report["refusal"]
+    sys.stdout.write(tables.record(shown))
+    for title, problems in (("skipped", report["skipped_examples"]), ("unreadable", report["unreadable"])):
+        if problems:
+            rows = [each | {title: printable(each["key"])} for each in problems]
+            sys.stdout.write("\n" + tables.table(rows, (title, "reason")))

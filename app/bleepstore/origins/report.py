@@ -1,0 +1,111 @@
+"""Describes an attached bucket for the admin API, the console and the metrics."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import NamedTuple
+
+from bleepstore.core.store import Store
+from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.origins import Attachment, Copy, State
+from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
+from bleepstore.domain.types import Bucket
+from bleepstore.metadata.base import attempts_at
+from bleepstore.origins import status
+from bleepstore.origins.access import origins_of
+from bleepstore.origins.commands import require_attachment
+from bleepstore.origins.status import Action, Problem, ScanResult, Status
+
+
+class Report(NamedTuple):
+    """The schema BucketOrigin in schemas/admin-api.openapi.yaml explains the fields."""
+
+    bucket: str
+    origin: str
+    location: str
+    state: State
+    copy: Copy
+    scan_every_s: int | None
+    suspended: bool
+    pending: Action | None
+    refusal: str | None
+    activity: str | None
+    done: int
+    total: int
+    last_scan_ms: int | None
+    objects: int | None
+    added: int
+    changed: int
+    removed: int
+    skipped: int
+    skipped_examples: tuple[Problem, ...]
+    uncopied: int | None
+    uncopied_bytes: int | None
+    unreadable: tuple[Problem, ...]
+    scan_error: str | None
+    copy_error: str | None
+
+    @property
+    def is_failing(self) -> bool:
+        return bool(self.scan_error or self.copy_error or self.unreadable)
+
+
+def of_store(store: Store, after: str = "") -> Iterator[Report]:
+    """Describe the buckets that are not detached, ordered by name."""
+    for bucket, _ in status.attached_buckets(store, after):
+        with suppress(NoSuchBucket, InvalidBucketState):  # it has just been discarded
+            yield of_bucket(store, bucket)
+
+
+def of_bucket(store: Store, bucket: Bucket) -> Report:
+    """Raises: InvalidBucketState if the bucket has no origin, and NoSuchBucket."""
+    # The bucket and its status must be of one moment, or a take-over could seem to have ended without effect.
+    for _ in attempts_at("the bucket's origin"):
+        attachment, found = require_attachment(bucket), status.read(store, bucket)
+        before, bucket = bucket, store.metadata.bucket(bucket.name)
+        if (bucket.id, bucket.generation) == (before.id, before.generation):
+            break
+    state = attachment.state
+    if state is State.DETACHED:
+        found = Status(round=1, scan=found.scan, uncopied=0)  # no problem matters any more
+    elif state is State.TAKEN_OVER and READ_ONLY in bucket.documents:
+        state = State.FOLLOWING
+    scan = found.scan or ScanResult()
+    return Report(
+        bucket=bucket.name,
+        origin=attachment.origin,
+        location=attachment.location,
+        state=state,
+        copy=attachment.copy,
+        scan_every_s=attachment.scan_every_s,
+        suspended=found.is_suspended(attachment),
+        pending=found.request.action if found.request else None,
+        refusal=found.refusal or None,
+        activity=found.activity or None,
+        done=found.done if found.activity else 0,
+        total=found.total if found.activity else 0,
+        last_scan_ms=scan.finished_ms or None,
+        objects=scan.objects if found.scan else None,
+        added=scan.added,
+        changed=scan.changed,
+        removed=scan.removed,
+        skipped=scan.skipped,
+        skipped_examples=scan.skipped_examples,
+        uncopied=found.uncopied,
+        uncopied_bytes=None if found.uncopied is None else found.uncopied_bytes,
+        unreadable=found.unreadable,
+        scan_error=_scan_error(store, bucket.name, attachment, found),
+        copy_error=found.copy_error or None,
+    )
+
+
+def _scan_error(store: Store, name: str, attachment: Attachment, found: Status) -> str | None:
+    if attachment.state is not State.DETACHED and attachment.origin not in origins_of(store).configured:
+        return f"The origin {attachment.origin} is not configured on this server. Add it to storage.origins."
+    if found.is_suspended(attachment):
+        return (
+            "Scans and copying are suspended, because the metadata was restored or imported. Rescue the copies that "
+            f"you need, and then run `bleepstore admin origin scan {name}`."
+        )
+    return found.scan_error or None
