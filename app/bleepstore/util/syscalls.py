@@ -43,6 +43,9 @@ _HUNG_UP: Final[int] = getattr(select, "POLLRDHUP", select.POLLHUP)  # macOS rep
 _OPENAT2: Final = 437  # the system call number on every architecture except alpha
 _AT_FDCWD: Final = -100
 _RESOLVE_CACHED: Final = 0x20
+_RESOLVE_BELOW: Final = 0x01 | 0x04 | 0x08  # RESOLVE_NO_XDEV, RESOLVE_NO_SYMLINKS and RESOLVE_BENEATH
+_STATX_FLAGS: Final = 0x1000 | 0x4000  # AT_EMPTY_PATH and AT_STATX_DONT_SYNC
+_STATX_INO: Final = 0x100
 _FALLOC_FL_KEEP_SIZE: Final = 1
 _MFD_CLOEXEC: Final = 1
 
@@ -107,6 +110,16 @@ def open_cached(path: str) -> int | None:
     """
     call = _cached_opener()
     return None if call is None else call(os.fsencode(path))
+
+
+def open_cached_below(root: bytes, identity: tuple[int, int], path: bytes) -> int | None:
+    """Like `open_cached`, for a relative path without NUL that stays below `root` and passes no link or mount point.
+
+    A network file system can block even on a cached path. So `root` must still have the device and inode `identity`,
+    which the caller knows to be local.
+    """
+    call = _cached_opener_below()
+    return None if call is None else call(root, identity, path)
 
 
 def read_cached(fd: int, buffers: Sequence[bytearray | memoryview], offset: int) -> int:
@@ -272,6 +285,32 @@ def _cached_opener() -> Callable[[bytes], int | None] | None:
     if tried is not None:
         os.close(tried)
     return None if ctypes.get_errno() in {*UNSUPPORTED, errno.EPERM} else open_at_once  # EPERM comes from a sandbox
+
+
+@cache
+def _cached_opener_below() -> Callable[[bytes, tuple[int, int], bytes], int | None] | None:
+    if _cached_opener() is None or _libc("statx") is None:
+        return None
+    import ctypes
+    import struct
+
+    libc, long, how = ctypes.PyDLL(None), ctypes.c_long, ctypes.c_uint64 * 3
+    syscall, statx, close = libc.syscall, libc.statx, libc.close
+    as_root = how(os.O_PATH | os.O_CLOEXEC, 0, _RESOLVE_CACHED)
+    as_file = how(os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY, 0, _RESOLVE_CACHED | _RESOLVE_BELOW)
+    number, size = long(_OPENAT2), ctypes.c_size_t(ctypes.sizeof(how))
+    new_status, fields = ctypes.c_char * 256, struct.Struct("32xQ96xII").unpack_from  # struct statx
+
+    def open_at_once(root: bytes, identity: tuple[int, int], path: bytes) -> int | None:
+        if (root_fd := syscall(number, _AT_FDCWD, root, as_root, size)) < 0:
+            return None
+        statx(root_fd, b"", _STATX_FLAGS, _STATX_INO, status := new_status())  # a failure leaves zeros
+        inode, major, minor = fields(status)
+        fd: int = syscall(number, root_fd, path, as_file, size) if (os.makedev(major, minor), inode) == identity else -1
+        close(root_fd)
+        return fd if fd >= 0 else None
+
+    return open_at_once
 
 
 def _sysctl_text(name: bytes) -> str | None:

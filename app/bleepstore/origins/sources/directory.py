@@ -1,0 +1,138 @@
+"""An origin that is a directory. It has its own threads, so a hung mount blocks nothing else."""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+from collections.abc import Callable, Generator, Sequence
+from functools import partial
+from itertools import islice
+from operator import attrgetter
+from typing import Final, TypeVar
+
+from bleepstore import runtime
+from bleepstore.config import Config
+from bleepstore.config.backend_checks import config_of
+from bleepstore.config.origins import Origin
+from bleepstore.config.paths import STORAGE_PATHS
+from bleepstore.core.objects.blobs import OpenBody
+from bleepstore.domain.errors import SlowDown
+from bleepstore.domain.types import Attributes
+from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.directory_reader import AT_ONCE_BYTES, FileReader
+from bleepstore.origins.sources.directory_root import ABSENT, Root
+from bleepstore.origins.sources.directory_types import attributes_for
+from bleepstore.origins.sources.directory_walk import FORBIDDEN, entry_of, walk
+from bleepstore.runtime.back_off import retry
+from bleepstore.storage.base import CHUNK_MAX_BYTES
+
+T = TypeVar("T")
+
+READ_THREADS: Final = 16
+PAGE_ENTRIES: Final = 2_000
+PAUSES_S: Final = (0.05, 0.25, 1.0)
+
+_PASSING: Final = frozenset({errno.ESTALE, errno.EAGAIN})  # EAGAIN: a file server such as Samba is giving up a lease
+_AS_FILE: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_NOCTTY  # it may have just become a link or a FIFO
+
+
+class DirectorySource(Source):
+    def __init__(self, origin: Origin, config: Config, store_id: str) -> None:
+        self._root = Root(origin.path, _own_paths(config))
+        self._readers = runtime.Threads(READ_THREADS, runtime.QUEUE_WAIT_MAX_S)
+        self._lister = runtime.Threads(1)  # so that a walk is never closed during one of its steps
+
+    def pages(self) -> Generator[Sequence[Entry], None, None]:
+        steps = walk(self._root)
+        try:
+            while page := self._lister.offload(lambda: list(islice(steps, PAGE_ENTRIES))):
+                yield list(filter(None, page))
+        except OSError as error:
+            raise OriginUnavailable(f"the directory {self._root.path} cannot be listed: {error.strerror}") from None
+        finally:
+            self._lister.offload(steps.close)
+
+    def describe(self, key: str) -> Description | None:
+        entry = self._in_thread(key, self._entry)
+        return None if entry is None else Description(entry, attributes_for(key))
+
+    def attributes_of(self, key: str) -> Attributes:
+        return attributes_for(key)
+
+    def read(self, key: str, token: str, start: int, length: int) -> OpenBody:
+        def open_body(key: str) -> bytes | FileReader:
+            reader = FileReader(self._open(key), token, start, length, is_local=False)
+            return b"".join(reader) if length <= CHUNK_MAX_BYTES else reader
+
+        body = self._open_at_once(key, token, start, length) or self._in_thread(key, open_body)
+        if body is None:
+            raise ObjectChanged
+        if isinstance(body, bytes):
+            return OpenBody(body, self._readers)
+        return OpenBody(body, self._readers, next_at_once=body.next_at_once)
+
+    def read_at_once(self, key: str, token: str, length: int) -> bytes | None:
+        body = self._open_at_once(key, token, 0, length) if length <= AT_ONCE_BYTES else None
+        return body if isinstance(body, bytes) else None
+
+    def _open_at_once(self, key: str, token: str, start: int, length: int) -> bytes | FileReader | None:
+        if (fd := self._root.open_at_once(key)) is None:
+            return None
+        try:
+            reader = FileReader(fd, token, start, length, is_local=True)
+            if length > AT_ONCE_BYTES:
+                return reader
+            body = reader.next_at_once()
+            reader.close()
+        except (ObjectChanged, OSError):
+            return None  # the blocking read finds the cause
+        return body
+
+    def _in_thread(self, key: str, function: Callable[[str], T]) -> T | None:
+        """Return the function's result, or None if there is no such file. Raises: Unreadable, OriginUnavailable."""
+        call = partial(self._readers.offload, function, key)
+        try:
+            return retry(call, OSError, PAUSES_S, only_if=lambda error: error.errno in _PASSING)
+        except SlowDown:
+            raise OriginUnavailable(f"the directory {self._root.path} does not respond in time") from None
+        except PermissionError:
+            raise Unreadable(FORBIDDEN) from None
+        except OSError as error:
+            if error.errno in ABSENT:
+                return None
+            raise OriginUnavailable(f"{key!r} in {self._root.path} cannot be read: {error.strerror}") from None
+
+    def _entry(self, key: str) -> Entry:
+        fd = self._open(key)  # proves the permission, and makes NFS refresh the attributes
+        try:
+            return _regular(key, os.fstat(fd))
+        finally:
+            os.close(fd)
+
+    def _open(self, key: str) -> int:
+        with self._root.parent_of(key) as (folder_fd, name):
+            status = os.lstat(name, dir_fd=folder_fd)
+            _regular(key, status)
+            self._root.require_foreign(status)
+            return os.open(name, _AS_FILE, dir_fd=folder_fd)
+
+
+def _regular(key: str, status: os.stat_result) -> Entry:
+    if stat.S_ISDIR(status.st_mode):
+        raise FileNotFoundError(errno.ENOENT, "a directory is not an object")
+    entry = entry_of(key, status)
+    if entry.obstacle:
+        raise Unreadable(entry.obstacle)
+    return entry
+
+
+def _own_paths(config: Config) -> list[str]:
+    paths = [config.metadata.path, config.cluster.data_dir if config.manages_rqlite else None]
+    for each in (config, *(config_of(config, backend) for backend in config.storage.backends)):
+        storage = each.storage
+        if storage.backend == "erasure":
+            paths += storage.erasure.disks
+        elif storage.backend in STORAGE_PATHS and (storage.backend != "memory" or storage.memory.persistence):
+            paths.append(attrgetter(STORAGE_PATHS[storage.backend])(each))
+    return [path for path in paths if path]

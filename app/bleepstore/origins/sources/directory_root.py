@@ -1,0 +1,140 @@
+"""Opens paths below an origin's directory, without leaving it or entering the store's own data.
+
+Each name is opened relative to its parent's descriptor, and never through a link. Swapping a part of the path at any
+moment therefore leads nowhere else. Nothing stays open between calls, so the directory can be unmounted.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from bleepstore.origins.sources.base import OriginUnavailable
+from bleepstore.util import syscalls
+from bleepstore.util.mounts import Mount, mounts
+
+# A cached file on one of these is opened without waiting for a network or another process.
+LOCAL_FILE_SYSTEMS: Final = frozenset({"bcachefs", "btrfs", "ext2", "ext3", "ext4", "f2fs", "xfs", "zfs"})
+ABSENT: Final = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG})
+
+_NOT_NAMES: Final = frozenset({b"", b".", b".."})
+
+Identity = tuple[int, int]  # device and inode
+
+
+class Root:
+    """All methods except `open_at_once` block, and raise OSError or OriginUnavailable."""
+
+    def __init__(self, path: str, own_paths: Sequence[str]) -> None:
+        self.path = path
+        self._encoded = os.fsencode(path)
+        self._own_paths = own_paths
+        self._own: dict[Identity, str] = {}
+        self._checked: Identity | None = None
+        self._local: Identity | None = None
+
+    def open(self, *, checks_again: bool = False) -> int:
+        try:
+            fd = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)
+        except OSError as error:
+            raise OriginUnavailable(f"the directory {self.path} cannot be opened: {error.strerror}") from None
+        with _closed_on_error(fd):
+            if checks_again or _identity(os.fstat(fd)) != self._checked:
+                self._check(fd)
+        return fd
+
+    def open_folder(self, parent_fd: int, name: str | bytes) -> int:
+        fd = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent_fd)
+        with _closed_on_error(fd):
+            self.require_foreign(os.fstat(fd))
+        return fd
+
+    @contextmanager
+    def parent_of(self, key: str) -> Iterator[tuple[int, bytes]]:
+        """Yield the descriptor of a key's folder, and the file's name."""
+        fd = self.open()
+        try:
+            if not (names := _names(key)):
+                raise FileNotFoundError(errno.ENOENT, "no file can have this key")
+            for name in names[:-1]:
+                fd, parent_fd = self.open_folder(fd, name), fd
+                os.close(parent_fd)
+            yield fd, names[-1]
+        finally:
+            os.close(fd)
+
+    def open_at_once(self, key: str) -> int | None:
+        """Return a descriptor, which need not be a regular file's, or None if opening might block or fails."""
+        local = self._local
+        if local is None or not (names := _names(key)):
+            return None
+        return syscalls.open_cached_below(self._encoded, local, b"/".join(names))
+
+    def require_foreign(self, status: os.stat_result) -> None:
+        if own := self._own.get(_identity(status)):
+            raise self._overlap(own)
+
+    def require_in_place(self, fd: int) -> None:
+        if not os.path.samestat(os.stat(self.path), os.fstat(fd)):
+            raise OriginUnavailable(f"the directory {self.path} was replaced or unmounted while it was being read")
+
+    def _check(self, fd: int) -> None:
+        table, root, status = mounts(), Path(os.path.realpath(self.path)), os.fstat(fd)
+        identity, above = _identity(status), _identities([root, *root.parents])
+        own: dict[Identity, str] = {}
+        for path in map(Path, map(os.path.realpath, self._own_paths)):
+            itself = _identities([path])
+            own |= dict.fromkeys(itself, str(path))
+            ours, theirs = _on_device(table, path), _on_device(table, root)
+            is_nested = ours.is_relative_to(theirs) or theirs.is_relative_to(ours)
+            if is_nested or itself & above or identity in _identities(path.parents):
+                self._checked = self._local = None
+                raise self._overlap(str(path))
+        self.require_in_place(fd)
+        is_local = _mount_of(table, root).kind in LOCAL_FILE_SYSTEMS
+        self._own, self._checked, self._local = own, identity, identity if is_local else None
+
+    def _overlap(self, own: str) -> OriginUnavailable:
+        return OriginUnavailable(f"the directory {self.path} overlaps this store's own data at {own}")
+
+
+def _names(key: str) -> list[bytes]:
+    """Return the parts of a key's path, or [] if no listing can produce the key."""
+    names = key.encode("utf-8", "surrogateescape").split(b"/")
+    return names if "\0" not in key and _NOT_NAMES.isdisjoint(names) else []
+
+
+def _identity(status: os.stat_result) -> Identity:
+    return status.st_dev, status.st_ino
+
+
+def _identities(paths: Iterable[Path]) -> set[Identity]:
+    found = set()
+    for path in paths:
+        with suppress(OSError):  # a disk of the store may be missing or broken
+            found.add(_identity(path.stat()))
+    return found
+
+
+def _mount_of(table: Sequence[Mount], path: Path) -> Mount:
+    above = [each for each in reversed(table) if path.is_relative_to(each.point)]
+    return max(above, key=lambda each: len(each.point), default=Mount("", "/", "/", ""))
+
+
+def _on_device(table: Sequence[Mount], path: Path) -> Path:
+    """Return "DEVICE/PATH". It shows the parents that a bind mount hides."""
+    mount = _mount_of(table, path)
+    return Path(mount.device + mount.source, path.relative_to(mount.point))
+
+
+@contextmanager
+def _closed_on_error(fd: int) -> Iterator[None]:
+    try:
+        yield
+    except BaseException:
+        os.close(fd)
+        raise
