@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from math import inf
 
-from bleepstore.domain.types import BlobRef, Garbage, Part, Version
+from bleepstore.domain.types import BlobRef, Checksum, Garbage, Part, Version
 
 GARBAGE_SLICE_MAX = 100  # rows that one batch of the sweep may touch
 
@@ -106,6 +106,15 @@ class MoveMethods(ABC):
         # it. The collector writes a tombstone first, and the tombstone makes the commit fail. But tombstones expire, so
         # a very late commit could leave the row referring to a deleted copy. The caller therefore chooses a deadline
         # that comes before any such tombstone could expire.
+
+    def fill_blob(
+        self, version: Version, new: BlobRef, checksum: Checksum | None, now_ms: int, *, sure_until_s: float = inf
+    ) -> bool:
+        """Do what `move_blob` does, and set the row's checksum in the same commit, unless `checksum` is None.
+
+        Only an engine that sets `checks_guards` must implement this.
+        """
+        raise NotImplementedError
 
     @abstractmethod
     def move_part(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:

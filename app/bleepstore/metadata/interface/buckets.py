@@ -46,7 +46,7 @@ class BucketMethods(ABC):
     def put_document(self, name: str, kind: str, body: str | None, op_id: str, generation: int | None = None) -> None:
         """Set one of the bucket's configuration documents, such as its tags, or delete the document if `body` is None.
 
-        Deleting a missing document is not an error.
+        Deleting a missing document is not an error. Setting a document raises the generation even if its body is the same.
 
         For a safe read-modify-write, pass the bucket's `generation` (the revision number of its configuration) as it
         was when the bucket was read. The change then applies only if the generation is still the same.

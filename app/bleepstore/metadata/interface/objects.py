@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import secrets
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, Literal, overload
+from typing import Final, Literal, TypeVar, overload
 
 from bleepstore import runtime
 from bleepstore.domain.errors import S3Error
@@ -28,12 +28,22 @@ from bleepstore.domain.types import (
 
 LOOK_UPS_MAX: Final = 32  # keys per call of `look_up_many`; their inline bytes are at most 4 MiB
 
+T = TypeVar("T")
+
 
 class ObjectMethods(ABC):
     """The object methods of `MetadataStore`.
 
     An engine sets `replicates` if it stores replication states (`Attributes.replication`) and accepts replicas. It
     also sets `checks_replica_conditions` if `publish` accepts a replica with a condition, and `NewVersion.replaces`.
+
+    An engine that sets `checks_guards` implements `fill_blob` and `NewVersion.modified_ms`. Once it has found the
+    bucket, it makes these checks before all others, in the commit:
+
+     * A publish or removal with a `Guard` raises PreconditionFailed unless the guard matches. Replicas have no guard.
+     * If the bucket has the document READ_ONLY, a publish or removal without a guard raises BucketReadOnly. So do
+       `append`, `rename`, `create_upload`, `put_annotation`, `delete_annotation`, and an `update_version` that changes
+       more than the replication state.
     """
 
     writes_at_once: int
@@ -109,6 +119,13 @@ class ObjectMethods(ABC):
         for new in versions:
             self.publish(new, None, secrets.token_hex(16))
 
+    def publish_each(self, versions: Sequence[tuple[NewVersion, str]]) -> Sequence[Published | S3Error]:
+        """Publish versions of different keys, each with its operation id. Return the outcomes as `remove_all` does.
+
+        The versions may be committed in any order. An engine should override this method if it can batch the work.
+        """
+        return _outcomes([partial(self.publish, new, None, op_id) for new, op_id in versions], self.writes_at_once)
+
     @abstractmethod
     def update_version(
         self, bucket: str, key: str, version_id: str | None, change: VersionChange, op_id: str
@@ -163,14 +180,7 @@ class ObjectMethods(ABC):
 
         An engine should override this method if it can batch the work.
         """
-
-        def outcome(removal: Removal, condition: Condition | None, op_id: str) -> Removed | S3Error:
-            try:
-                return self.remove(removal, condition, op_id)
-            except S3Error as error:
-                return error
-
-        return runtime.gather([partial(outcome, *each) for each in removals], self.writes_at_once)
+        return _outcomes([partial(self.remove, *each) for each in removals], self.writes_at_once)
 
     @overload
     def list_current(self, query: ListQuery) -> Page[Version]: ...
@@ -198,3 +208,15 @@ class ObjectMethods(ABC):
 
         Raises: NoSuchBucket.
         """
+
+
+def _outcomes(writes: Sequence[Callable[[], T]], concurrent_max: int) -> list[T | S3Error]:
+    """Run writes concurrently, and return the result or the S3 error of each."""
+
+    def outcome(write: Callable[[], T]) -> T | S3Error:
+        try:
+            return write()
+        except S3Error as error:
+            return error
+
+    return runtime.gather([partial(outcome, write) for write in writes], concurrent_max)

@@ -21,6 +21,7 @@ from bleepstore.metadata.base import after_commit, attempts_at
 from bleepstore.metadata.features.annotations import STAGED_MS, Annotations
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.feed import Feed
+from bleepstore.metadata.kv.key_rows import check_writable
 from bleepstore.metadata.kv.keyspace import BATCH_MAX, Transaction
 from bleepstore.metadata.kv.layout import ANNOTATED, ANNOTATION, PAYLOAD
 from bleepstore.metadata.kv.rows import dump, load, load_version
@@ -37,9 +38,13 @@ class KeyedAnnotations(Feed, Annotations):
     def put_annotation(self, version: Version, new: Annotation, payload: bytes, op_id: str) -> None:
         self._put_annotation(version, new, payload, op_id, staged_ms=0)
 
-    def _put_annotation(self, version: Version, new: Annotation, payload: bytes, op_id: str, staged_ms: int) -> None:
+    def _put_annotation(
+        self, version: Version, new: Annotation, payload: bytes, op_id: str, staged_ms: int, *, is_copy: bool = False
+    ) -> None:
         def attempt() -> None:
             tx, row = self._change_in(version.bucket)
+            if not (staged_ms or is_copy):  # a copy completes a write that the bucket has accepted
+                check_writable(row)
             if not staged_ms and tx.get(layout.BY_SEQUENCE + layout.number(version.sequence)) is None:
                 raise NoSuchVersion(Key=version.key, VersionId=version.version_id)
             row_key = _annotation_key(version.sequence, new.name)
@@ -93,6 +98,7 @@ class KeyedAnnotations(Feed, Annotations):
     ) -> None:
         def attempt() -> None:
             tx, row = self._change_in(version.bucket)
+            check_writable(row)
             row_key = _annotation_key(version.sequence, name)
             old, key = tx.get(row_key), tx.get(layout.BY_SEQUENCE + layout.number(version.sequence))
             if old is None or key is None:
@@ -135,7 +141,7 @@ class KeyedAnnotations(Feed, Annotations):
             for each in self.annotations(source, "", "", COUNT_MAX):
                 found = self.annotation(source, each.name)
                 if found is not None:
-                    self.put_annotation(copy, *found, new_op_id())
+                    self._put_annotation(copy, *found, new_op_id(), staged_ms=0, is_copy=True)
 
     def stage_annotations(self, version: Version, given: Iterable[tuple[Annotation, bytes]], now_ms: int) -> Version:
         staged = version._replace(sequence=self._sequence(self._read_bucket(version.bucket)))

@@ -13,7 +13,7 @@ from bleepstore.domain.errors import ConditionalRequestConflict, ObjectLocked
 from bleepstore.domain.renames import inherited_lock
 from bleepstore.domain.types import NULL_VERSION, Content, NewVersion, Published, UploadState, Version, Versioning
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.key_rows import History, check_condition
+from bleepstore.metadata.kv.key_rows import History, check_condition, check_writable
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.rename import Renames
 from bleepstore.metadata.kv.rows import UploadRow, dump_part, dump_upload, load_upload
@@ -31,6 +31,7 @@ class Appends(Renames):
 
     def _append_part(self, append: Append, op_id: str) -> Published:
         tx, row = self._change_in(append.bucket)
+        check_writable(row)
         history = History(tx, row, append.key)
         is_enabled = row.bucket.versioning is Versioning.ENABLED
         replaced = history.same(append.version_id) if is_enabled else history.named(NULL_VERSION)

@@ -6,9 +6,10 @@ module uses the types c, m, v, i, q and d, which layout.py describes.
 
 from __future__ import annotations
 
-from bleepstore.domain.errors import NoSuchKey, NoSuchVersion, PreconditionFailed
+from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.errors import BucketReadOnly, NoSuchKey, NoSuchVersion, PreconditionFailed
 from bleepstore.domain.names import is_same_version_id, version_id_after
-from bleepstore.domain.types import NULL_VERSION, Condition, Content, Removal, Version, Versioning
+from bleepstore.domain.types import NULL_VERSION, Condition, Content, Guard, Removal, Version, Versioning
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import BucketRow, dump, dump_version, load, load_version
@@ -209,6 +210,20 @@ def content_of(content: Content) -> bytes | None:
     if content.blob is not None:
         return layout.blob_content(content.blob)
     return layout.upload_content(content.manifest.upload_id) if content.manifest else None
+
+
+def check_writable(row: BucketRow) -> None:
+    if READ_ONLY in row.bucket.documents:
+        raise BucketReadOnly
+
+
+def check_guard(guard: Guard | None, history: History) -> None:
+    """Raise PreconditionFailed if a write's guard does not match, or BucketReadOnly if it needs one and has none."""
+    bucket, head = history.row.bucket, history.head
+    if guard is None:
+        check_writable(history.row)
+    elif guard != (bucket.id, bucket.generation, head.sequence if head else None):
+        raise PreconditionFailed
 
 
 def check_condition(condition: Condition | None, head: Version | None) -> None:

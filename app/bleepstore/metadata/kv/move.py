@@ -13,7 +13,7 @@ from functools import partial
 from math import inf
 
 from bleepstore.domain.errors import NoSuchBucket
-from bleepstore.domain.types import BlobRef, Part, UploadState, Version
+from bleepstore.domain.types import BlobRef, Checksum, Part, UploadState, Version
 from bleepstore.metadata.base import BlobCondemned
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.base import KeyValueBase
@@ -50,9 +50,16 @@ class BlobMoves(KeyValueBase):
     doubts_copies = True
 
     def move_blob(self, version: Version, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        return self._retried(partial(self._move_blob, version, new, now_ms, sure_until_s))
+        return self.fill_blob(version, new, None, now_ms, sure_until_s=sure_until_s)
 
-    def _move_blob(self, version: Version, new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
+    def fill_blob(
+        self, version: Version, new: BlobRef, checksum: Checksum | None, now_ms: int, *, sure_until_s: float = inf
+    ) -> bool:
+        return self._retried(partial(self._move_blob, version, new, checksum, now_ms, sure_until_s))
+
+    def _move_blob(
+        self, version: Version, new: BlobRef, checksum: Checksum | None, now_ms: int, sure_until_s: float
+    ) -> bool:
         try:
             tx, row = self._change_in(version.bucket)
         except NoSuchBucket:
@@ -68,7 +75,7 @@ class BlobMoves(KeyValueBase):
             return True
         counts = self._exchange(tx, old, new, row.bucket.id, sure_until_s)
         self._count(tx, row.bucket, counts, now_ms)
-        history.put(stored._replace(content=stored.content._replace(blob=new)))
+        history.put(stored._replace(content=stored.content._replace(blob=new), checksum=checksum or stored.checksum))
         tx.commit()
         return True
 

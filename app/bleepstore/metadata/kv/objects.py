@@ -38,7 +38,9 @@ from bleepstore.metadata.kv.key_rows import (
     History,
     check_condition,
     check_condition_on_named,
+    check_guard,
     check_premise,
+    check_writable,
     content_of,
     heads,
 )
@@ -92,6 +94,7 @@ class Objects(KeyedQuotas):
         if new.is_replica:
             return self._publish_replica(tx, row, new, condition, op_id, is_registered=is_registered)
         history = History(tx, row, new.key)
+        check_guard(new.guard, history)
         versioning = row.bucket.versioning
         is_enabled = versioning is Versioning.ENABLED
         upload = self._fenced_upload(tx, new, new.completes) if new.completes else None
@@ -147,9 +150,10 @@ class Objects(KeyedQuotas):
 
     def _version(self, new: NewVersion, history: History, version_id: str) -> Version:
         last = history.head
+        clamped_ms = max(new.created_ms, last.modified_ms if last else 0)
         return Version(
             new.bucket, new.key, version_id, self._sequence(history.row.bucket, last.sequence if last else 0), True,
-            False, new.owner_id, max(new.created_ms, last.modified_ms if last else 0), new.size_bytes, new.etag,
+            False, new.owner_id, clamped_ms if new.modified_ms is None else new.modified_ms, new.size_bytes, new.etag,
             new.content._replace(inline=None),
             new.attributes, new.tags, new.acl, new.checksum, new.lock,
             new.encryption, new.writer,
@@ -223,6 +227,8 @@ class Objects(KeyedQuotas):
     ) -> Version:
         def attempt() -> Version:
             tx, row = self._change_in(bucket)
+            if not change.is_bookkeeping:
+                check_writable(row)
             history = History(tx, row, key)
             version = history.object if version_id is None else history.named(version_id)
             if version is None:
@@ -261,6 +267,7 @@ class Objects(KeyedQuotas):
         self, tx: Transaction, row: BucketRow, removal: Removal, condition: Condition | None, op_id: str
     ) -> Removed:
         history = History(tx, row, removal.key)
+        check_guard(removal.guard, history)
         versioning = row.bucket.versioning
         is_enabled = versioning is Versioning.ENABLED
         adds_marker = removal.version_id is None and versioning is not Versioning.UNVERSIONED

@@ -10,7 +10,7 @@ from bleepstore.domain.renames import TOKEN_WINDOW_MS, Rename, inherited_lock
 from bleepstore.domain.types import NULL_VERSION, NewVersion, Published, Removal, Version, Versioning
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
-from bleepstore.metadata.kv.key_rows import History, check_condition
+from bleepstore.metadata.kv.key_rows import History, check_condition, check_writable
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.lifecycle import remind_of
 from bleepstore.metadata.kv.objects import Objects
@@ -32,6 +32,7 @@ class Renames(Objects, KeyedAnnotations):
 
     def _rename(self, rename: Rename, op_id: str) -> Published:
         tx, row = self._change_in(rename.bucket)
+        check_writable(row)
         known = _known(tx, rename)
         if known is not None:
             return known

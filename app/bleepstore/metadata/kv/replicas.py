@@ -24,7 +24,7 @@ from bleepstore.domain.replicas import NEWER_MAX, rank
 from bleepstore.domain.types import NULL_VERSION, Condition, NewVersion, Published, Version, Versioning
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
-from bleepstore.metadata.kv.key_rows import History, check_condition
+from bleepstore.metadata.kv.key_rows import History, check_condition, check_guard
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.lifecycle import remind_of
 from bleepstore.metadata.kv.objects import Objects
@@ -134,6 +134,7 @@ def _must_move(version: Version, new: NewVersion) -> bool:
 
 def _stored_before(history: History, new: NewVersion, condition: Condition | None) -> Version | None:
     """Check a replica, and return the version that makes it redundant, if any. Raises: as `publish` does."""
+    check_guard(new.guard, history)
     versioning = history.row.bucket.versioning
     if versioning is Versioning.UNVERSIONED and (new.version_id != NULL_VERSION or new.is_delete_marker):
         raise PreconditionFailed

@@ -52,6 +52,7 @@ class KeyValueStore(
     locks = True
     replicates = True
     checks_replica_conditions = True
+    checks_guards = True
 
     def open(self) -> None:
         self._keyspace.open()

@@ -16,6 +16,7 @@ from bleepstore.domain.errors import NoSuchUpload
 from bleepstore.domain.types import Part, Upload, UploadState
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.base import KeyValueBase
+from bleepstore.metadata.kv.key_rows import check_writable
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import (
     UploadRow,
@@ -32,6 +33,7 @@ class Uploads(KeyValueBase):
     def create_upload(self, upload: Upload, op_id: str) -> None:
         def attempt() -> None:
             tx, row = self._change_in(upload.bucket)
+            check_writable(row)
             key = layout.UPLOAD + upload.upload_id.encode()
             if tx.get(key) is not None:
                 return  # each request generates its own upload id, so this must be a retry

@@ -27,7 +27,7 @@ from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.listing import AFTER_ALL_KEYS, successor
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
-from bleepstore.metadata.sql.objects import publish_of
+from bleepstore.metadata.sql.objects import publish_of, read_only_check
 from bleepstore.metadata.sql.writing import SqlWrites, published_by
 
 READ_ON_HUB_MAX_BYTES: Final = 131_072  # larger payloads are read in a thread, off the gevent hub
@@ -60,6 +60,7 @@ PUT_ANNOTATION: Final = Mutation(
         """,  # noqa: S608 - constants
         rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+            {read_only_check()}
             WHEN found.target IS NULL THEN 'no_such_version'
             WHEN annotations >= {COUNT_MAX} AND NOT is_there THEN 'nothing_to_do'
         END""",
@@ -99,6 +100,7 @@ DELETE_ANNOTATION: Final = Mutation(
         FROM {BUCKET} LEFT JOIN versions AS there ON there.sequence = {_VERSION}
         """,  # noqa: S608 - constants
         rejection=f"""CASE
+            {read_only_check()}
             WHEN found.target IS NULL OR NOT is_there THEN 'nothing_to_do'
             WHEN found.lock ->> 2 OR (found.lock ->> 1 >= :now_ms AND NOT (found.lock ->> 0 = '{GOVERNANCE}' AND :bypass))
             THEN 'object_locked'

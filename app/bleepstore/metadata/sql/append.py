@@ -21,6 +21,7 @@ from bleepstore.metadata.sql.objects import (
     PUBLISHED_BEFORE,
     earlier_attempt,
     protected,
+    read_only_check,
 )
 from bleepstore.metadata.sql.quota_steps import COUNT_APPENDED, is_new_version_counted
 from bleepstore.metadata.sql.rename import COPY_ANNOTATIONS, LOCK
@@ -37,6 +38,7 @@ APPEND: Final = Mutation(
         f"SELECT {FOUND}, {earlier_attempt(':version_id')} AS same_id FROM {BUCKET} {NEWEST}",  # noqa: S608 - constants
         rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+            {read_only_check()}
             WHEN found.versioning = 'Enabled' AND same_id IS NOT NULL THEN 'repeated'
             {CONDITION}
             WHEN newest IS DISTINCT FROM :seen OR NOT is_object THEN 'stale_revision'

@@ -12,6 +12,7 @@ from bleepstore.domain.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
     BucketNotEmpty,
+    BucketReadOnly,
     ConditionalRequestConflict,
     MethodNotAllowed,
     NoSuchBucket,
@@ -28,6 +29,8 @@ from bleepstore.metadata.base import BlobCondemned
 
 REPEATED = "repeated"
 NOTHING_TO_DO = "nothing_to_do"
+# A new constraint would need a migration, so read-only buckets borrow one that only `create_bucket` uses otherwise.
+BUCKET_READ_ONLY = "bucket_owned"
 
 _ERRORS: dict[str, Callable[[], S3Error]] = {
     "no_such_bucket": NoSuchBucket,
@@ -56,5 +59,8 @@ def rejection_in(message: str) -> str | None:
     return name if name in _ERRORS or name in (REPEATED, NOTHING_TO_DO) else None
 
 
-def s3_error(name: str) -> S3Error:
+def s3_error(name: str, kind: str = "") -> S3Error:
+    """Return the error for a mutation of this `kind` that has violated the constraint `name`."""
+    if name == BUCKET_READ_ONLY and kind != "create_bucket":
+        return BucketReadOnly()
     return _ERRORS[name]()

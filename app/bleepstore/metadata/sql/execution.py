@@ -128,9 +128,9 @@ class PublishRequest(Request):
 
     @property
     def is_simple_by_root(self) -> bool:
-        """Whether root writes inline bytes or one blob, without a condition or Object Lock, and not as a replica."""
+        """Whether root writes inline bytes or one blob, without a condition, guard or lock, and not as a replica."""
         new = self._new
-        is_plain = self._columns is not None and new.lock is None and not new.is_replica
+        is_plain = self._columns is not None and new.lock is None and new.guard is None and not new.is_replica
         return is_plain and quotas.counted(new.writer, new.owner_id) is None
 
     def execute_simple(self, writer: SimpleWrites) -> object | None:
@@ -263,7 +263,7 @@ def _rejected(connection: apsw.Connection, request: Request, name: str) -> Outco
     * NOTHING_TO_DO: the request would change nothing.
     """
     if name not in (REPEATED, NOTHING_TO_DO):
-        return s3_error(name)
+        return s3_error(name, request.mutation.kind)
     recall = request.mutation.recall
     try:
         rows = [] if recall is None else connection.execute(recall, request.params).fetchall()

@@ -8,11 +8,12 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from bleepstore.domain.types import BlobRef, Version
+from bleepstore.domain.types import BlobRef, Checksum, Version
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import counter_of_key
 from bleepstore.metadata.sql.mutation import Mutation, Step, plan
 from bleepstore.metadata.sql.params import Named
+from bleepstore.metadata.sql.rows import checksum_params
 
 # If the row no longer refers to the expected blob, there is nothing to do. The move is rejected only if the sweep has
 # condemned the copy or may already have deleted it.
@@ -42,6 +43,14 @@ MOVE_BLOB: Final = Mutation(
     ),
     (_OLD_IS_GARBAGE, Step("UPDATE versions SET blob = :new WHERE sequence = :sequence")),
 )
+_SET_CHECKSUM: Final = Step(
+    """
+    UPDATE versions SET checksum_algorithm = :checksum_algorithm, checksum_value = :checksum_value,
+        checksum_type = :checksum_type
+    WHERE sequence = :sequence
+    """
+)
+FILL_BLOB: Final = Mutation("", MOVE_BLOB.plan, (*MOVE_BLOB.steps, _SET_CHECKSUM))
 
 # The upload's revision is unchanged, because a move affects nothing that CompleteMultipartUpload validates.
 MOVE_PART: Final = Mutation(
@@ -90,9 +99,12 @@ class MoveVersion(Move):
 
     __slots__ = ("_version",)
 
-    def __init__(self, version: Version, new: BlobRef, now_ms: int, sure_until_s: float) -> None:
+    def __init__(
+        self, version: Version, new: BlobRef, checksum: Checksum | None, now_ms: int, sure_until_s: float
+    ) -> None:
         named: Named = {"sequence": version.sequence, "key": version.key, "old": version.content.blob}
-        super().__init__(MOVE_BLOB, named, new, now_ms, sure_until_s)
+        mutation = MOVE_BLOB if checksum is None else FILL_BLOB
+        super().__init__(mutation, {**named, **checksum_params(checksum)}, new, now_ms, sure_until_s)
         self._version = version
 
     def counter(self) -> int:

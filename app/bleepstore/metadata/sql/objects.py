@@ -11,8 +11,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.object_lock import GOVERNANCE
 from bleepstore.domain.types import Condition, NewVersion, Removal
+from bleepstore.metadata.sql.constraint_errors import BUCKET_READ_ONLY
 from bleepstore.metadata.sql.lifecycle import REMIND_OF_CHANGE, REMIND_OF_REMOVAL
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
 from bleepstore.metadata.sql.quota_steps import (
@@ -53,8 +55,22 @@ def protected(sequence: str, unless: str = "0", at_ms: str = ":now_ms") -> str:
     """  # noqa: S608 - called with constants
 
 
+def read_only_check(applies: str = "1") -> str:
+    """Return the SQL WHEN clause that rejects a change to a read-only bucket, if the expression `applies` is true."""
+    return f"""
+    WHEN {applies} AND EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = found.bucket_id AND kind = '{READ_ONLY}')
+        THEN '{BUCKET_READ_ONLY}'
+    """  # noqa: S608 - called with constants
+
+
+# Checks a write's `Guard`, or that the bucket accepts writes without one. It needs the columns of FOUND.
+GUARD: Final = f"""
+    {read_only_check(":guard IS NULL")}
+    WHEN :guard IS NOT NULL AND :guard <> json_array(found.bucket_id, found.generation, newest) THEN 'precondition_failed'
+"""
+
 FOUND: Final = f"""
-    bucket.id AS bucket_id, bucket.versioning AS versioning,
+    bucket.id AS bucket_id, bucket.versioning AS versioning, bucket.generation AS generation,
     newest.sequence AS newest, {NEWEST_ID} AS newest_id, newest.modified_ms AS newest_ms,
     newest.etag AS etag, newest.size_bytes AS size_bytes,
     nullif(coalesce(newest.writer, newest.owner_id), '{ROOT_ID}') AS newest_writer,
@@ -133,6 +149,7 @@ def _publish_plan(extra: str) -> str:
         f"SELECT {FOUND}, {earlier_attempt(':version_id')} AS same_id FROM {BUCKET} {NEWEST}",  # noqa: S608 - constants
         rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+            {GUARD}
             {extra}
             {CONDITION}
             WHEN null_row IS NOT NULL AND {protected("null_row")} THEN 'object_locked'
@@ -141,7 +158,7 @@ def _publish_plan(extra: str) -> str:
         bucket_id="found.bucket_id",
         versioning="found.versioning",
         version_id=f"CASE found.versioning WHEN 'Enabled' THEN {after_newest(':version_id')} ELSE 'null' END",
-        modified_ms=MODIFIED_MS,
+        modified_ms=f"COALESCE(:modified_ms, {MODIFIED_MS})",
         doomed="null_row",
         superseded="CASE WHEN newest IS DISTINCT FROM null_row THEN newest END",
         is_counted=is_new_version_counted(),
@@ -271,6 +288,7 @@ def _remove_plan(gone: str, condition: str) -> str:
         gone,
         rejection=f"""CASE
         WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+        {GUARD}
         {condition}
         WHEN CASE WHEN :version_id IS NULL THEN newest IS DISTINCT FROM :newest
             ELSE COALESCE(newest, 0) < :newest END AND :newest IS NOT NULL THEN 'precondition_failed'
@@ -368,6 +386,7 @@ UPDATE_VERSION: Final = Mutation(
         """,  # noqa: S608 - constants
         rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+            {read_only_check("NOT :is_bookkeeping")}
             WHEN :version_id IS NULL AND (found.target IS NULL OR found.is_marker) THEN 'no_such_key'
             WHEN found.target IS NULL OR (found.target <> :sequence AND COALESCE(:version_id, 'null') = 'null')
                 THEN 'no_such_version'

@@ -6,7 +6,7 @@ import json
 from typing import Final
 
 from bleepstore.domain import encryption, object_lock
-from bleepstore.domain.types import Condition, NewVersion, Part, Premise, Removal, Upload, VersionChange
+from bleepstore.domain.types import Condition, Guard, NewVersion, Part, Premise, Removal, Upload, VersionChange
 from bleepstore.metadata.sql import rows
 from bleepstore.metadata.sql.mutation import Value
 
@@ -48,9 +48,10 @@ def of_version(new: NewVersion, condition: Condition | None) -> Named:
         "lock": object_lock.dump(new.lock),
         "encryption": encryption.dump(new.encryption),
         "writer": new.writer,
+        "guard": _of_guard(new.guard),
+        "modified_ms": new.created_ms if new.is_replica else new.modified_ms,
         **rows.checksum_params(new.checksum),
         **of_condition(condition),
-        **({"modified_ms": new.created_ms} if new.is_replica else {}),
         **({} if new.replaces is None else new.replaces._asdict()),
     }
 
@@ -88,6 +89,7 @@ def of_removal(removal: Removal, condition: Condition | None) -> Named:
         "now_ms": removal.created_ms,
         "locks_at_ms": removal.locks_at_ms,
         "newest": removal.newest,
+        "guard": _of_guard(removal.guard),
         "bypass": int(removal.bypasses_governance),
         "attributes": rows.dump_marker_attributes(removal.replication),
         # A delete marker has no content, so the removed row's content always becomes garbage.
@@ -96,6 +98,11 @@ def of_removal(removal: Removal, condition: Condition | None) -> Named:
         **of_condition(condition),
         **({} if removal.premise is None else _of_premise(removal.premise)),
     }
+
+
+def _of_guard(guard: Guard | None) -> str | None:
+    """Return a guard as SQLite's `json_array` would write it."""
+    return None if guard is None else json.dumps(guard, separators=(",", ":"))
 
 
 def _of_premise(premise: Premise) -> Named:

@@ -217,7 +217,7 @@ class RemoteSqlStore(SqlStore):
         if rejection is None:
             return outcome
         if rejection not in (REPEATED, NOTHING_TO_DO):
-            raise s3_error(rejection)
+            raise s3_error(rejection, request.mutation.kind)
         if rejection == NOTHING_TO_DO and outcome.found is not None and isinstance(request, RemoveRequest):
             return Outcome(None, [(outcome.found.versioning, None)], rejection)  # what `recall` would return
         with after_commit():

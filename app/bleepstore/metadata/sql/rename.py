@@ -32,6 +32,7 @@ from bleepstore.metadata.sql.objects import (
     earlier_attempt,
     precondition_checks,
     protected,
+    read_only_check,
 )
 from bleepstore.metadata.sql.quota_steps import COUNT_REMOVED, COUNT_RENAMED, is_new_version_counted
 from bleepstore.metadata.sql.rows import newest_of, with_replication
@@ -84,6 +85,7 @@ _IN_PLACE_PLAN: Final = plan(
     _FOUND,
     rejection=f"""CASE
         WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+        {read_only_check()}
         {_TOKEN_IS_KNOWN}
         WHEN found.versioning <> '' THEN 'nothing_to_do'
         {_REFUSAL}
@@ -119,6 +121,7 @@ _AS_VERSION_PLAN: Final = plan(
     _FOUND,
     rejection=f"""CASE
         WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+        {read_only_check()}
         {_TOKEN_IS_KNOWN}
         WHEN found.versioning = 'Enabled' AND same_id IS NOT NULL THEN 'repeated'
         {_REFUSAL}

@@ -61,6 +61,7 @@ def _plan(top: str, joined: str, checks: str, **columns: str) -> str:
         """,  # noqa: S608 - called with constants
         rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+            {objects.GUARD}
             WHEN found.versioning = '' AND (:version_id <> 'null' OR :is_marker) THEN 'precondition_failed'
             {checks}
             {objects.BLOB_CONDEMNED}

@@ -117,6 +117,7 @@ SIMPLE_PUBLISH: Final = View(
             """,  # noqa: S608 - constants
             rejection=f"""CASE
                 WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+                {objects.read_only_check()}
                 WHEN found.versioning <> ''
                     OR EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = found.bucket_id AND kind = 'quota')
                     THEN '{BUCKET_NOT_SIMPLE}'

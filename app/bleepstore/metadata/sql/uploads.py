@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
+from bleepstore.metadata.sql.objects import read_only_check
 from bleepstore.metadata.sql.rows import PART_COLUMNS, UPLOAD_COLUMNS
 
 _ID: Final = f"SELECT bucket.id AS bucket_id FROM {BUCKET}"  # noqa: S608 - constants
@@ -19,10 +20,11 @@ CREATE_UPLOAD: Final = Mutation(
     "create_upload",
     plan(
         _ID,
-        rejection="""CASE
+        rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+            {read_only_check()}
             WHEN EXISTS (SELECT 1 FROM uploads WHERE upload_id = :upload_id) THEN 'repeated'
-        END""",
+        END""",  # noqa: S608 - constants
         bucket_id="found.bucket_id",
     ),
     (

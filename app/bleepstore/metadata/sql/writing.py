@@ -9,10 +9,12 @@ from collections.abc import Sequence
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from bleepstore import runtime
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import (
     BlobRef,
     Bucket,
+    Checksum,
     Condition,
     NewBucket,
     NewVersion,
@@ -46,6 +48,7 @@ RENAMES_MAX = 1_000
 class SqlWrites(MetadataStore):
     replicates = True
     checks_replica_conditions = True
+    checks_guards = True
 
     @property
     @abstractmethod
@@ -107,6 +110,10 @@ class SqlWrites(MetadataStore):
             if isinstance(outcome, S3Error):
                 raise outcome
 
+    def publish_each(self, versions: Sequence[tuple[NewVersion, str]]) -> Sequence[Published | S3Error]:
+        outcomes = self.submit_all([PublishRequest(new, None, op_id) for new, op_id in runtime.paced(versions)])
+        return [published_by(outcome) if isinstance(outcome, Outcome) else outcome for outcome in outcomes]
+
     def update_version(
         self, bucket: str, key: str, version_id: str | None, change: VersionChange, op_id: str
     ) -> Version:
@@ -153,9 +160,14 @@ class SqlWrites(MetadataStore):
         self.write(uploads.ABORT_UPLOAD, named, op_id)
 
     def move_blob(self, version: Version, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
+        return self.fill_blob(version, new, None, now_ms, sure_until_s=sure_until_s)
+
+    def fill_blob(
+        self, version: Version, new: BlobRef, checksum: Checksum | None, now_ms: int, *, sure_until_s: float = inf
+    ) -> bool:
         if version.content.blob is None:
             return False
-        return _is_moved(self.submit(move.MoveVersion(version, new, now_ms, sure_until_s)))
+        return _is_moved(self.submit(move.MoveVersion(version, new, checksum, now_ms, sure_until_s)))
 
     def move_part(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
         named: params.Named = {"upload_id": upload_id, "number": part.number, "old": part.blob}

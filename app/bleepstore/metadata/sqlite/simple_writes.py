@@ -28,9 +28,10 @@ from typing import Any, Final
 import apsw
 
 from bleepstore.domain import quotas
-from bleepstore.domain.config.names import LIFECYCLE
+from bleepstore.domain.config.names import LIFECYCLE, READ_ONLY
+from bleepstore.domain.errors import BucketReadOnly
 from bleepstore.domain.names import is_same_version_id, version_id_after
-from bleepstore.domain.types import NULL_VERSION, NewVersion, Published, Removal, Removed, Version, Versioning
+from bleepstore.domain.types import NULL_VERSION, Guard, NewVersion, Published, Removal, Removed, Version, Versioning
 from bleepstore.domain.types.objects import ReplicationChange
 from bleepstore.metadata.sql import rows
 from bleepstore.metadata.sql.constraint_errors import s3_error
@@ -40,9 +41,11 @@ from bleepstore.metadata.sqlite.simple_write_quotas import Account, limit_bucket
 
 Bound = tuple[Any, ...]
 
-_BUCKET: Final = """
-SELECT id, versioning, (SELECT body FROM bucket_documents WHERE bucket_id = id AND kind = 'quota') FROM buckets WHERE name = ?1
-"""
+_BUCKET: Final = f"""
+SELECT id, versioning, (SELECT body FROM bucket_documents WHERE bucket_id = id AND kind = 'quota'),
+generation, EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = id AND kind = '{READ_ONLY}')
+FROM buckets WHERE name = ?1
+"""  # noqa: S608 - constants
 # Returns whether the key has any rows besides a current object, followed by the current object's columns.
 _ROW: Final = f"""
 SELECT EXISTS (SELECT 1 FROM versions WHERE bucket_id = ?1 AND key = ?2 AND {HIDDEN}),
@@ -78,14 +81,22 @@ _SAVE_SEQUENCE: Final = "UPDATE plan SET sequence = ?1"
 class _Bucket(Account):
     """A bucket that the transaction writes to, with the unsaved changes to its usage counters."""
 
-    __slots__ = ("has_lifecycle", "id", "superseded", "versioning")
+    __slots__ = ("generation", "has_lifecycle", "id", "is_read_only", "superseded", "versioning")
 
-    def __init__(self, id_: int, versioning: Versioning) -> None:
+    def __init__(self, id_: int, versioning: Versioning, generation: int, is_read_only: int) -> None:
         super().__init__()
         self.id = id_
         self.versioning = versioning
+        self.generation = generation
+        self.is_read_only = is_read_only
         self.superseded = 0  # versions that have become noncurrent
         self.has_lifecycle: bool | None = None  # read when it is first needed
+
+    def rejection(self, guard: Guard | None, newest: int | None) -> Exception | None:
+        """Make the checks of `GUARD` (sql/objects.py) for a key whose highest sequence number is `newest`."""
+        if guard is None:
+            return BucketReadOnly() if self.is_read_only else None
+        return None if guard == (self.id, self.generation, newest) else s3_error("precondition_failed")
 
 
 class SimpleWriter:
@@ -130,7 +141,7 @@ class SimpleWriter:
         # The general-purpose SQL may have changed a bucket or a user's usage, so discard the cached buckets and users.
         self._clear_accounts()
 
-    def publish(self, new: NewVersion, columns: Bound, op_id: str) -> Published | Exception | None:
+    def publish(self, new: NewVersion, columns: Bound, op_id: str) -> Published | Exception | None:  # noqa: C901 - hot path
         """Try to put an object as a simple write.
 
         Return the result on success, an S3 error if the write is rejected, or None if the write needs the
@@ -155,6 +166,8 @@ class SimpleWriter:
             else not has_hidden and lock is None and old_id in (None, NULL_VERSION)
         ):
             return None
+        if (rejection := bucket.rejection(new.guard, old_sequence)) is not None:
+            return rejection
         if content.blob is not None and execute(_CONDEMNED, (content.blob,)).get is not None:
             return s3_error("blob_condemned")
         old_bytes = 0 if supersedes else old_bytes  # a noncurrent version keeps its bytes
@@ -172,6 +185,7 @@ class SimpleWriter:
         now_ms = new.created_ms
         # A key's modification time never decreases, even if the clock goes back.
         modified_ms = now_ms if old_sequence is None else max(now_ms, modified_ms)
+        modified_ms = modified_ms if new.modified_ms is None else new.modified_ms
         if supersedes:
             execute(_SUPERSEDE, (old_sequence,))
             bucket.superseded += 1
@@ -209,6 +223,8 @@ class SimpleWriter:
         ).get
         if has_hidden or lock is not None or (old_sequence is not None and version_id != NULL_VERSION):
             return None
+        if (rejection := bucket.rejection(removal.guard, old_sequence)) is not None:
+            return rejection
         if removal.newest is not None and removal.newest != old_sequence:
             return s3_error("precondition_failed")
         if old_sequence is None:
@@ -264,8 +280,8 @@ class SimpleWriter:
         if bucket is None:
             found = self._execute(_BUCKET, (name,)).get
             if found is not None:
-                id_, versioning, quota = found
-                bucket = self._buckets[name] = _Bucket(id_, _VERSIONING[versioning])
+                id_, versioning, quota, generation, is_read_only = found
+                bucket = self._buckets[name] = _Bucket(id_, _VERSIONING[versioning], generation, is_read_only)
                 if quota is not None:
                     limit_bucket(self._execute, bucket, id_, quota)
         return bucket
