@@ -163,6 +163,8 @@ storage:
                            # it refuses to start
   backends: {}             # additional backends by name (see docs/storage.md), such as
                            # {cold: {backend: aws, storage_class: GLACIER, aws: {…}}}
+  origins: {}              # existing buckets and directories to serve, by name (see docs/origins.md), such as
+                           # {nas: {backend: directory, path: /mnt/photos, attach_as: photos}}
   local:
     root_dir: ./data/objects
     direct_writes: true    # bypass the page cache when writing; set to false if the disk is slow and objects are read

@@ -9,6 +9,7 @@ from bleepstore.config.backends import Backends
 from bleepstore.config.buckets import DefaultBuckets
 from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Kind, Size, TextList
 from bleepstore.config.notifications import Targets
+from bleepstore.config.origins import Origins
 from bleepstore.config.users import Users
 
 # Settings that users must not put into `config`: other values of the chart set them, or they would not fit the pod's
@@ -72,7 +73,7 @@ def schema_of(kind: Kind[Any]) -> dict[str, Any]:
             return {"enum": list(kind.names)}
         case TextList() | DefaultBuckets() | Users() | Targets():
             return {"type": ["array", "string"]}
-        case Backends():
+        case Backends() | Origins():
             return {"type": ["object", "string"]}
     return {"type": ["string", "integer"]}
 

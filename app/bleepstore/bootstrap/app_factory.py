@@ -89,6 +89,7 @@ def assemble_app(
     tasks = _tasks(config, store, metrics, record)
     lifecycle = Lifecycle(store, fast_path, prepare, metrics, traces, start_healing, tasks)
     lifecycle.scrub_schedule = Schedule(config.storage.scrub_every_days, config.storage.scrub_bytes_per_s)
+    lifecycle.first_tasks = ("origins",) if config.storage.origins else ()
     if config.server.state_file:
         from bleepstore.bootstrap.state_file import Provisioner
 
@@ -159,7 +160,7 @@ def _tasks(
     return {
         "feed": lambda _: LazyModule("bleepstore.bootstrap.consumers").run(config, store, metrics),
         "reports": lambda holder: LazyModule("bleepstore.bootstrap.reports").run(store, holder, metrics),
-        "origins": lambda _: LazyModule("bleepstore.bootstrap.origins").run(store, metrics),
+        "origins": lambda _: LazyModule("bleepstore.bootstrap.origins").run(config, store, metrics),
         "batch": lambda _: LazyModule("bleepstore.bootstrap.batch_jobs").run(config, store, metrics, record),
     }
 

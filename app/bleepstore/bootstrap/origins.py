@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
+from bleepstore import runtime
+from bleepstore.bootstrap.store_factory import root
+from bleepstore.config import Config
 from bleepstore.core.store import Store
 from bleepstore.observe.metrics.registry import Metrics
 from bleepstore.origins import runner
 
 
-def run(store: Store, metrics: Metrics | None) -> None:
+def run(config: Config, store: Store, metrics: Metrics | None) -> None:
+    if config.is_cluster:
+        from bleepstore.origins.startup import attach_in_cluster
+
+        runtime.spawn(attach_in_cluster, config, store, root(config).id)
     runner.run_forever(store)

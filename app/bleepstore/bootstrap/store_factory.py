@@ -104,6 +104,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         refills_replicas=config.feed.refill_replicas,
         client_certificate=config.client,
         origins=cache(partial(_origins, config)),
+        startup_origins={each.attach_as: each.name for each in config.storage.origins if each.attach_as},
     )
 
 
@@ -130,12 +131,25 @@ def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True
 
 
 def ensure_default_buckets(config: Config, store: Store) -> None:
-    """Create the missing buckets of `server.default_buckets`. The store's metadata must be open. Raises: S3Error."""
+    """Create the missing buckets of `server.default_buckets` and `attach_as`, in open metadata. Raises: S3Error."""
     buckets = config.server.default_buckets
     if buckets and not store.why_read_only():
         from bleepstore.core.buckets import defaults as default_buckets
 
         default_buckets.ensure(store, buckets, root(config).id)
+    if store.startup_origins and not store.why_read_only():
+        from bleepstore.origins.startup import attach_missing
+
+        attach_missing(config, store, root(config).id)
+
+
+def check_origins(config: Config, store: Store, warn: Callable[[str], None]) -> None:
+    """Check that a server can start with its origins. The metadata must be open. Raises: ConfigError, S3Error."""
+    if config.storage.origins:
+        from bleepstore.origins.startup import check
+
+        for text in check(config, store):
+            warn(text)
 
 
 def check_state_file(config: Config, store: Store) -> None:

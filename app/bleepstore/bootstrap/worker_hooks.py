@@ -63,6 +63,7 @@ class Lifecycle:
         self.provisioner: Provisioner | None = None  # applies `server.state_file`
         self.scrub_schedule: Schedule | None = None
         self.has_console = False
+        self.first_tasks: tuple[str, ...] = ()  # these run without being announced
         self.is_reload = False  # if so, clients are waiting, and the worker serves while that file is applied
 
     def open(self) -> None:
@@ -109,7 +110,8 @@ class Lifecycle:
             self.store.tiered.start_serving()
         if self._start_healing is not None:
             self._start_healing(holder)
-        tasks.start_when_announced(self.store, {name: partial(task, holder) for name, task in self._tasks.items()})
+        runs = {name: partial(task, holder) for name, task in self._tasks.items()}
+        tasks.start_when_announced(self.store, runs, self.first_tasks)
         if self.store.access_logs is not None:
             watch = None if counters is None else counters.background("access_logs")
             runtime.spawn(_deliver_access_logs, self.store, self.store.access_logs, watch)

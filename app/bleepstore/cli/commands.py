@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Commands, Invocation, with_command
 from bleepstore.config import ConfigError, all_settings, load_with_sources, minio, minio_data
 from bleepstore.config.kinds import Setting, nearest
-from bleepstore.config.sources import data_dir
+from bleepstore.config.sources import ORIGIN_FLAGS, data_dir
 from bleepstore.util.file_modes import with_user_advice
 from bleepstore.util.lazy_import import import_later
 from bleepstore.version import __version__
@@ -51,6 +51,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
         for name in DEFERRED_SHUTIL_IMPORTS:
             import_later(name)
         gc.set_threshold(YOUNG_OBJECTS_AT_START)
+    if arguments[:1] == ["gateway"]:
+        from bleepstore.cli.gateway import advice
+
+        print(f"bleepstore: {advice(arguments[1:])}", file=sys.stderr)
+        return USAGE
     options = _parse(arguments)
     if "prints" in options:
         print(options.prints(options))
@@ -63,9 +68,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
             print(f"bleepstore: {warning}", file=sys.stderr)  # before dropping privileges: only root can read /root
         if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
             from bleepstore.cli.privileges import load_and_drop
+            from bleepstore.config.loading import is_in_origin
 
             directory = data_dir(overrides, os.environ) or "data"
-            config, sources = load_and_drop(run_as, read, directory, arguments, uses_data=uses_data)
+            # Loading refuses a store inside an origin, but the directory may have to be prepared before that.
+            prepares = uses_data and not is_in_origin(directory, overrides, options.config)
+            config, sources = load_and_drop(run_as, read, directory, arguments, uses_data=prepares)
         else:
             config, sources = read()
         command: Command = options.command
@@ -234,6 +242,8 @@ def _settings_parser(explained: Collection[str] = (), usage: str | None = None) 
     parser = argparse.ArgumentParser(usage=usage, add_help=False, allow_abbrev=False)
     parser.add_argument("--config", metavar="FILE", help="configuration file (YAML or TOML)")
     parser.add_argument("--data-dir", metavar="DIR", help="data directory, for DIR/metadata.db and DIR/objects")
+    text = "serve an existing directory as a read-only bucket; may be repeated" if explained else argparse.SUPPRESS
+    parser.add_argument("--origin", action="append", dest=ORIGIN_FLAGS, metavar="BUCKET=DIRECTORY", help=text)
     parser.add_argument(
         "--help-settings", action=_ExplainSettings, nargs=0, help="list all settings with their flags, and exit"
     )
@@ -254,7 +264,7 @@ def _unknown(arguments: Sequence[str]) -> str:
     known = ["--config", "--data-dir", *SHORT_FLAGS.values(), *(setting.flag for setting in all_settings().values())]
     if not flag.startswith("-"):
         return f"unrecognized arguments: {flag}; a command must come before its options"
-    near = nearest(flag, [*known, "--help", "--version"]) if flag.startswith("--") else None
+    near = nearest(flag, [*known, "--origin", "--help", "--version"]) if flag.startswith("--") else None
     if near == "--version":  # no command has this flag
         near = "`bleepstore --version`"
     return f"unrecognized arguments: {flag}" + (f"; did you mean {near}?" if near else "")
@@ -268,6 +278,8 @@ def _help(setting: Setting) -> str:
 def _overrides(options: argparse.Namespace) -> dict[str, str]:
     names = [*all_settings(), "data_dir"]
     given = {name: value for name in names if (value := getattr(options, name, None)) is not None}
+    if origins := getattr(options, ORIGIN_FLAGS, None):
+        given[ORIGIN_FLAGS] = "\0".join(origins)
     if "directories" in options:
         given = (
             minio.overrides(options.directories, options.address, options.console_address, options.certs_dir) | given

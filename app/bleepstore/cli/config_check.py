@@ -15,7 +15,13 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap.app_factory import create_app
-from bleepstore.bootstrap.store_factory import build_store, check_master_keys, check_state_file, check_tiered
+from bleepstore.bootstrap.store_factory import (
+    build_store,
+    check_master_keys,
+    check_origins,
+    check_state_file,
+    check_tiered,
+)
 from bleepstore.cli import config_show
 from bleepstore.cli.failures import reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
@@ -56,6 +62,7 @@ def check(invocation: Invocation) -> int:
     if not invocation.options.offline:
         _warn_about_targets(config)
         _warn_about_cold_tier(config)
+        _warn_about_origins(config)
     for problem in problems:
         print(f"bleepstore: the server would not start: {problem}", file=sys.stderr)
     if not problems:
@@ -85,6 +92,14 @@ def _warn_about_cold_tier(config: Config) -> None:
                 _warn(f"{tier.address} belongs to another store. To get that store back, run `bleepstore tier rebuild`")
         except S3Error as error:
             _warn(f"nothing would reach {tier.address}: {cold.reason_of(error)}")
+
+
+def _warn_about_origins(config: Config) -> None:
+    if config.storage.origins:
+        from bleepstore.origins.startup import probe
+
+        for text in probe(config):
+            _warn(text)
 
 
 def _machine_problems(config: Config) -> Iterator[str]:
@@ -174,6 +189,7 @@ def _check_store(config: Config, store: Store) -> None:
     metadata = store.metadata
     _check_server(metadata)
     require_finished(metadata)
+    check_origins(config, store, _warn)
     check_state_file(config, store)
     check_tiered(config, store)
     unavailable = store.delete_gate.dry_run_start() if isinstance(store.delete_gate, OwnershipMonitor) else {}

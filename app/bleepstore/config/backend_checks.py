@@ -27,6 +27,14 @@ def config_of(config: Config, backend: Backend) -> Config:
     return replace(config, storage=fill(replace(common, **sections), dict(backend.values), "storage."))
 
 
+def storages_of(config: Config) -> dict[str, Storage]:
+    """Return the settings of the main backend, the cold tier and each named backend."""
+    storages = {RESERVED: config.storage}
+    if config.storage.backend == "tiered":
+        storages["the cold tier"] = replace(config.storage, backend=config.storage.tiered.cold)
+    return storages | {backend.name: config_of(config, backend).storage for backend in config.storage.backends}
+
+
 def check(config: Config, source: str) -> None:
     """Check that the named backends (`storage.backends`) do not conflict. Raises: ConfigError.
 
@@ -100,11 +108,7 @@ def _check_paths(backend: Backend, source: str) -> None:
 
 def _check_storage_locations(config: Config, source: str) -> None:
     seen: dict[tuple[object, ...], str] = {}
-    storages = {RESERVED: config.storage}
-    if config.storage.backend == "tiered":
-        storages["the cold tier"] = replace(config.storage, backend=config.storage.tiered.cold)
-    storages |= {backend.name: config_of(config, backend).storage for backend in config.storage.backends}
-    for name, storage in storages.items():
+    for name, storage in storages_of(config).items():
         where = _storage_location_of(storage)
         other = seen.setdefault(where, name) if where else name
         if other != name:

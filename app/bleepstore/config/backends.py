@@ -10,13 +10,12 @@ backends:
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Final, TypeVar
+from collections.abc import Callable, Iterable, Mapping
+from typing import Final
 
-from bleepstore.config.kinds import Flag, Kind, Setting, Text, TextList, errors_in, from_json, shown, unknown
+from bleepstore.config.entries import Kinds, check_sections, named_entries, sections_in, values_of
+from bleepstore.config.kinds import Flag, Kind, Setting, Text, TextList, shown
 from bleepstore.util.frozen import frozen_dataclass
-
-T = TypeVar("T")
 
 BACKENDS_MAX: Final = 100
 PATTERNS_MAX: Final = 100  # per backend
@@ -25,7 +24,10 @@ RESERVED: Final = "main"  # the name of the backend that `storage.backend` selec
 
 _NAME = re.compile(r"[a-z][a-z0-9-]{0,31}", re.ASCII)
 _LOCATION = re.compile(rf"[A-Za-z0-9_-]{{1,{LOCATION_CHARS_MAX}}}", re.ASCII)
-_OWN_KEYS: Final = ("backend", "buckets", "location", "default", "storage_class")
+_OWN_KINDS: Final[dict[str, Kind[object]]] = {
+    "backend": Text(), "buckets": TextList(), "location": Text(), "default": Flag(), "storage_class": Text(),
+}  # fmt: skip
+_EXAMPLE: Final = '{"cold": {"backend": "local", "local": {"root_dir": "…"}}}'
 _COMMON: Final = ("garbage_grace_s", "reserve_bytes")  # top-level `storage` settings that an entry may override
 
 
@@ -61,15 +63,9 @@ class Backends:
     settings: Callable[[], Mapping[str, Setting]]
 
     def parse(self, value: object) -> tuple[Backend, ...]:
-        entries = _from_json(value) if isinstance(value, str) else value
-        if not isinstance(entries, dict):
-            if entries in (None, [], ()):
-                return ()
-            raise ValueError("expected a mapping of names to backends")
-        if len(entries) > BACKENDS_MAX:
-            raise ValueError(f"expected at most {BACKENDS_MAX} backends")
-        settings = self.settings()
-        return tuple(_backend(str(name), entry, settings) for name, entry in entries.items())
+        entries = named_entries(value, "backends", BACKENDS_MAX, _EXAMPLE)
+        kinds = {path: each.kind for path, each in self.settings().items()} | _OWN_KINDS
+        return tuple(_backend(name, entry, kinds) for name, entry in entries.items())
 
 
 def settings_of_entries(storage: Iterable[Setting]) -> dict[str, Setting]:
@@ -81,65 +77,23 @@ def settings_of_entries(storage: Iterable[Setting]) -> dict[str, Setting]:
     return {each.path: each for each in allowed if not each.path.startswith("erasure.")}
 
 
-# -- One entry ---------------------------------------------------------------------------------------------------
-
-
-def _from_json(text: str) -> object:
-    return from_json(text, '{"cold": {"backend": "local", "local": {"root_dir": "…"}}}') if text.strip() else {}
-
-
-def _backend(name: str, entry: object, settings: Mapping[str, Setting]) -> Backend:
+def _backend(name: str, entry: object, kinds: Kinds) -> Backend:
     if not _NAME.fullmatch(name) or name == RESERVED:
         raise ValueError(
             f"{name!r} is not a valid backend name: expected a lower-case letter followed by up to 31 lower-case "
             f"letters, digits and hyphens; {RESERVED} is reserved"
         )
-    if not isinstance(entry, dict) or not entry.get("backend"):
-        raise ValueError(f"{name}: expected backend: and its settings")
-    values: dict[str, object] = {}
-    for path, value in _leaves(name, entry, "", settings):
-        if path not in _OWN_KEYS:
-            values[f"storage.{path}"] = _parsed(name, path, settings[path].kind, value)
-    kind = _parsed(name, "backend", Text(), entry["backend"])
-    _check_sections(name, kind, values, settings)
-    buckets = _parsed(name, "buckets", TextList(), entry.get("buckets", ()))
+    values = values_of(name, entry, kinds)
+    if values["backend"] in sections_in(kinds):  # a plug-in may use any section
+        check_sections(name, values)
+    buckets = values.get("buckets", ())
     if len(buckets) > PATTERNS_MAX:
         raise ValueError(f"{name}.buckets: expected at most {PATTERNS_MAX} patterns{shown(len(buckets))}")
-    location = _parsed(name, "location", Text(), entry.get("location", name))
+    location = values.get("location", name)
     if not _LOCATION.fullmatch(location):
         raise ValueError(f"{name}.location: expected up to {LOCATION_CHARS_MAX} letters, digits, _ and -")
-    storage_class = _parsed(name, "storage_class", Text(), entry.get("storage_class", ""))
+    storage_class = values.get("storage_class", "")
     if storage_class == "STANDARD" or (storage_class and not _LOCATION.fullmatch(storage_class)):
         raise ValueError(f"{name}.storage_class: expected letters, digits, _ and -, such as GLACIER, but not STANDARD")
-    is_default = _parsed(name, "default", Flag(), entry.get("default", False))
-    return Backend(name, kind, buckets, location, is_default, storage_class, tuple(values.items()))
-
-
-def _leaves(
-    name: str, node: Mapping[object, object], prefix: str, settings: Mapping[str, Setting]
-) -> Iterator[tuple[str, object]]:
-    sections = {path.partition(".")[0] for path in settings if "." in path}
-    for key, value in node.items():
-        path = f"{prefix}{key}"
-        if path in settings or (not prefix and path in _OWN_KEYS):
-            yield path, value
-        elif prefix or path not in sections:
-            known = [*settings, *_OWN_KEYS] if not prefix else [each for each in settings if each.startswith(prefix)]
-            raise ValueError(str(unknown(name, path, known)))
-        elif isinstance(value, dict):
-            yield from _leaves(name, value, f"{path}.", settings)
-        elif value is not None:
-            raise ValueError(f"{name}.{path} is a section; its settings go below it, indented")
-
-
-def _parsed(name: str, key: str, kind: Kind[T], value: object) -> T:
-    with errors_in(f"{name}.{key}"):
-        return kind.parse(value)
-
-
-def _check_sections(name: str, kind: str, values: Mapping[str, object], settings: Mapping[str, Setting]) -> None:
-    sections = {path.partition(".")[0] for path in settings if "." in path}
-    given = {path.split(".")[1] for path in values if path.count(".") > 1}
-    wrong = sorted(given - {kind})
-    if kind in sections and wrong:
-        raise ValueError(f"{name}.{wrong[0]}: this section does not apply, because its backend is {kind}")
+    settings = tuple((f"storage.{path}", value) for path, value in values.items() if path not in _OWN_KINDS)
+    return Backend(name, values["backend"], buckets, location, values.get("default", False), storage_class, settings)

@@ -76,6 +76,7 @@ def _check_masks(config: Config, given: Mapping[str, Given]) -> None:
     secrets += [
         (f"{backend.name}: {path}", value) for backend in config.storage.backends for path, value in backend.values
     ]
+    secrets += [(f"{one.name}: {each.path}", each.default) for one in config.storage.origins for each in walk(one)]
     for source, secret in secrets:
         if secret == MASK or _MASKED_LOGIN in str(secret):
             raise ConfigError(f"{source}: {MASK} is the mask that `config show` prints; replace it with the secret")

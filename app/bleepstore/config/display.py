@@ -12,6 +12,7 @@ from bleepstore.config.file_paths import absolute
 from bleepstore.config.keys import MasterKey
 from bleepstore.config.kinds import walk, without_logins
 from bleepstore.config.model import DEFAULT_SECRET_KEY, Config, entry_settings
+from bleepstore.config.origins import Origin
 from bleepstore.config.users import User
 
 
@@ -36,7 +37,8 @@ def shown(config: Config, sources: Mapping[str, str]) -> Iterator[Shown]:
 def _value(value: object, *, is_secret: bool) -> object:
     if isinstance(value, tuple):
         backends = {item.name: _backend(item) for item in value if isinstance(item, Backend)}
-        return backends or [_item(item) for item in value]
+        origins = {item.name: _origin(item) for item in value if isinstance(item, Origin)}
+        return backends or origins or [_item(item) for item in value]
     # The default secret is public. Leaving it unmasked keeps the output usable as a configuration file.
     return MASK if is_secret and value and value != DEFAULT_SECRET_KEY else value
 
@@ -51,6 +53,15 @@ def _item(item: object) -> object:
 
 def _user(user: User) -> dict[str, str]:
     return {"name": user.name, "id": user.id, "access_key": user.access_key, "secret_key": MASK}
+
+
+def _origin(origin: Origin) -> dict[str, object]:
+    described: dict[str, object] = {"backend": origin.backend, "attach_as": origin.attach_as}
+    if origin.path:
+        return described | {"path": origin.path}
+    settings = walk(getattr(origin, origin.backend))
+    section = {each.path: MASK if each.is_secret else each.default for each in settings if each.default}
+    return described | {origin.backend: section, "anonymous": origin.anonymous, "verify_etags": origin.verify_etags}
 
 
 def _backend(backend: Backend) -> dict[str, object]:

@@ -60,6 +60,7 @@ def read_pipes(config: Config) -> None:
     """
     values = [(each.path, each.default) for each in walk(config)]
     values += [each for backend in config.storage.backends for each in backend.values]
+    values += [(each.path, each.default) for origin in config.storage.origins for each in walk(origin)]
     for name, path in values:
         if name.endswith("_file") and name != "observability.audit_file" and path:
             with suppress(OSError):  # the code that needs the file reports the error

@@ -6,7 +6,7 @@ import os
 from collections.abc import Mapping
 from dataclasses import replace
 
-from bleepstore.config import minio
+from bleepstore.config import minio, origins
 from bleepstore.config.checks import check
 from bleepstore.config.data_paths import default_path_sources, with_data_paths
 from bleepstore.config.expansion import expand
@@ -15,7 +15,7 @@ from bleepstore.config.kinds import ConfigError, Given, errors_in, fill
 from bleepstore.config.model import Config, all_settings
 from bleepstore.config.new_store import check_new
 from bleepstore.config.paths import SearchDirs
-from bleepstore.config.sources import config_file, data_dir, gather, resolve
+from bleepstore.config.sources import ORIGIN_FLAGS, config_file, data_dir, gather, resolve
 from bleepstore.config.users import read_users
 
 
@@ -72,6 +72,15 @@ def load_with_sources(
         from bleepstore.config import cluster_checks
 
         config = cluster_checks.completed(config, given, search_dirs)
+    if config.storage.origins or ORIGIN_FLAGS in (overrides or {}):
+        from bleepstore.config import origin_checks
+
+        found = origin_checks.merged(config.storage.origins, given, overrides or {}, search_dirs)
+        config = fill(config, {origins.SETTING: found})
+        origin_checks.check_buckets(config, given)
+        if reads_data:  # a health check must not wait for an origin's file system
+            files = {"the configuration": file, "MINIO_CONFIG_ENV_FILE": environ.get("MINIO_CONFIG_ENV_FILE", "")}
+            origin_checks.check_overlaps(config, given, directory, files)
     read_pipes(config)
     check(config, given)
     check_new(config, given)
@@ -81,6 +90,27 @@ def load_with_sources(
         config = _with_minio_targets(config, sources, environ)
     auth = replace(config.auth, literal_identity_keys=expanded.identity_keys)
     return replace(config, auth=auth, sources=sources, literal_paths=expanded.kept_paths), sources
+
+
+def is_in_origin(directory: str, overrides: Mapping[str, str], path: str | None) -> bool:
+    """Return whether a directory is part of an origin, without reading the secrets and pipes that loading would.
+
+    Raises: ConfigError.
+    """
+    file = config_file(path, os.environ)
+    file = file if os.path.isfile(file) and os.access(file, os.R_OK) else ""
+    environ = {name: value for name, value in os.environ.items() if name == "BLEEPSTORE_STORAGE_ORIGINS"}
+    written = gather(all_settings(), overrides, environ, file, {})
+    if origins.SETTING not in written and ORIGIN_FLAGS not in overrides:
+        return False
+    from bleepstore.config.origin_checks import merged
+    from bleepstore.util.mounts import contains
+
+    written = {name: entry for name, entry in written.items() if name == origins.SETTING}
+    given = expand(written, minio.with_env_file(os.environ), None, "").given
+    configured = fill(Config(), resolve(all_settings(), given)).storage.origins
+    found = merged(configured, given, overrides, SearchDirs.of(file, data_dir(overrides, os.environ)))
+    return any(each.path and contains(each.path, directory) for each in found)
 
 
 def _with_minio_targets(config: Config, sources: dict[str, str], environ: Mapping[str, str]) -> Config:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.buckets import DefaultBucket
@@ -18,6 +20,8 @@ if TYPE_CHECKING:
 
 MINIO_DIRECTORY: Final = ".minio.sys"
 NAMED_MAX: Final = 20  # the most directories that warnings list by name
+ENTRIES_EXAMINED_MAX: Final = 1_000  # directories, and entries of each, to recognise MinIO's erasure format
+FORMAT_MAX_BYTES: Final = 4_096
 
 # A store that has been served has the lock file; a copy of one has at least the database.
 _STORE_FILES: Final = (".lock", "metadata.db")
@@ -37,7 +41,46 @@ def check_minio_data(directory: str | None) -> None:
         raise ConfigError(
             f"{_minio_data(directory)} Nothing there was changed. Give BleepStore an empty directory or a new volume. "
             "To copy the objects and users, start both servers and run: bleepstore migrate http://MINIO:9000"
+            + (f". {_plain_files_advice(directory)}" if _is_fs_mode(directory) else "")
         )
+
+
+def why_no_origin(directory: str) -> str | None:
+    """Return the reason, with advice, if a directory has MinIO's own files instead of plain objects."""
+    if _is_fs_mode(directory):
+        return f"{directory} has MinIO's settings and keys, in {MINIO_DIRECTORY}. {_plain_files_advice(directory)}"
+    if os.path.isdir(os.path.join(directory, MINIO_DIRECTORY)) or _is_erasure_format(directory):
+        return (
+            f"{directory} is in MinIO's erasure format (xl.meta), which only MinIO reads. Start MinIO and run "
+            "`bleepstore migrate http://MINIO:9000`, or name its bucket as an origin with the backend aws"
+        )
+    return None
+
+
+def _is_fs_mode(directory: str) -> bool:
+    with suppress(OSError), open(os.path.join(directory, MINIO_DIRECTORY, "format.json"), "rb") as file:
+        return b'"fs"' in file.read(FORMAT_MAX_BYTES)
+    return False
+
+
+def _plain_files_advice(directory: str) -> str:
+    return (
+        "MinIO's file system mode has stored the objects as plain files, so you can serve each bucket in place: "
+        f"bleepstore serve --data-dir NEW_DIRECTORY --origin BUCKET={os.path.abspath(directory)}/BUCKET"
+    )
+
+
+def _is_erasure_format(directory: str) -> bool:
+    """Return whether the first directory with files has an xl.meta. In that format, only an object's has files."""
+    waiting, left = [directory], ENTRIES_EXAMINED_MAX
+    while waiting and left:
+        left -= 1
+        with suppress(OSError), os.scandir(waiting.pop()) as listing:
+            entries = list(islice(listing, ENTRIES_EXAMINED_MAX))
+            if files := {each.name for each in entries if not each.is_dir(follow_symlinks=False)} - _PLACEHOLDERS:
+                return "xl.meta" in files
+            waiting += [each.path for each in entries]
+    return False
 
 
 def minio_data_warning(directory: str | None) -> str | None:

@@ -2,9 +2,25 @@
 
 from __future__ import annotations
 
-from bleepstore.config.kinds import from_json
+import re
+from typing import Any, Final
+
+from bleepstore.config.entries import check_sections, named_entries, values_of
+from bleepstore.config.kinds import Choice, Flag, Kind, Text, fill, shown, walk
+from bleepstore.config.paths import FilePath
 from bleepstore.config.storage import Aws, Azure, Gcp
+from bleepstore.domain.names import broken_bucket_rule
 from bleepstore.util.frozen import frozen_dataclass
+
+SETTING: Final = "storage.origins"
+ORIGINS_MAX: Final = 1_000
+SERVICES: Final = ("aws", "gcp", "azure")
+
+_NAME: Final = r"[a-z0-9][a-z0-9.-]{0,62}"
+_REQUIRED: Final = {"directory": "path", "aws": "aws.bucket", "gcp": "gcp.bucket", "azure": "azure.container"}
+_CREDENTIALS: Final = (
+    "aws.access_key_id", "gcp.credentials_file", "azure.connection_string", "azure.use_managed_identity",
+)  # fmt: skip
 
 
 @frozen_dataclass
@@ -27,11 +43,51 @@ class Origin:
 
 
 class Origins:
+    """Parses a mapping or a JSON string. `origin_checks.py` then makes the paths absolute."""
+
     def parse(self, value: object) -> tuple[Origin, ...]:
-        entries = from_json(value, "{}") if isinstance(value, str) else value or {}
-        assert isinstance(entries, dict)
-        kinds = {"aws": Aws, "gcp": Gcp, "azure": Azure}
-        return tuple(
-            Origin(name, **{key: kinds[key](**each) if key in kinds else each for key, each in entry.items()})
-            for name, entry in entries.items()
+        entries = named_entries(value, "origins", ORIGINS_MAX, '{"nas": {"backend": "directory", "path": "…"}}')
+        return tuple(_origin(name, entry) for name, entry in entries.items())
+
+
+def from_flag(text: str) -> Origin:
+    """Parse the BUCKET=DIRECTORY of `--origin`. Raises: ValueError."""
+    bucket, _, directory = text.partition("=")
+    if "://" in text:
+        raise ValueError("expected BUCKET=DIRECTORY; a bucket of another service goes into storage.origins")
+    if not (bucket and (path := FilePath().parse(directory))):
+        raise ValueError(f"expected BUCKET=DIRECTORY, such as photos=/mnt/photos{shown(text)}")
+    return Origin(Text(_bucket_name).parse(bucket), "directory", path, attach_as=bucket)
+
+
+def _origin(name: str, entry: object) -> Origin:
+    if not re.fullmatch(_NAME, name):
+        raise ValueError(
+            f"{name!r} is not a valid origin name: expected up to 63 lower-case letters, digits, dots and hyphens, "
+            "beginning with a letter or digit"
         )
+    blank = Origin(name, "")
+    kinds: dict[str, Kind[Any]] = {each.path: each.kind for each in walk(blank)}
+    kinds |= {f"{each}.prefix": Text() for each in SERVICES}  # somebody else has chosen the keys
+    kinds |= {"backend": Choice(tuple(_REQUIRED)), "path": FilePath(), "attach_as": Text(_bucket_name)}
+    values = values_of(name, entry, kinds | {"anonymous": Flag(), "verify_etags": Flag()})
+    check_sections(name, values)
+    _check_values(name, values)
+    return fill(blank, values | {key: url.rstrip("/") for key, url in values.items() if key.endswith("_url")})
+
+
+def _bucket_name(text: str) -> str | None:
+    rule = broken_bucket_rule(text) if text else None
+    return rule and f"expected a name that S3 allows for buckets{shown(text)}; a name {rule}"
+
+
+def _check_values(name: str, values: dict[str, Any]) -> None:
+    backend, given = values["backend"], {key for key, value in values.items() if value}
+    if _REQUIRED[backend] not in given:
+        raise ValueError(f"{name}.{_REQUIRED[backend]} is missing")
+    if (foreign := "path" if backend in SERVICES else "anonymous") in given:
+        raise ValueError(f"{name}.{foreign}: this key does not apply, because its backend is {backend}")
+    if ("aws.access_key_id" in given) != ("aws.secret_access_key" in given):
+        raise ValueError(f"{name}.aws: give both access_key_id and secret_access_key, or neither")
+    if "anonymous" in given and (credentials := given.intersection(_CREDENTIALS)):
+        raise ValueError(f"{name}: anonymous and {min(credentials)} cannot be combined")

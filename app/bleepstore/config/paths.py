@@ -96,14 +96,9 @@ class SearchDirs:
 
 def _is_mounted(file: str) -> bool:
     """Return whether the file is a mount point, as with `docker run -v ./bleepstore.yaml:/etc/bleepstore.yaml`."""
-    name = os.path.realpath(file)
-    for char in "\\ \t\n":
-        name = name.replace(char, f"\\{ord(char):03o}")
-    try:
-        with open("/proc/self/mountinfo", encoding="utf-8", errors="surrogateescape") as table:
-            return any(line.split(" ")[4] == name for line in table)
-    except OSError:
-        return False
+    from bleepstore.util.mounts import mounts
+
+    return os.path.realpath(file) in {each.point for each in mounts()}
 
 
 def clean_path(path: str) -> str:

@@ -30,6 +30,9 @@ _IN_DATA_DIR = {
     "storage.memory.snapshot_path": "memory.snapshot",
 }
 
+# In the overrides, the values of --origin, joined by NUL characters.
+ORIGIN_FLAGS = "origin_flags"
+
 # Credentials that clients must also know.
 SHARED_CREDENTIALS = ("auth.access_key", "auth.secret_key", "observability.metrics_token")
 
@@ -212,9 +215,9 @@ def _is_not_ours(variable: str, value: str) -> bool:
 
 def _from_flags(settings: Mapping[str, Setting], overrides: Mapping[str, str]) -> dict[str, Given]:
     for name in overrides:
-        if name not in settings and name != DATA_DIR:
+        if name not in settings and name not in (DATA_DIR, ORIGIN_FLAGS):
             raise unknown("command line", name, settings)
-    return {name: Given(value, settings[name].flag, FLAG) for name, value in overrides.items() if name != DATA_DIR}
+    return {name: Given(value, settings[name].flag, FLAG) for name, value in overrides.items() if name in settings}
 
 
 def data_dir(overrides: Mapping[str, str], environ: Mapping[str, str]) -> str:

@@ -158,6 +158,7 @@ class Store:
     form_clock_s: Callable[[], float] = time.time  # signed POST forms expire by this clock
     client_certificate: ClientCertificate = NO_CERTIFICATE  # replication presents it to its targets
     origins: Callable[[], OriginAccess] = no_origins  # a function, for the same reason as `identities`
+    startup_origins: Mapping[str, str] = field(default_factory=dict)  # the origins with `attach_as`, by bucket
 
     def require_writable(self) -> None:
         """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""

@@ -5,7 +5,7 @@ The system property "tasks" lists the names of these tasks. A name is never remo
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
@@ -34,12 +34,14 @@ def record(metadata: MetadataStore, name: str) -> None:
     properties.TASKS.update(metadata, lambda names: names if name in names.split() else f"{names} {name}".lstrip())
 
 
-def start_when_announced(store: Store, tasks: Mapping[str, Callable[[], object]]) -> None:
-    """Run each task in a greenlet once it has been announced. A task is a function that never returns."""
+def start_when_announced(store: Store, tasks: Mapping[str, Callable[[], object]], at_once: Iterable[str] = ()) -> None:
+    """Run each task in a greenlet once it has been announced, or `at_once`. A task never returns."""
     if store.metadata.keeps_notes:
         store.unstarted_tasks.update(tasks)
         if store.feed.required:
             _start(store, FEED)
+        for name in at_once:
+            _start(store, name)
         runtime.spawn(_watch, store)
 
 

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from bleepstore.bootstrap.store_factory import (
     build_store,
     check_master_keys,
+    check_origins,
     check_state_file,
     check_tiered,
     ensure_default_buckets,
@@ -93,13 +94,15 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
         prepare_identity_key(config, store, _print)
         if store.metadata.identities("policy", "", 1):
             _warn_of_replaced_policies(store)
+        if master_pid is not None:  # a restore must succeed on a machine without the origins
+            check_origins(config, store, _print)
         check_state_file(config, store)
         main = store.storage.members()[MAIN]
         if main.cleans_at_start and MAIN not in unavailable:
             main.open()
             with closing(main):
                 main.clean_up()
-        if config.server.default_buckets and store.metadata.shared:
+        if store.metadata.shared:
             ensure_default_buckets(config, store)
 
 
@@ -161,12 +164,12 @@ def _warn_of_unread_sqlite(config: Config, metadata: MetadataStore) -> None:
 
 
 def needs_recovery(config: Config) -> bool:
-    """Return whether the store keeps any data across restarts, or has a state file that must be checked."""
+    """Return whether the store keeps any data across restarts, or has origins or a state file to check."""
     engines = {config.metadata.engine, config.storage.backend}
     return (
         config.data_dir is not None
         or engines != {"memory"}
-        or bool(config.storage.backends or config.server.state_file)
+        or bool(config.storage.backends or config.storage.origins or config.server.state_file)
     )
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from logging import getLogger
 from typing import TYPE_CHECKING
 
-from bleepstore.config.locations import describe_locations
+from bleepstore.config.locations import describe_locations, origin_location
 from bleepstore.config.new_store import composed, decomposed
 from bleepstore.config.variables import names_in
 from bleepstore.server.listeners import names_of
@@ -81,6 +81,9 @@ def announce(config: Config, binds: Sequence[str]) -> None:
     )
     if "console_url" in urls and config.server.console_enabled:
         _log.info("console.ready", extra={"open": config.server.console_url or _for_browser(urls["console_url"])})
+    for origin in config.storage.origins:
+        bucket = {"bucket": origin.attach_as} if origin.attach_as else {}
+        _log.info("origin.configured", extra={"origin": origin.name, "location": origin_location(origin), **bucket})
     if targets := config.notifications.targets:
         _log.info("notifications.targets", extra={"arns": ",".join(each.arn(config.server.region) for each in targets)})
 

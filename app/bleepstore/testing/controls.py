@@ -14,7 +14,7 @@ from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.store import Store
-from bleepstore.domain.config.names import LIFECYCLE, REPLICATION
+from bleepstore.domain.config.names import LIFECYCLE, ORIGIN, READ_ONLY, REPLICATION
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Removal
@@ -31,6 +31,7 @@ AHEAD_MAX_MS: Final = 200 * 365 * DAY_MS
 STEPS_MAX: Final = 400  # in which the clock advances
 ENTRIES_MAX: Final = 1_000_000
 END_OF_TIME_MS: Final = 1 << 60
+INDEX_POLL_S: Final = 0.01
 
 
 class MovableClock(LocalClock):
@@ -76,6 +77,9 @@ class Controls:
             for stage in state_file.stages(self._file, self._store):
                 stage()
         self._declared |= (self._buckets() - others) | {each.name for each in self._config.server.default_buckets}
+        self._declared |= self._store.startup_origins.keys()
+        while self._config.storage.origins and self._is_indexing():
+            runtime.sleep(INDEX_POLL_S)
 
     def create_bucket(self, name: str) -> None:
         crud.create_bucket(self._store, crud.BucketSpec(name, root(self._config).id))
@@ -124,6 +128,16 @@ class Controls:
         for key in {key for key, _ in now.items() ^ identities.items()}:
             self._store.metadata.change_identities([IdentityEdit(*key, now.get(key), identities.get(key))])
 
+    def _is_indexing(self) -> bool:
+        """Return whether a bucket's first scan has neither finished nor failed."""
+        from bleepstore.domain.config.origins import State
+        from bleepstore.origins import status
+
+        return any(
+            attachment.state is State.INDEXING and not status.read(self._store, bucket).failures
+            for bucket, attachment in status.attached_buckets(self._store)
+        )
+
     def _having(self, setting: str) -> set[str]:
         return set(self._store.metadata.configured(setting, "", ENTRIES_MAX))
 
@@ -135,6 +149,9 @@ class Controls:
         return {(kind, name): text for kind in Kind for name, text in read(kind, "", ENTRIES_MAX)}
 
     def _destroy(self, bucket: str) -> None:
+        for document in (ORIGIN, READ_ONLY):
+            if document in self._store.metadata.bucket(bucket).documents:
+                self._store.metadata.put_document(bucket, document, None, new_op_id())
         for each in list(iterate.versions_of(self._store.metadata, bucket)):
             if each.lock is not None and each.lock.legal_hold:
                 object_lock.put_legal_hold(self._store, each, is_on=False)

@@ -56,7 +56,7 @@ def _config(given: dict[str, str]) -> Config:
     for name in given:
         if name not in all_settings():
             raise unknown("settings", name, list(all_settings()))
-        if name.startswith(_REFUSED):
+        if name.startswith(_REFUSED) and name != "storage.origins":
             raise ConfigError(f"{name} cannot be set: a server for tests runs in memory, on a free port")
     defaults = {
         "server.region": "",

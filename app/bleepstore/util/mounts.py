@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Sequence
+from pathlib import Path
 from typing import NamedTuple
+
+from bleepstore.util.file_modes import nearest_existing
 
 
 class Mount(NamedTuple):
@@ -22,6 +26,29 @@ def mounts() -> list[Mount]:
     except OSError:
         return []
     return [Mount(row[2], row[3], row[4], row[row.index("-") + 1]) for row in rows]
+
+
+def mount_of(table: Sequence[Mount], path: Path) -> Mount:
+    above = [each for each in reversed(table) if path.is_relative_to(each.point)]
+    return max(above, key=lambda each: len(each.point), default=Mount("", "/", "/", ""))
+
+
+def on_device(table: Sequence[Mount], path: Path) -> Path:
+    """Return "DEVICE/PATH". It shows the parents that a bind mount hides."""
+    mount = mount_of(table, path)
+    return Path(mount.device + mount.source, path.relative_to(mount.point))
+
+
+def contains(directory: str, path: str) -> bool:
+    """Return whether `path` is `directory` or below it, even through links and bind mounts. Neither needs to exist."""
+    outer, inner = Path(os.path.realpath(directory)), Path(os.path.realpath(path))
+    if inner.is_relative_to(outer):
+        return True
+    inner, table = Path(nearest_existing(str(inner))), mounts()
+    try:  # in the table, two exports of one NFS server can look alike
+        return (outer / on_device(table, inner).relative_to(on_device(table, outer))).samefile(inner)
+    except (OSError, ValueError):
+        return False
 
 
 def _unescaped(word: bytes) -> str:

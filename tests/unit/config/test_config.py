@@ -37,6 +37,7 @@ ALONE = [
         "auth.openid_config_url",
         "auth.openid_keys_url",
         "storage.backends",
+        "storage.origins",
         "server.host",
         "server.grpc_bind",  # needs an optional package
         "encryption.by_default",

@@ -26,6 +26,8 @@ def ensure(store: Store, specs: Iterable[DefaultBucket], owner_id: str) -> None:
     """
     for spec in specs:
         name = spec.name
+        if name in store.startup_origins:  # attaching creates it
+            continue
         try:
             versioning = store.metadata.bucket(name).versioning
         except NoSuchBucket:

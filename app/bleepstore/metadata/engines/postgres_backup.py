@@ -103,7 +103,7 @@ def _require_unused(scan: Scan, default_buckets: Collection[str]) -> None:
     if not from_sqlite.is_unused(scan, default_buckets):
         raise ServiceUnavailable(
             "The metadata in PostgreSQL has buckets or users already. Restore into a new database, or choose another "
-            "metadata.postgres.schema, and run its servers without server.state_file until then."
+            "metadata.postgres.schema, and run its servers without server.state_file, --origin and attach_as until then."
         )
 
 

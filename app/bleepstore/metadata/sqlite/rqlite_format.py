@@ -83,7 +83,7 @@ def require_unused(metadata: MetadataStore, config: Config) -> None:
     if has_rows or buckets - {each.name for each in config.server.default_buckets}:
         raise ServiceUnavailable(
             "The metadata in rqlite has buckets or users already. Restore into a new cluster, and run it without "
-            "server.state_file until then."
+            "server.state_file, --origin and attach_as until then."
         )
 
 

@@ -15,7 +15,7 @@ from typing import Final
 
 from bleepstore.origins.sources.base import OriginUnavailable
 from bleepstore.util import syscalls
-from bleepstore.util.mounts import Mount, mounts
+from bleepstore.util.mounts import mount_of, mounts, on_device
 
 # A cached file on one of these is opened without waiting for a network or another process.
 LOCAL_FILE_SYSTEMS: Final = frozenset({"bcachefs", "btrfs", "ext2", "ext3", "ext4", "f2fs", "xfs", "zfs"})
@@ -89,13 +89,13 @@ class Root:
         for path in map(Path, map(os.path.realpath, self._own_paths)):
             itself = _identities([path])
             own |= dict.fromkeys(itself, str(path))
-            ours, theirs = _on_device(table, path), _on_device(table, root)
+            ours, theirs = on_device(table, path), on_device(table, root)
             is_nested = ours.is_relative_to(theirs) or theirs.is_relative_to(ours)
             if is_nested or itself & above or identity in _identities(path.parents):
                 self._checked = self._local = None
                 raise self._overlap(str(path))
         self.require_in_place(fd)
-        is_local = _mount_of(table, root).kind in LOCAL_FILE_SYSTEMS
+        is_local = mount_of(table, root).kind in LOCAL_FILE_SYSTEMS
         self._own, self._checked, self._local = own, identity, identity if is_local else None
 
     def _overlap(self, own: str) -> OriginUnavailable:
@@ -118,17 +118,6 @@ def _identities(paths: Iterable[Path]) -> set[Identity]:
         with suppress(OSError):  # a disk of the store may be missing or broken
             found.add(_identity(path.stat()))
     return found
-
-
-def _mount_of(table: Sequence[Mount], path: Path) -> Mount:
-    above = [each for each in reversed(table) if path.is_relative_to(each.point)]
-    return max(above, key=lambda each: len(each.point), default=Mount("", "/", "/", ""))
-
-
-def _on_device(table: Sequence[Mount], path: Path) -> Path:
-    """Return "DEVICE/PATH". It shows the parents that a bind mount hides."""
-    mount = _mount_of(table, path)
-    return Path(mount.device + mount.source, path.relative_to(mount.point))
 
 
 @contextmanager

@@ -1,0 +1,116 @@
+"""Checks the configured origins before a server starts, and attaches those that have `attach_as`."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from importlib.util import find_spec
+from typing import Final
+
+from bleepstore import runtime
+from bleepstore.config import Config, ConfigError
+from bleepstore.config.minio_data import why_no_origin
+from bleepstore.config.origins import Origin
+from bleepstore.core.buckets.crud import BucketSpec
+from bleepstore.core.buckets.policy import canned
+from bleepstore.core.store import Store
+from bleepstore.domain.config.origins import attachment_of
+from bleepstore.domain.errors import NoSuchBucket, S3Error
+from bleepstore.domain.types import Bucket
+from bleepstore.origins import commands, status
+from bleepstore.origins.sources.base import OriginUnavailable
+from bleepstore.origins.sources.factory import source_for
+from bleepstore.util import extras
+
+RETRY_S: Final = 1.0
+
+
+def check(config: Config, store: Store) -> Iterator[str]:
+    """Yield warnings. The state of an origin that a bucket already has never stops a server. Raises: ConfigError."""
+    in_use = {attachment.origin for _, attachment in status.attached_buckets(store)}
+    for origin in config.storage.origins:
+        _check_client(origin, config)
+        if origin.attach_as and (bucket := _find(store, origin.attach_as)):
+            _check_existing(origin, bucket)
+        elif origin.attach_as and store.why_read_only():
+            yield (
+                f"the bucket {origin.attach_as} is not attached, because the store is read-only. A bucket that follows "
+                "an origin refuses writes even without server.read_only"
+            )
+        elif origin.path and origin.name not in in_use:
+            _check_directory(origin)
+
+
+def probe(config: Config) -> Iterator[str]:
+    """Yield a warning for each origin that cannot be listed."""
+    for origin in config.storage.origins:
+        try:
+            with closing(source_for(origin, config, "").pages()) as pages:
+                if not any(pages):
+                    yield f"the origin {origin.name} is empty"
+        except S3Error as error:
+            yield f"the origin {origin.name} cannot be read: {status.reason_of(error)}"
+
+
+def attach_missing(config: Config, store: Store, owner_id: str) -> bool:
+    """Create the missing buckets, and return False if that has to wait for other nodes. Raises: S3Error."""
+    access = {each.name: each.access for each in config.server.default_buckets}
+    for name, origin in store.startup_origins.items():
+        if _find(store, name) is None:
+            if not store.are_nodes_upgraded():
+                return False
+            policy = canned(access[name], name) if access.get(name) else None
+            commands.attach(store, BucketSpec(name, owner_id, policy=policy), origin)
+    return True
+
+
+def attach_in_cluster(config: Config, store: Store, owner_id: str) -> None:
+    """Attach as soon as this node has heard that all nodes know origins, which may be long after its start."""
+    logged = ""
+    while not store.why_read_only():
+        try:
+            if attach_missing(config, store, owner_id):
+                return
+            reason = "not all nodes have started with this release yet"
+        except S3Error as error:
+            reason = status.reason_of(error)
+        if reason != logged:
+            status.log.warning("origin.attach_waits", extra={"reason": (logged := reason)})
+        runtime.sleep(RETRY_S)
+
+
+def _find(store: Store, name: str) -> Bucket | None:
+    with suppress(NoSuchBucket):
+        return store.metadata.bucket(name)
+    return None
+
+
+def _check_client(origin: Origin, config: Config) -> None:
+    if origin.backend == "aws" and not (origin.anonymous or origin.aws.access_key_id or find_spec("boto3")):
+        raise ConfigError(extras.needs(f"without aws.access_key_id or anonymous, the origin {origin.name}", "aws"))
+    try:
+        source_for(origin, config, "")
+    except OriginUnavailable as error:
+        raise ConfigError(f"storage.origins: {origin.name}: {error.reason}") from None
+
+
+def _check_existing(origin: Origin, bucket: Bucket) -> None:
+    known = attachment_of(bucket)
+    if known is None or known.origin != origin.name:
+        raise ConfigError(
+            f"the bucket {bucket.name} already exists {f'with the origin {known.origin}' if known else 'in this store'}"
+            f", so the origin {origin.name} cannot be attached under that name. Choose another name for the bucket"
+        )
+
+
+def _check_directory(origin: Origin) -> None:
+    try:
+        os.scandir(origin.path).close()
+    except OSError as error:
+        if origin.attach_as:
+            raise ConfigError(
+                f"the origin {origin.name} cannot be read by user {os.geteuid()}: {origin.path}: {error.strerror}"
+            ) from None
+    if reason := why_no_origin(origin.path):
+        raise ConfigError(f"the origin {origin.name} cannot be served: {reason}")
