@@ -9,6 +9,7 @@ from typing import Any, Final
 from bleepstore.cli.progress import Display
 from bleepstore.core.integrity.damage import Finding
 from bleepstore.core.maintenance.scrub import Scrub, ScrubReport
+from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.core.store import Store
 from bleepstore.util.sizes import decimal_size
 
@@ -22,7 +23,7 @@ class ObjectScrub:
         self.damaged = self.damaged_blobs = 0
         self.metadata_problems: Sequence[str] = ()
         self._store, self._display, self._is_json = store, display, is_json
-        self._report = ScrubReport()
+        self._report, self._uncopied = ScrubReport(), Uncopied()
         self._findings: list[Finding] = []
         self._last: tuple[str, str, str | None] | None = None
 
@@ -30,8 +31,10 @@ class ObjectScrub:
         """Raises: S3Error."""
         self._store.metadata.suspect_damage()  # the scrub reads one copy of the metadata; this checks the others
         total = max(self._store.metadata.usage(0).versions, 1)
-        for _ in Scrub(self._store, self._report, self._found).steps():
-            share = min(self._report.versions_verified / total, 1.0)
+        scrub = Scrub(self._store, self._report, self._found)
+        for _ in scrub.steps():
+            self._uncopied = scrub.uncopied
+            share = min((self._report.versions_verified + self._uncopied.objects) / total, 1.0)
             self._display.show("objects", share, lambda _: self._counts())
         if self._store.metadata.name == "sqlite":  # a damaged page may also hide objects whose own bytes are intact
             self.metadata_problems = self._store.metadata.verify()
@@ -39,10 +42,14 @@ class ObjectScrub:
     def to_json(self) -> dict[str, Any]:
         findings = [each.to_json() for each in self._findings]
         found = {"versions_damaged": self.damaged, "findings": findings, "metadata_problems": self.metadata_problems}
+        if self._uncopied.objects:
+            found |= {"uncopied": self._uncopied.objects, "uncopied_bytes": self._uncopied.size_bytes}
         return {"objects": asdict(self._report) | found}
 
     def summary(self) -> str:
         lines = [f"scrub: {self._counts()}", *self.metadata_problems]
+        if self._uncopied.objects:
+            lines.append(f"scrub: skipped {self._uncopied}")
         for name, storage in self._store.storage.members().items():
             if not storage.needs_scrub and storage.name != "erasure":
                 lines.append(f"The blobs of the backend {name} were not read. `bleepstore fsck` verifies them.")

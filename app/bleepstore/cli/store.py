@@ -74,6 +74,8 @@ def fsck(invocation: Invocation) -> int:
     hidden = sum(report.counts.values()) - len(report.findings)
     if hidden > 0:
         print(f"… and {hidden} more")
+    if report.uncopied.objects:
+        print(f"fsck: skipped {report.uncopied}")
     print(f"fsck: {_counts(report)}")
     return min(report.exit_code, 1)
 
@@ -152,6 +154,8 @@ def move_bucket(invocation: Invocation) -> int:
             return 1
     for problem in mover.report.problems:
         print(problem if problem.isprintable() else ascii(problem))
+    if mover.report.uncopied.objects:
+        print(f"move-bucket: skipped {mover.report.uncopied}; their copies will go to the bucket's backend")
     would = "would have " if is_dry else ""
     print(f"move-bucket: {would}{_counts(mover.report)}")
     return 1 if mover.report.wrong else 0

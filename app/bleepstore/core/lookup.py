@@ -4,12 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from itertools import islice
+from typing import TYPE_CHECKING
 
 from bleepstore.core.store import Store
+from bleepstore.domain.config.names import ORIGIN, READ_ONLY
+from bleepstore.domain.errors import BucketReadOnly
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import LOOK_UPS_MAX
 from bleepstore.metadata.features.consistency import NEEDS_CURRENT
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.core.buckets import origin_rules
+else:
+    origin_rules = LazyModule("bleepstore.core.buckets.origin_rules")
 
 
 def bucket(store: Store, name: str) -> Bucket:
@@ -43,4 +52,25 @@ def store_id(store: Store) -> str | None:
     return properties.STORE_ID.text(store.metadata) if store.metadata.keeps_notes else None
 
 
-__all__ = ["NEEDS_CURRENT", "bucket", "current_versions", "store_id", "version"]
+def require_indexed(found: Bucket) -> None:
+    """Call this before listing a bucket, or reporting a key as missing. Raises: ServiceUnavailable."""
+    if ORIGIN in found.documents:
+        origin_rules.require_indexed(found)
+
+
+def require_writable(found: Bucket) -> None:
+    """Fail fast if the commit would reject a change to the bucket's objects (I7). Raises: BucketReadOnly."""
+    if READ_ONLY in found.documents:
+        raise BucketReadOnly(f"The bucket is read-only, because {found.documents[READ_ONLY]}.")
+
+
+__all__ = [
+    "NEEDS_CURRENT",
+    "bucket",
+    "current_versions",
+    "origin_rules",
+    "require_indexed",
+    "require_writable",
+    "store_id",
+    "version",
+]

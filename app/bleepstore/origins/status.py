@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import enum
 import logging
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from bleepstore.core.buckets import origin_rules
 from bleepstore.core.store import Store
-from bleepstore.domain.config.names import ORIGIN
-from bleepstore.domain.config.origins import Attachment, State, attachment_of
-from bleepstore.domain.errors import NoSuchBucket, S3Error
+from bleepstore.domain.config.origins import Attachment, State
+from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata import properties
 from bleepstore.metadata.system_property import Property
@@ -19,9 +18,9 @@ from bleepstore.origins.sources.base import OriginUnavailable, Unreadable
 
 EXAMPLES_MAX: Final = 10  # problems of each kind in a status; the log has them all
 TEXT_MAX_CHARS: Final = 1_100
-BUCKETS_PAGE: Final = 100
 
 log: Final = logging.getLogger("bleepstore.origins")
+attached_buckets: Final = origin_rules.attached_buckets
 
 
 class Action(enum.StrEnum):
@@ -117,17 +116,6 @@ def reason_of(error: Exception) -> str:
     if isinstance(error, OriginUnavailable | Unreadable):
         return error.reason[:TEXT_MAX_CHARS]
     return (error.message if isinstance(error, S3Error) else f"{type(error).__name__}: {error}")[:TEXT_MAX_CHARS]
-
-
-def attached_buckets(store: Store, after: str = "") -> Iterator[tuple[Bucket, Attachment]]:
-    """Yield the buckets that have an origin and are not detached, ordered by name."""
-    while names := store.metadata.configured(ORIGIN, after, BUCKETS_PAGE):
-        for name in names:
-            with suppress(NoSuchBucket):
-                attachment = attachment_of(bucket := store.metadata.bucket(name))
-                if attachment is not None and attachment.state is not State.DETACHED:
-                    yield bucket, attachment
-        after = names[-1]
 
 
 def _property(bucket: Bucket) -> Property[Status]:

@@ -12,6 +12,7 @@ from bleepstore.core.feed import subscriptions
 from bleepstore.core.store import Store
 from bleepstore.domain import object_lock
 from bleepstore.domain.config import replication
+from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.config.replication import CONSUMER_KIND, DOCUMENT, S3_ARN, Configuration, Rule, consumer_name
 from bleepstore.domain.errors import (
     ConditionalRequestConflict,
@@ -82,11 +83,15 @@ def _resolved(store: Store, source: Bucket, rule: Rule, permit: Callable[[Bucket
     arn = rule.destination.arn
     if target := targets.named(source, arn):
         targets.check_rule(target, rule)
+        if rule.is_enabled:
+            targets.require_no_origin(store, target)
         return replace(rule, destination=replace(rule.destination, id=target.id))
     local = _local_bucket(store, arn)
     permit(local, rule)
     if local.id == source.id:
         raise InvalidRequest("Destination bucket cannot be the same as the source bucket.")
+    if why := local.documents.get(READ_ONLY):
+        raise InvalidRequest(f"The destination bucket is read-only, because {why}.")
     if local.versioning is not Versioning.ENABLED:
         raise InvalidRequest("Destination bucket must have versioning enabled.")
     if object_lock.DOCUMENT in source.documents and object_lock.DOCUMENT not in local.documents:

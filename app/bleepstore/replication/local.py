@@ -129,11 +129,11 @@ class LocalBucket(Destination):
             if spec is None or encryption is None or source_key is None:
                 return new
             return new._replace(encryption=store.keys.wrap(source_key, spec).encryption._replace(seal=encryption.seal))
-        # The bytes go to another backend or get encrypted. Like a copy, the replica then has a single part.
+        # The bytes leave their backend or origin (I19), or get encrypted. Like a copy, the replica has a single part.
         data_key = None if spec is None else store.keys.make(spec)
         received = copies.rewrite(store, storage, version, source_key, None if data_key is None else data_key.key)
         sealed = None if data_key is None else data_key.encryption._replace(seal=received.seal)
-        etag = received.md5_hex if is_md5(sealed) else version.etag
+        etag = received.md5_hex if is_md5(sealed) and not version.content.origin_ref else version.etag
         return new._replace(etag=etag, content=received.content, checksum=received.checksum, encryption=sealed)
 
 

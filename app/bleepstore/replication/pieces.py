@@ -12,8 +12,9 @@ from typing import Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core.encryption.selection import is_md5
+from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.objects import read
-from bleepstore.core.store import PART_MIN_BYTES, Store
+from bleepstore.core.store import PART_MIN_BYTES, SINGLE_PUT_MAX_BYTES, Store
 from bleepstore.domain import multipart
 from bleepstore.domain.encryption import CRC, SSE_C, Seal, sealed_bytes
 from bleepstore.domain.errors import BlobMissing
@@ -43,7 +44,8 @@ def exact(store: Store, version: Version) -> list[Piece]:
     """Return a version's pieces as they are stored. Raises: BlobMissing."""
     manifest, encryption = version.content.manifest, version.encryption
     if manifest is None:
-        piece = Piece(version, 0, 0, version.size_bytes, version.etag if is_md5(encryption) else "", version.checksum)
+        md5_hex = version.etag if is_md5(encryption) and is_md5_etag(version.etag) else ""
+        piece = Piece(version, 0, 0, version.size_bytes, md5_hex, version.checksum)
         return [_ciphertext(piece, version.content, encryption and encryption.seal)]
     numbers = [number for number, _ in multipart.part_sizes(manifest.runs)]
     parts = read.part_rows(store, manifest, numbers)
@@ -52,16 +54,30 @@ def exact(store: Store, version: Version) -> list[Piece]:
     return list(_of_parts(version, parts))
 
 
+def replica(store: Store, version: Version) -> list[Piece]:
+    """Return the pieces for a BleepStore. It accepts an ETag with "-N" only from a multipart upload."""
+    pieces = exact(store, version)
+    if not _fit_requests(pieces):
+        return _recut(version)
+    if pieces[0].number or is_md5_etag(version.etag):
+        return pieces
+    return [pieces[0]._replace(number=1, checksum=multipart_checksum(version))]
+
+
+def multipart_checksum(version: Version) -> Checksum | None:
+    """Return a version's checksum if a multipart upload can have it. Only CRCs combine into that of a whole object."""
+    checksum = version.checksum
+    return checksum if checksum and (version.content.manifest or checksum.algorithm.startswith("CRC")) else None
+
+
 def ordinary(store: Store, version: Version) -> list[Piece]:
     """Return pieces that every S3 service accepts. The parts are kept if they are large enough, and so is the ETag."""
     pieces, size_bytes = exact(store, version), version.size_bytes
+    if not _fit_requests(pieces):
+        return _recut(version)
     if all(piece.size_bytes >= PART_MIN_BYTES for piece in pieces[:-1]):
         return [piece._replace(number=piece.number and number) for number, piece in enumerate(pieces, 1)]
-    if size_bytes <= RECUT_MIN_BYTES:
-        return [Piece(version, 0, 0, size_bytes)]
-    step = max(RECUT_MIN_BYTES, -(-size_bytes // multipart.PART_NUMBER_MAX))
-    starts = enumerate(range(0, size_bytes, step), 1)
-    return [Piece(version, number, start, min(step, size_bytes - start)) for number, start in starts]
+    return [Piece(version, 0, 0, size_bytes)] if size_bytes <= RECUT_MIN_BYTES else _recut(version)
 
 
 def body_of(store: Store, piece: Piece) -> tuple[bytes | Stream, str]:
@@ -81,6 +97,18 @@ def body_of(store: Store, piece: Piece) -> tuple[bytes | Stream, str]:
             for chunk in chunks:
                 runtime.offload(digest.update, chunk)
     return body, base64.b64encode(bytes.fromhex(piece.md5_hex) or digest.digest()).decode()
+
+
+def _fit_requests(pieces: list[Piece]) -> bool:
+    """An origin's object is one blob of any size. Ciphertext has come in one request, so it fits."""
+    return all(piece.size_bytes <= SINGLE_PUT_MAX_BYTES or piece.seal for piece in pieces)
+
+
+def _recut(version: Version) -> list[Piece]:
+    size_bytes = version.size_bytes
+    step = max(RECUT_MIN_BYTES, -(-size_bytes // multipart.PART_NUMBER_MAX))
+    starts = enumerate(range(0, size_bytes, step), 1)
+    return [Piece(version, number, start, min(step, size_bytes - start)) for number, start in starts]
 
 
 def _open(store: Store, piece: Piece, data_key: bytes | None) -> read.Chunks:

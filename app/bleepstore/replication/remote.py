@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from html import escape
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
 from bleepstore.auth.canonical import encode_path
@@ -20,14 +20,22 @@ from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import NoSuchUpload, S3Error
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import NULL_VERSION, Bucket, Tags, Version
+from bleepstore.metadata import properties
 from bleepstore.replication import headers, pieces
 from bleepstore.replication.destination import Destination, Found, lock_for
 from bleepstore.replication.headers import Headers
 from bleepstore.replication.pieces import Piece
 from bleepstore.s3_client.client import Client, Pairs, Response
 from bleepstore.s3_client.errors import Rejected, Unavailable
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.replication import origin_check
+else:
+    origin_check = LazyModule("bleepstore.replication.origin_check")
 
 PARTS_AT_ONCE: Final = 4
+ORIGINS_CHECKED_EVERY_S: Final = 30.0  # and after each of the operator's commands for an origin
 VERSION_ID: Final = "x-amz-version-id"
 PROBE_KEY: Final = "bleepstore-replication-probe"
 REPLICATING: Final = [("x-minio-source-replication-request", "true")]
@@ -37,6 +45,7 @@ NO_ACLS: Final = ("AccessControlListNotSupported", "NotImplemented")
 
 def probe(store: Store, source: Bucket, client: Client) -> bool:
     """Check that a bucket can receive replicas, and return whether it keeps version ids. Raises: Rejected, Unavailable."""
+    BleepStoreBucket(store, source, client).require_no_origin()
     keeps_ids = _keeps_ids(_versioning(client))
     if object_lock.DOCUMENT in source.documents:
         client.request("GET", query=[("object-lock", "")])
@@ -54,6 +63,15 @@ class RemoteBucket(Destination):
         self._source = source
         self._client = client
         self._versioning = Response(0, {}, b"")  # as of the last `confirm`
+        self._origins_seen, self._origins_due_s = "", 0.0
+
+    def require_no_origin(self) -> None:
+        """Raise Rejected if a bucket of this store needs the remote bucket as its origin."""
+        store, client = self._store, self._client
+        changed = properties.ORIGINS_CHANGED.text(store.metadata)
+        if changed and (changed != self._origins_seen or store.monotonic() >= self._origins_due_s):
+            origin_check.require_no_origin(store, client.endpoint, client.bucket, self.current)
+            self._origins_seen, self._origins_due_s = changed, store.monotonic() + ORIGINS_CHECKED_EVERY_S
 
     def confirm(self) -> None:
         self._confirm(tries_upload=False)
@@ -88,6 +106,7 @@ class RemoteBucket(Destination):
 
     def _confirm(self, *, tries_upload: bool) -> None:
         try:
+            self.require_no_origin()
             self._versioning = _versioning(self._client)
             created = self._versioning.headers.get("x-bleepstore-bucket-created", "")
             if self.keeps_ids and not _keeps_ids(self._versioning):
@@ -177,11 +196,11 @@ class BleepStoreBucket(RemoteBucket):
         query = [("versionId", version.version_id)]
         time = "x-minio-source-mtime", exact_time(version.modified_ms)
         first = REPLICA + headers.of_object(version, rule, version.lock)
-        if version.content.manifest is not None and version.checksum is not None:
-            first.append(("x-amz-checksum-algorithm", version.checksum.algorithm))
-            first.append(("x-amz-checksum-type", version.checksum.type))
+        parts, checksum = pieces.replica(self._store, version), pieces.multipart_checksum(version)
+        if parts[0].number and checksum is not None:
+            first += [("x-amz-checksum-algorithm", checksum.algorithm), ("x-amz-checksum-type", checksum.type)]
         last = [*REPLICATING, time, ("x-minio-source-etag", version.etag)]
-        stored = self._upload(version.key, pieces.exact(self._store, version), query, first, last)
+        stored = self._upload(version.key, parts, query, first, last)
         if stored.headers.get(VERSION_ID) != version.version_id:
             raise Rejected("the destination did not confirm the version id", stored.status)
         return ""

@@ -21,6 +21,7 @@ from bleepstore.domain.errors import ConditionalRequestConflict, InvalidRequest,
 from bleepstore.domain.names import broken_bucket_rule, new_op_id, shown
 from bleepstore.domain.types import Bucket
 from bleepstore.keys.sealing import WrongKey
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import attempts_at
 from bleepstore.replication.remote import probe
 from bleepstore.s3_client.client import Client
@@ -80,6 +81,17 @@ def check_rule(target: Target, rule: Rule) -> None:
             "DeleteReplication needs a destination that keeps version ids, which only BleepStore does. With mc, use "
             "--replicate delete-marker,existing-objects."
         )
+
+
+def require_no_origin(store: Store, target: Target) -> None:
+    """Check a target's address, without calling it. Raises: InvalidRequest."""
+    if properties.ORIGINS_CHANGED.text(store.metadata):
+        from bleepstore.replication import origin_check
+
+        try:
+            origin_check.require_no_origin(store, target.endpoint, target.bucket)
+        except Rejected as error:
+            raise _unfit(target, error) from None
 
 
 def succeeding(bucket: Bucket, name: str, new: Target) -> Target:
@@ -166,7 +178,11 @@ def _probed(store: Store, source: Bucket, target: Target, secret_key: str) -> Ta
     except (Rejected, Unavailable) as error:
         if isinstance(error, Rejected) and not target.region and _REGION.fullmatch(error.region):
             return _probed(store, source, target._replace(region=error.region), secret_key)
-        raise InvalidRequest(f"{target.endpoint}/{target.bucket} cannot receive replicas: {error.message}") from None
+        raise _unfit(target, error) from None
+
+
+def _unfit(target: Target, error: S3Error) -> InvalidRequest:
+    return InvalidRequest(f"{target.endpoint}/{target.bucket} cannot receive replicas: {error.message}")
 
 
 def _purpose(target: Target) -> str:

@@ -19,7 +19,7 @@ from bleepstore.auth import payload_mode
 from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.core.feed.describe import REQUEST
-from bleepstore.core.lookup import NEEDS_CURRENT
+from bleepstore.core.lookup import NEEDS_CURRENT, require_writable
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import (
@@ -387,6 +387,9 @@ def _write(request: S3Request) -> S3Response:
     store, target = request.store, request.target
     if request.rule.operation != "IAM" and not _only_reads(request):  # IAM checks once it knows the action
         store.require_writable()
+        changes_objects = target.key is not None or request.rule.operation == "DeleteObjects"
+        if changes_objects and request.looked_up is not None and not request.rule.judges:
+            require_writable(request.looked_up.bucket)
     acknowledge = None if store.tiered is None else store.tiered.begin_write(target.bucket, target.key)
     token = REQUEST.set(request)
     try:

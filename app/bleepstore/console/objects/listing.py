@@ -6,10 +6,11 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeVar
 
 from bleepstore.console import gateway
-from bleepstore.core import iterate
+from bleepstore.core import iterate, lookup
 from bleepstore.core.objects import versions
 from bleepstore.core.store import Store
 from bleepstore.domain.types import Listed, ListedVersion, ListQuery, Page, VersionQuery
+from bleepstore.s3.request import S3Request
 
 PAGE_ROWS: Final = 100  # in a table
 SCAN_ROWS: Final = 1_000
@@ -36,7 +37,12 @@ def run(query: Q, read: Callable[[Store, Q], T]) -> T:
         if isinstance(query, ListQuery)
         else ("ListObjectVersions", "s3:ListBucketVersions")
     )
-    return gateway.run(operation, action, target(query), lambda request: read(request.store, query))
+
+    def view(request: S3Request) -> T:
+        lookup.require_indexed(request.bucket)
+        return read(request.store, query)
+
+    return gateway.run(operation, action, target(query), view)
 
 
 def current(query: ListQuery) -> Page[Listed]:

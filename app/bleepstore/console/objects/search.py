@@ -17,6 +17,7 @@ from bleepstore.console.objects import listing, reach
 from bleepstore.console.objects.properties import from_header
 from bleepstore.console.pacing import give_way
 from bleepstore.console.pages import render
+from bleepstore.core import lookup
 from bleepstore.core.objects import versions
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.policy.globs import Glob
@@ -123,6 +124,7 @@ def hits(bucket: str) -> str:
 
 
 def _scan(query: ListQuery, criteria: Criteria, wanted: int, request: S3Request) -> Slice:
+    lookup.require_indexed(request.bucket)
     found: list[Listed] = []
     scanned, until_s = 0, time.monotonic() + SLICE_S
     while True:

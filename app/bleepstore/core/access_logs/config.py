@@ -13,6 +13,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.acl import Acl, private
 from bleepstore.domain.config import access_logs
 from bleepstore.domain.config.access_logs import ABSENT, DOCUMENT, Configuration, Record, Source
+from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.encryption import Encryption
 from bleepstore.domain.errors import (
@@ -124,6 +125,8 @@ def target_for(store: Store, source: Source, config: Configuration) -> Bucket:
         raise _invalid_target("The target bucket for logging does not exist", name) from None
     if target.owner_id != source.owner_id:
         raise _invalid_target("The owner for the bucket to be logged and the target bucket must be the same.", name)
+    if why := target.documents.get(READ_ONLY):
+        raise _invalid_target(f"The target bucket for logging is read-only, because {why}.", name)
     lock = object_lock.configuration(target)
     if lock is not None and lock.retention is not None:
         raise _invalid_target("The target bucket for logging must not have a default retention of Object Lock.", name)

@@ -21,10 +21,11 @@ from bleepstore.auth.authz import resource as access
 from bleepstore.core import placement
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.feed.describe import op_id
+from bleepstore.core.lookup import origin_rules
 from bleepstore.core.store import KnownUsers, Store
 from bleepstore.domain import acl as acls
 from bleepstore.domain.acl import Acl, GranteeType
-from bleepstore.domain.config.names import REPLICATION
+from bleepstore.domain.config.names import ORIGIN, REPLICATION
 from bleepstore.domain.errors import (
     AccessControlListNotSupported,
     AccessDenied,
@@ -185,6 +186,8 @@ def list_buckets(store: Store, query: BucketQuery) -> Page[Bucket]:
 
 def put_versioning(store: Store, bucket: Bucket, versioning: Versioning) -> None:
     """Set the versioning state. Raises: NoSuchBucket, InvalidBucketState (Object Lock and replication need it)."""
+    if ORIGIN in bucket.documents:
+        origin_rules.require_taken_over(bucket, "versioning")
     if DOCUMENT in bucket.documents and versioning is not Versioning.ENABLED:
         raise InvalidBucketState(
             "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed."

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 
 from bleepstore.config.buckets import DefaultBucket
 from bleepstore.core.buckets import policy as bucket_policy
-from bleepstore.core.buckets.crud import BucketSpec, create_bucket
+from bleepstore.core.buckets.crud import BucketSpec, create_bucket, put_versioning
 from bleepstore.core.store import Store
-from bleepstore.domain.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket
-from bleepstore.domain.names import new_op_id
+from bleepstore.domain.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou, InvalidBucketState, NoSuchBucket
 from bleepstore.domain.types import Versioning
 
 
@@ -38,4 +38,5 @@ def ensure(store: Store, specs: Iterable[DefaultBucket], owner_id: str) -> None:
             except (BucketAlreadyOwnedByYou, BucketAlreadyExists):
                 pass  # another process has just created it
         if spec.is_versioned and not spec.is_locked and versioning is Versioning.UNVERSIONED:
-            store.metadata.set_versioning(name, Versioning.ENABLED, new_op_id())
+            with suppress(InvalidBucketState):  # it follows an origin, and gets versioning at a later start
+                put_versioning(store, store.metadata.bucket(name), Versioning.ENABLED)

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from bleepstore.core.feed.describe import update_op_id
+from bleepstore.core.lookup import origin_rules
 from bleepstore.core.store import Store
 from bleepstore.domain import object_lock
+from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.errors import (
     ConditionalRequestConflict,
     InternalError,
@@ -54,6 +56,8 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
     NoSuchBucket.
     """
     require_engine(store)
+    if ORIGIN in bucket.documents:
+        origin_rules.require_lockable(bucket)
     if new.retention is not None:
         object_lock.check_retention(new.retention)
     if bucket.versioning is not Versioning.ENABLED:

@@ -21,7 +21,7 @@ from bleepstore.core.gc.pins import is_pinned
 from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.iterate import parts_of
 from bleepstore.core.store import Store
-from bleepstore.domain.types import BlobRef, Garbage, GarbageKind, Upload
+from bleepstore.domain.types import BlobRef, Content, Garbage, GarbageKind, Upload
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.storage.base import ObjectStorage, name_in
 
@@ -152,9 +152,10 @@ class GarbageCollector:
         except BaseException:
             self._deferred.add(row.id)
             raise
-        self._report.blobs_deleted += len(blobs)
+        own = [blob for blob in blobs if not Content(blob).origin_ref]  # the others were only forgotten
+        self._report.blobs_deleted += len(own)
         if self._store.limits.orphan_keep_s:
-            self._left.update(name for name in map(name_in, blobs) if name not in self._names)
+            self._left.update(name for name in map(name_in, own) if name not in self._names)
         return len(blobs)
 
     def _recheck(self, row: Garbage) -> None:

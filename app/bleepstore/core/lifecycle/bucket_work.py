@@ -17,6 +17,7 @@ from bleepstore.core import iterate
 from bleepstore.core.feed.describe import op_id, removal_op_id
 from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS, Scan
 from bleepstore.core.lifecycle.rules import Evaluation, LifecycleReport, evaluate, versions_of, written_here_ms
+from bleepstore.core.lookup import origin_rules
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import (
     DOCUMENT,
@@ -27,7 +28,7 @@ from bleepstore.domain.config.lifecycle import (
     due_verdict,
     upload_abort,
 )
-from bleepstore.domain.config.names import LIFECYCLE, REPLICATION
+from bleepstore.domain.config.names import LIFECYCLE, ORIGIN, REPLICATION
 from bleepstore.domain.errors import (
     NoSuchUpload,
     ObjectLocked,
@@ -158,6 +159,9 @@ class BucketWork:
                             yield cursor
                 elif version.modified_ms > self._store.now_ms() + DISORDER_MAX_MS:
                     future.append(Reminder(due_ms, version.key))  # written while the clock was ahead
+                elif ORIGIN in self._bucket.documents and origin_rules.has_origins_date(self._bucket, version):
+                    if version.key.startswith(self._prefixes):
+                        future.append(Reminder(due_ms, version.key))  # older rows may follow it
                 else:
                     first_waiting = first_waiting or version.sequence
                     if scan.due_ms(version.modified_ms - DISORDER_MAX_MS, self._day_ms) > self._date_ms:

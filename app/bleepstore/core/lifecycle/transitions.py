@@ -12,11 +12,16 @@ from __future__ import annotations
 
 from bleepstore.core.feed.describe import update_op_id
 from bleepstore.core.integrity import damage
+from bleepstore.core.lookup import origin_rules
+from bleepstore.core.maintenance.fsck_blobs import Problem
 from bleepstore.core.maintenance.move_copy import WrongBytes, copy_blob
 from bleepstore.core.maintenance.move_rows import Rows
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import due_after
 from bleepstore.domain.errors import (
+    EntityTooLarge,
+    InternalError,
+    InvalidBucketState,
     InvalidObjectState,
     MethodNotAllowed,
     NoSuchBucket,
@@ -95,6 +100,8 @@ def _move(store: Store, version: Version, target: ObjectStorage, attributes: Att
 
     Raises: VersionChanged if the version has changed since the lifecycle rules were evaluated.
     """
+    if version.content.origin_ref:
+        version = _copied_in(store, version)
     has_begun = False
     for row in Rows(store.metadata, version.bucket).of(version):
         source = store.storage.holder(row.blob)
@@ -116,6 +123,16 @@ def _move(store: Store, version: Version, target: ObjectStorage, attributes: Att
             raise VersionChanged
     if not ((has_begun or _is_unchanged(store, version)) and _change(store, version, attributes, subject)):
         raise VersionChanged
+
+
+def _copied_in(store: Store, version: Version) -> Version:
+    try:
+        now = origin_rules.copied_in(store, version)
+    except (InternalError, InvalidBucketState, EntityTooLarge) as error:  # it must not hold up the other objects
+        raise WrongBytes([Problem("unreadable", error.message)]) from error
+    if now is None:
+        raise VersionChanged
+    return version._replace(content=now.content, checksum=now.checksum)
 
 
 def _is_unchanged(store: Store, version: Version) -> bool:

@@ -23,6 +23,7 @@ from bleepstore.core.integrity.expected import ExpectedContent, expected_of
 from bleepstore.core.iterate import parts_of
 from bleepstore.core.maintenance import fsck_blobs
 from bleepstore.core.maintenance.fsck_blobs import Problem
+from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
 from bleepstore.domain import digests, multipart
@@ -70,6 +71,7 @@ class FsckReport:
     young_orphans: int = 0  # younger than the grace period, so they may still be published
     counts: Counter[str] = field(default_factory=Counter)  # findings by kind
     findings: list[Finding] = field(default_factory=list)  # the first FINDINGS_MAX
+    uncopied: Uncopied = field(default_factory=Uncopied)
 
     @property
     def exit_code(self) -> int:
@@ -141,6 +143,7 @@ class _Run:
             for row in rows:
                 self._version(row)
                 self._report.versions += 1
+                self._report.uncopied = self._report.uncopied.including(row)
                 self._report.sequence = row.sequence
             yield
 
@@ -154,7 +157,7 @@ class _Run:
 
     def _problems_of(self, row: Version) -> list[Problem]:
         where = row.content
-        if row.is_delete_marker:
+        if row.is_delete_marker or where.origin_ref:
             return []
         if where.manifest is not None:
             return self._problems_of_manifest(row, where.manifest)
@@ -192,6 +195,8 @@ class _Run:
             problems.append(Problem("manifest", f"the parts' sizes do not add up to {row.size_bytes}"))
         # A replica keeps the ETag of its original, whose parts have other ETags unless both are MD5s.
         is_derived = is_md5(row.encryption) and row.attributes.replication_status != REPLICA
+        # The replica of an origin's object has one part or new ones, and its copies are not marked as replicas.
+        is_derived = is_derived and len(etags) > 1 and row.etag.endswith(f"-{len(etags)}")
         if not problems and is_derived and digests.multipart_etag(etags) != row.etag:
             problems.append(Problem("digest", f"the ETag is not that of its {len(etags)} parts"))
         return problems

@@ -25,6 +25,7 @@ from bleepstore.core.gc.orphans import record_backend_names
 from bleepstore.core.maintenance.fsck_blobs import Problem
 from bleepstore.core.maintenance.move_copy import WrongBytes, copy_blob
 from bleepstore.core.maintenance.move_rows import Row, Rows, cache_put
+from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.core.placement import DOCUMENT, document
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
@@ -58,6 +59,7 @@ class MoveReport:
     gone: int = 0  # rows that were deleted or replaced during the move
     wrong: int = 0  # blobs that were not moved because they do not match their row
     problems: list[str] = field(default_factory=list)
+    uncopied: Uncopied = field(default_factory=Uncopied)
 
 
 class Outcome(NamedTuple):
@@ -122,6 +124,7 @@ class Mover:
                 before = self.report.moved + self.report.shared
                 self._drain(pool, rows.of_versions())
                 self._drain(pool, rows.of_uploads())
+                self.report.uncopied = rows.uncopied
                 if self.report.moved + self.report.shared == before:
                     break
         return self.report

@@ -8,6 +8,7 @@ from typing import NamedTuple, Protocol, TypeVar
 
 from bleepstore.core import iterate
 from bleepstore.core.integrity.expected import ExpectedContent, expected_of
+from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.domain.multipart import PART_NUMBER_MAX
 from bleepstore.domain.types import BlobRef, Part, PartRun, Version
 from bleepstore.metadata.base import MetadataStore
@@ -51,11 +52,13 @@ class Rows:
         self._metadata = metadata
         self._bucket = bucket
         self._own_classes = own_classes
+        self.uncopied = Uncopied()  # which `of_versions` has skipped
         self._uploads: OrderedDict[str, int] = OrderedDict()  # by upload id, a bit mask of the part numbers seen
 
     def of_versions(self) -> Iterator[Row]:
         for version in iterate.versions_of(self._metadata, self._bucket):
-            if version.storage_class not in self._own_classes:
+            self.uncopied = self.uncopied.including(version)
+            if not version.content.origin_ref and version.storage_class not in self._own_classes:
                 yield from self.of(version)
 
     def of(self, version: Version) -> Iterator[Row]:

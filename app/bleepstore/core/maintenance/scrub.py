@@ -18,6 +18,7 @@ from bleepstore.core.integrity.damage import Cursor, Finding, Record
 from bleepstore.core.integrity.expected import expected_of, is_intact
 from bleepstore.core.integrity.readers import VerifyingReader
 from bleepstore.core.iterate import bucket_names, parts_of, uploads_of
+from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.core.objects.read import part_rows
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
@@ -56,6 +57,7 @@ class Scrub:
         self._store, self._metadata = store, store.metadata
         self._report = report
         self._on_finding = on_finding
+        self.uncopied = Uncopied()
         if store.converted is not None:
             store.converted.check()
         record = damage.update(store.metadata, lambda old: old if cursor else old._replace(scrubs=old.scrubs + 1))
@@ -71,7 +73,7 @@ class Scrub:
                 if version.sequence != self.cursor.sequence:
                     self.cursor = self.cursor._replace(sequence=version.sequence, part=0)
                 yield from self._version(version)
-                self._report.versions_verified += not version.is_delete_marker
+                self._report.versions_verified += not (version.is_delete_marker or version.content.origin_ref)
                 self.cursor = self.cursor._replace(sequence=version.sequence + 1, part=0)
                 yield
         for bucket in bucket_names(self._metadata):
@@ -94,6 +96,8 @@ class Scrub:
         content = version.content
         if content.manifest is not None:
             yield from self._parts(version, content.manifest)
+        elif content.origin_ref:
+            self.uncopied = self.uncopied.including(version)
         elif content.blob is not None:
             is_needed = partial(damage.is_still_needed, self._metadata, version, content.blob, version)
             yield from self._blob(Finding.of(version, content.blob, ""), version, is_needed)

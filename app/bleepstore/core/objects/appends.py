@@ -8,13 +8,14 @@ upload. Each version or copy has a manifest that lists which of the upload's par
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from typing import NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.feed.describe import op_id, replication_state
+from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.iterate import parts_of
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.copies import SourcePayload
@@ -260,18 +261,19 @@ def _parts_of(store: Store, version: Version, data_key: bytes | None) -> Iterato
     content, encryption = version.content, version.encryption
     if content.manifest is not None:
         yield from _rows(store, content.manifest.upload_id, content.manifest.runs)
-    elif content.blob is not None:
+    elif content.blob is not None and not content.origin_ref and is_md5_etag(version.etag):
         seal = None if encryption is None else encryption.seal
         yield Part(1, version.size_bytes, version.etag, version.modified_ms, content.blob, version.checksum, seal)
     elif version.size_bytes:
-        payload = SourcePayload(store, version, 0, version.size_bytes, data_key)
+        # A part needs a blob in this store (I19), and an ETag without the "-N" that an origin's object may have.
         storage = store.storage_for(version.bucket, version.storage_class)
-        copy = ingest.receive_body(
-            store, storage, payload, max_bytes=version.size_bytes, inline_max_bytes=0,
-            algorithm=version.checksum_algorithm, data_key=data_key,
-        )  # fmt: skip
-        assert copy.content.blob is not None, "a part is never inline"
-        yield Part(1, copy.size_bytes, version.etag, version.modified_ms, copy.content.blob, copy.checksum, copy.seal)
+        with closing(SourcePayload(store, version, 0, version.size_bytes, data_key)) as payload:
+            copy = ingest.receive_body(
+                store, storage, payload, max_bytes=version.size_bytes, inline_max_bytes=0,
+                algorithm=version.checksum_algorithm, data_key=data_key,
+            )  # fmt: skip
+        part = new_part(copy, 1, encryption, version.modified_ms)
+        yield part._replace(etag=version.etag) if is_md5_etag(version.etag) else part
 
 
 def _rows(store: Store, upload_id: str, runs: tuple[PartRun, ...]) -> Iterator[Part]:

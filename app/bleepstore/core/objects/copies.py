@@ -11,6 +11,7 @@ from contextlib import closing
 
 from bleepstore import runtime
 from bleepstore.core.encryption.selection import is_md5
+from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.read import chunks, open_content, verify_inline
 from bleepstore.core.objects.write import NewObject, Stored, publish, publish_received
@@ -43,7 +44,7 @@ def copy_object(
     In the following cases the bytes are read and written again. The copy then has no parts, and gets the ETag that
     PutObject would give it.
 
-    * The copy goes to another backend.
+    * The copy goes to another backend, or only an origin has the source's bytes (I19).
     * The source is encrypted and the copy is not, or the reverse.
     * The copy needs an MD5 as its ETag, and the source's ETag is not an MD5.
     * The source has the maximum number of parts.
@@ -66,6 +67,7 @@ def copy_object(
     manifest = source.content.manifest
     if (
         (store.placement is not None and not _is_on(store, storage, source.content))
+        or source.content.origin_ref
         or (encryption is None) != (source.encryption is None)
         or _must_be_md5(encryption, source)
         # An object that is small enough to copy can reach the maximum number of parts only through appends. Merge the
@@ -134,7 +136,7 @@ def rewrite(
             store,
             storage,
             payload,
-            max_bytes=COPY_MAX_BYTES,
+            max_bytes=max(source.size_bytes, COPY_MAX_BYTES),
             inline_max_bytes=store.limits.inline_max_bytes,
             algorithm=algorithm or source.checksum_algorithm,
             data_key=data_key,
@@ -145,7 +147,7 @@ def rewrite(
         and (stored.algorithm, stored.type) == (checksum.algorithm, checksum.type)
         and stored != checksum
     )
-    is_comparable = source.content.blob is not None and is_md5(source.encryption)
+    is_comparable = source.content.blob is not None and is_md5(source.encryption) and bool(is_md5_etag(source.etag))
     is_mismatch = is_mismatch or (is_comparable and source.etag != received.md5_hex)
     if is_mismatch or received.size_bytes != source.size_bytes:
         ingest.discard_blob(store, received.content.blob)

@@ -11,10 +11,12 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from bleepstore.core.lookup import origin_rules, require_writable
 from bleepstore.core.objects.renames import rename_objects
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import (
     ConditionalRequestConflict,
+    InternalError,
     InvalidRequest,
     NoSuchKey,
     PreconditionFailed,
@@ -91,6 +93,7 @@ class PrefixRenamer:
     def _check(self) -> None:
         if not self._store.metadata.renames_max:
             raise S3NotImplemented(f"The metadata engine {self._store.metadata.name} cannot rename objects.")
+        require_writable(self._bucket)
         if self._target.startswith(self._source):
             raise InvalidRequest("A prefix cannot be moved to itself or to a prefix below it.")
         # When moving a/b/ to a/, for example, the object a/b/b/x would become a/b/x, which is still under the source.
@@ -162,6 +165,12 @@ class PrefixRenamer:
         if pair.key.startswith(self._source):  # the object was written after the run began
             self._skip(pair, f"is below {self._source}")
             return None
+        if pair.version.content.origin_ref:
+            try:
+                return Pair(origin_rules.copied_in(self._store, pair.version) or pair.version, pair.key)
+            except InternalError as error:
+                self._skip(pair, f"cannot get its bytes: {error.message}")
+                return None
         return pair
 
     def _skip(self, pair: Pair, reason: str) -> None:

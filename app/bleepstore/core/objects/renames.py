@@ -1,4 +1,7 @@
-"""RenameObject. A rename is one commit regardless of the object's size, and copies no blobs."""
+"""RenameObject. A rename is one commit regardless of the object's size, and copies no blobs.
+
+Only an object whose bytes are still in the bucket's origin is fetched first (I19).
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,9 @@ from collections.abc import Sequence
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.feed.describe import marker_state, op_id, replication_state
 from bleepstore.core.lifecycle.transitions import SOON_MS
+from bleepstore.core.lookup import origin_rules
 from bleepstore.core.store import Store
+from bleepstore.domain.errors import ConditionalRequestConflict
 from bleepstore.domain.names import new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.renames import Rename, Token
@@ -68,6 +73,8 @@ def rename_objects(
 
 
 def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str, seen: Version | None) -> Rename:
+    if seen is not None and seen.content.origin_ref and origin_rules.copied_in(store, seen) is None:
+        raise ConditionalRequestConflict
     now_ms = store.now_ms()
     return Rename(
         bucket=bucket.name,

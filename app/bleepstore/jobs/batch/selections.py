@@ -8,6 +8,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
+from bleepstore.core import lookup
 from bleepstore.core.store import Store
 from bleepstore.domain.batch import REPLICATE, Job, JobFailed, Selection, Task, TaskResult
 from bleepstore.domain.errors import NoSuchBucket
@@ -48,6 +49,7 @@ def entries(store: Store, session: Session, job: Job, selection: Selection, afte
             bucket, page = store.metadata.bucket(selection.bucket), store.metadata.list_versions(query)
         except NoSuchBucket as error:
             raise JobFailed(error.code, f"Listing {selection.bucket}: {error.message}") from None
+        lookup.require_indexed(bucket)
         for version in runtime.paced(page.entries):
             assert isinstance(version, Version), "a listing that is not brief has whole rows"
             version_id = version.version_id if has_versions else None

@@ -15,6 +15,7 @@ import uuid
 from typing import Final, NamedTuple
 
 from bleepstore.core.store import Store
+from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.config.reports import PARQUET, Destination, Kind
 from bleepstore.domain.encryption import EncryptionSpec
 from bleepstore.domain.errors import InvalidArgument, NoSuchBucket
@@ -65,6 +66,8 @@ def bucket_for(store: Store, source: Bucket, destination: Destination) -> Bucket
         raise _invalid("must have the same owner as the source bucket", destination)
     if destination.account_id not in (None, ACCOUNT_ID, bucket.owner_id):
         raise _invalid(f"belongs to the account {ACCOUNT_ID}, but the configuration names another", destination)
+    if READ_ONLY in bucket.documents:
+        raise _invalid(f"is read-only, because {bucket.documents[READ_ONLY]}", destination)
     return bucket
 
 

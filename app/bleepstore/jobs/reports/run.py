@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from bleepstore.core import iterate
+from bleepstore.core import iterate, lookup
 from bleepstore.core.iterate import PAGE_ROWS
 from bleepstore.core.objects.write import Stored, delete_object
 from bleepstore.core.store import Store
@@ -56,6 +56,7 @@ class Run:
         source = self.store.metadata.bucket(self.source.name)
         if source.id != self.source.id or self.configuration not in configurations.of(source, self._kind):
             raise Withdrawn
+        lookup.require_indexed(source)
         return destinations.bucket_for(self.store, source, self.destination)
 
     def write(self, key: str, data: bytes, content_type: str) -> Stored:

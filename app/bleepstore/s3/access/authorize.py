@@ -126,6 +126,7 @@ def authorise(request: S3Request) -> None:
         _check_extra_permissions(request, bucket)
         if version is not None or request.rule.needs not in _NEEDS_VERSION:
             return
+        lookup.require_indexed(request.bucket)  # also for a reader who may not list
     elif _is_left_to_view(request, action, bucket):
         return
     raise _denial(request, action, bucket)
@@ -333,6 +334,8 @@ def _require_version(request: S3Request) -> None:
 
 
 def not_found(request: S3Request) -> S3Error:
+    """Raises: ServiceUnavailable if the bucket's origin may have the object."""
+    lookup.require_indexed(request.bucket)
     if request.version_id is not None:
         return NoSuchVersion(Key=request.key, VersionId=request.version_id)
     return NoSuchKey(Key=request.key)
@@ -362,7 +365,10 @@ def require_source(request: S3Request, found: Lookup, key: str, version_id: str 
         if request.enforces_access and not access.may_list(
             request.principal, found.bucket, key, PolicyContext(request)
         ):
+            if access.permits(request.principal, "s3:GetObject", found.bucket, None, key, PolicyContext(request)):
+                lookup.require_indexed(found.bucket)
             raise AccessDenied
+        lookup.require_indexed(found.bucket)
         if version is None or version_id is None:
             raise (NoSuchKey if version_id is None else NoSuchVersion)(Key=key)
         raise InvalidRequest(

@@ -6,12 +6,13 @@ import base64
 import re
 from urllib.parse import quote
 
+from bleepstore.core import lookup
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.domain.config.lifecycle import DOCUMENT as LIFECYCLE_DOCUMENT
 from bleepstore.domain.dates import http_date
 from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, NoSuchKey
 from bleepstore.domain.types import Tags, Upload, Version, Versioning
-from bleepstore.s3.access.authorize import not_found
+from bleepstore.s3.access.authorize import authorise, not_found
 from bleepstore.s3.request import Headers, Query, S3Request
 
 DELETE_MARKER = "x-amz-delete-marker"
@@ -44,6 +45,18 @@ def require_object(request: S3Request) -> Version:
     raise MethodNotAllowed(
         headers=(*headers, last_modified, ("Allow", "DELETE")), Method=request.method, ResourceType="DeleteMarker"
     )
+
+
+def require_replacement(request: S3Request) -> Version:
+    """Look up and authorise the object again after BlobMissing. Raises: as `authorise` and `require_object`.
+
+    Since the first lookup, the object may have been replaced and swept (I4), or changed in the bucket's origin.
+    """
+    request.looked_up = lookup.version(
+        request.store, request.bucket.name, request.key, request.version_id, with_bytes=True
+    )
+    authorise(request)  # its ACL and tags may differ
+    return require_object(request)
 
 
 def version_header(request: S3Request, version: Version) -> list[tuple[str, str]]:

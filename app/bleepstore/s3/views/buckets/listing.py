@@ -8,6 +8,7 @@ from __future__ import annotations
 from itertools import zip_longest
 from typing import TYPE_CHECKING
 
+from bleepstore.core import lookup
 from bleepstore.core.objects import versions
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import is_version_id
@@ -49,6 +50,7 @@ _TOKEN = "objects"
     ),
 )
 def list_objects_v2(request: S3Request) -> S3Response:
+    lookup.require_indexed(request.bucket)
     parameters, encode = request.query, encodes_urls(request.query)
     token, start_after = parameters.get("continuation-token"), parameters.get("start-after")
     after = start_after if token is None else decode_token(_TOKEN, token)
@@ -76,6 +78,7 @@ def list_objects_v2(request: S3Request) -> S3Response:
     parameters=("delimiter", "encoding-type", "marker", "max-keys", "metadata", "prefix"),
 )
 def list_objects(request: S3Request) -> S3Response:
+    lookup.require_indexed(request.bucket)
     encode, marker = encodes_urls(request.query), request.query.get("marker") or ""
     owner_id = versions.owner_of_all(request.bucket)
     query = _list_query(request, marker, with_owners=owner_id is None)
@@ -99,6 +102,7 @@ def list_objects(request: S3Request) -> S3Response:
     parameters=("delimiter", "encoding-type", "key-marker", "max-keys", "metadata", "prefix", "version-id-marker"),
 )
 def list_object_versions(request: S3Request) -> S3Response:
+    lookup.require_indexed(request.bucket)
     parameters, encode = request.query, encodes_urls(request.query)
     query = VersionQuery(
         bucket=request.bucket.name,

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import wraps
 from typing import TYPE_CHECKING
 
 from bleepstore.domain import conditions, encryption
-from bleepstore.domain.errors import InvalidArgument, InvalidRequest
+from bleepstore.domain.errors import BlobMissing, InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Lookup, Version, Versioning
 from bleepstore.s3 import xml
 from bleepstore.s3.access.authorize import require_tags_of_source
@@ -34,7 +36,21 @@ _DIRECTIVES = ("COPY", "REPLACE")
 _CHANGING_HEADERS = ("x-amz-storage-class", "x-amz-website-redirect-location", PREFIX)
 
 
+def retrying_replaced_source(view: Callable[[S3Request], S3Response]) -> Callable[[S3Request], S3Response]:
+    """Run a copy once more if its source was replaced after the lookup, here (I4) or in the bucket's origin."""
+
+    @wraps(view)
+    def retrying(request: S3Request) -> S3Response:
+        try:
+            return view(request)
+        except BlobMissing:
+            return view(request)
+
+    return retrying
+
+
 @bp.put("/<bucket>/<key:key>", action="s3:PutObject", copies=True)
+@retrying_replaced_source
 def copy_object(request: S3Request) -> S3Response:
     headers = request.headers
     found = source_of(request)

@@ -56,6 +56,7 @@ _UNREADABLE_ERRORS: Final = (NoSuchKey, AccessDenied, InvalidRequest)
 
 @bp.get("/<bucket>", subresource=ARCHIVE, action="s3:ListBucket", parameters=("prefix", "start-after", _UNREADABLE))
 def download_objects(request: S3Request) -> S3Response:
+    lookup.require_indexed(request.bucket)
     finder = _Finder(request, is_list=False)
     return _archive(request, finder.find(_keys_below(request)), finder)
 

@@ -21,7 +21,7 @@ from bleepstore.s3.parsing.headers import checksum_algorithm
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import abort_headers, encodes_urls, expiration_header, limit_parameter, marker_parameter
-from bleepstore.s3.views.objects.copy import require_source, source_of, source_version_header
+from bleepstore.s3.views.objects.copy import require_source, retrying_replaced_source, source_of, source_version_header
 from bleepstore.s3.views.objects.parts import part_number
 from bleepstore.s3.views.objects.writing import (
     checksum_headers,
@@ -73,6 +73,7 @@ def upload_part(request: S3Request) -> S3Response:
 
 
 @bp.put("/<bucket>/<key:key>", subresource="uploadId", action="s3:PutObject", copies=True)
+@retrying_replaced_source
 def upload_part_copy(request: S3Request) -> S3Response:
     number = part_number(request.query.get("partNumber") or "")
     upload = uploads.require_open(_upload(request))

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from bleepstore.core import lookup
 from bleepstore.core.objects import read as content, write as objects
 from bleepstore.domain import conditions, multipart, ranges
 from bleepstore.domain.errors import (
@@ -17,7 +16,6 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Checksum, Removed, Version, Versioning
-from bleepstore.s3.access.authorize import authorise
 from bleepstore.s3.access.conditional import delete_condition, write_condition
 from bleepstore.s3.access.kms import DECRYPT, require_kms
 from bleepstore.s3.access.object_lock import bypasses_governance, lock_headers
@@ -36,7 +34,7 @@ from bleepstore.s3.parsing.headers import (
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
-from bleepstore.s3.views.common import expiration_header, require_object
+from bleepstore.s3.views.common import expiration_header, require_object, require_replacement
 from bleepstore.s3.views.objects.parts import part_number
 from bleepstore.s3.views.objects.writing import (
     checksum_headers,
@@ -111,13 +109,7 @@ def get_object(request: S3Request) -> S3Response:
     try:
         body = content.open_content(request.store, version, selection.start, selection.length, data_key)
     except BlobMissing:
-        # After the lookup, the object was replaced and garbage collection deleted its blob before it could be opened.
-        # Serve the version that exists now (invariant I4 in app/DESIGN.md).
-        request.looked_up = lookup.version(
-            request.store, request.bucket.name, request.key, request.version_id, with_bytes=True
-        )
-        authorise(request)  # its ACL and tags may differ
-        version = require_object(request)
+        version = require_replacement(request)
         data_key = key_of(request, version)
         selection = _select(request, version)
         body = content.open_content(request.store, version, selection.start, selection.length, data_key)

@@ -5,12 +5,14 @@ from __future__ import annotations
 from functools import partial
 
 from bleepstore.core.objects.read import Chunks, open_content
+from bleepstore.domain.errors import BlobMissing
+from bleepstore.domain.types import Version
 from bleepstore.s3.parsing.body import read_all, require_client
 from bleepstore.s3.parsing.encryption import CUSTOMER, key_of
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
-from bleepstore.s3.views.common import require_object
+from bleepstore.s3.views.common import require_object, require_replacement
 
 bp = S3Blueprint("select")
 
@@ -24,13 +26,22 @@ bp = S3Blueprint("select")
     parameters=("select-type", "versionId"),
 )
 def select_object_content(request: S3Request) -> S3Response:
-    # These modules are imported here because most servers never run a query.
-    from bleepstore.s3 import select_events
-    from bleepstore.s3.xml.select import REQUEST_MAX_BYTES, read_select
-    from bleepstore.select import runner
+    # The modules of Select are imported only now, because most servers never run a query.
+    from bleepstore.s3.xml.select import REQUEST_MAX_BYTES
 
     document = read_all(request.payload, REQUEST_MAX_BYTES)
-    store, version = request.store, require_object(request)
+    try:
+        return _run(request, require_object(request), document)
+    except BlobMissing:
+        return _run(request, require_replacement(request), document)
+
+
+def _run(request: S3Request, version: Version, document: bytes) -> S3Response:
+    from bleepstore.s3 import select_events
+    from bleepstore.s3.xml.select import read_select
+    from bleepstore.select import runner
+
+    store = request.store
     open_range = partial(open_content, store, version, data_key=key_of(request, version))
     query = read_select(document)
     check_client = partial(require_client, request.payload)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bleepstore.auth.authz import resource as access
+from bleepstore.core import lookup
 from bleepstore.core.buckets import object_lock, public_access
 from bleepstore.core.objects.write import NewObject
 from bleepstore.domain.acl import Acl
@@ -22,6 +23,7 @@ def new_object(request: S3Request, source_key: bytes | None = None) -> NewObject
     Raises: AccessControlListNotSupported, AccessDenied (a public ACL that the bucket blocks), and the errors of
     `read_attributes`, `acl_from_headers`, `tags_in_header`, `requested_lock` and `data_key_for`.
     """
+    lookup.require_writable(request.bucket)  # forms and replicas are authorised only by their views
     owner_id, acl = _owner_and_acl(request)
     bucket, writer = request.bucket, request.principal.writer_id
     new = NewObject(
