@@ -10,8 +10,7 @@ from typing import Final, TypeVar
 from bleepstore.backup.format import RequiredBlob, ref_of
 from bleepstore.backup.repository import Repository, RepositoryError
 from bleepstore.core.objects import read
-from bleepstore.domain.digests import Digests
-from bleepstore.domain.encryption import CRC
+from bleepstore.domain.digests import CHECKSUM_ALGORITHMS, Digests
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.runtime.back_off import retry
 from bleepstore.storage.base import ObjectStorage
@@ -20,7 +19,7 @@ PAUSES_S: Final = (0.5, 5.0, 30.0)  # delays between retries; a backup can take 
 
 T = TypeVar("T")
 
-is_digest = re.compile(rf"[0-9a-f]{{32}}|{CRC}:[A-Za-z0-9+/=]+", re.ASCII).fullmatch
+is_digest = re.compile(rf"[0-9a-f]{{32}}|(?:{'|'.join(CHECKSUM_ALGORITHMS)}):[A-Za-z0-9+/=]+", re.ASCII).fullmatch
 
 
 class Damaged(Exception):

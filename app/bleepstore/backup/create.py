@@ -31,6 +31,7 @@ from bleepstore.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Work
 from bleepstore.core.gc.pins import GcPin
 from bleepstore.core.import_state import require_finished
 from bleepstore.core.integrity.expected import is_intact
+from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
@@ -83,12 +84,13 @@ class Backup:
                     if damaged is None:
                         continue
                     self._pin.end()
-                    damaged |= self._damaged_inline(copy)
+                    damaged_inline, uncopied = self._check_rows(copy)
+                    damaged |= damaged_inline
                     self._raise_if_damaged(damaged, skips_damaged=skips_damaged)
                     self._begin("saving the metadata")
                     writer = SnapshotWriter(self._repository, self._scratch, self.report, self.tick)
                     engine = copy.engine or self._store.metadata.name
-                    origin = Origin(owner, engine, moment_ms, self.repository_lock.suffix, run)
+                    origin = Origin(owner, engine, moment_ms, self.repository_lock.suffix, run, uncopied)
                     return writer.write(copy, origin, damaged.keys(), has_objects=has_objects)
             finally:
                 self._pin.end()
@@ -154,13 +156,17 @@ class Backup:
             return None
         return problems | gone
 
-    def _damaged_inline(self, copy: MetadataCopy) -> dict[str, str]:
-        """Verify the small objects in the copy itself, which may come from another voter than a read would use."""
+    def _check_rows(self, copy: MetadataCopy) -> tuple[dict[str, str], Uncopied]:
+        """Return the damaged small objects, and count those that only an origin has.
+
+        This reads the copy itself, which may come from another voter than a read would use.
+        """
         self._begin("verifying small objects")
         problems: dict[str, str] = {}
-        sequence = 0
+        sequence, uncopied = 0, Uncopied()
         while len(problems) < PROBLEMS_MAX and (page := copy.scan_versions(sequence, VERSIONS_PAGE)):
             for row in page:
+                uncopied = uncopied.including(row)
                 if row.content.is_inline and not is_intact(row.content.inline, row):
                     problem = f"{row.bucket}/{row.key}: its inline data is damaged (version {row.version_id})"
                     problems[str(row.sequence)] = problem
@@ -168,7 +174,7 @@ class Backup:
             self.tick()
         if problems:
             self._store.metadata.suspect_damage()
-        return problems
+        return problems, uncopied
 
     def _blobs(self, copy: MetadataCopy) -> Iterator[tuple[CopiedBlob, bool]]:
         """Yield each blob that the snapshot needs, and whether the repository already has it."""

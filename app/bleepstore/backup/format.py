@@ -39,12 +39,13 @@ _SNAPSHOT = re.compile(r"snapshots/(\d{4}-\d\d-\d\dT\d{6}Z-[0-9a-f]{4})/([a-z.]+
 _CHUNK = re.compile(r"metadata/([0-9a-f]{2})/(\1[0-9a-f]{62})", re.ASCII)
 _OBJECT = re.compile(r"objects/([a-z][a-z0-9-]{0,31})/([^/]{1,6})/([^/]+)", re.ASCII)
 _ID_TIME = "%Y-%m-%dT%H%M%SZ"
+_OPTIONAL: Final[dict[str, Any]] = {"run": "", "uncopied": 0, "uncopied_bytes": 0}  # fields of a manifest
 
 
 class RequiredBlob(NamedTuple):
     """A blob that a snapshot needs. `name` is its file name in the repository.
 
-    `digest` is the blob's MD5 in hexadecimal, or `CRC64NVME:` followed by that checksum in base64, or empty if unknown.
+    `digest` is the blob's MD5 in hexadecimal, or a checksum such as `CRC64NVME:` and its base64, or empty if unknown.
     """
 
     name: str
@@ -74,9 +75,12 @@ class Manifest:
     damaged: int = 0  # objects that were left out because they could not be read
     format: int = FORMAT
     run: str = ""  # see lineage.py; empty in the snapshots of releases before 0.13
+    uncopied: int = 0  # objects whose bytes only an origin has; the file omits this and the next if there are none
+    uncopied_bytes: int = 0
 
     def dump(self) -> bytes:
-        return json.dumps(asdict(self), indent=1).encode() + b"\n"
+        written = {name: value for name, value in asdict(self).items() if value or not name.startswith("uncopied")}
+        return json.dumps(written, indent=1).encode() + b"\n"
 
     @classmethod
     def load(cls, text: bytes, source: str) -> Self:
@@ -85,7 +89,7 @@ class Manifest:
             found: dict[str, Any] = json.loads(text)
             if found["format"] > FORMAT:
                 raise BackupError(f"{source} was written by a newer version of BleepStore ({found.get('version')}).")
-            known = {each.name: ({"run": ""} | found)[each.name] for each in fields(cls)}
+            known = {each.name: (_OPTIONAL | found)[each.name] for each in fields(cls)}
             return cls(**(known | {"backends": tuple(known["backends"])}))
         except (ValueError, KeyError, TypeError) as error:
             raise BackupError(f"{source} is damaged: {type(error).__name__} {error}") from error

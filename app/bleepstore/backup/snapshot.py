@@ -26,6 +26,7 @@ from bleepstore.backup.format import (
 )
 from bleepstore.backup.repository import BackupError, Listing, Repository
 from bleepstore.backup.workers import BackupReport, Workers
+from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.metadata.base import CopiedBlob, MetadataCopy
 from bleepstore.storage.base import MAIN
 from bleepstore.version import __version__
@@ -45,6 +46,7 @@ class Origin(NamedTuple):
     now_ms: int
     suffix: str
     run: str = ""  # see lineage.py
+    uncopied: Uncopied = Uncopied()
 
 
 def required_blob(blob: CopiedBlob) -> RequiredBlob:
@@ -98,6 +100,8 @@ class SnapshotWriter:
             has_objects=has_objects,
             damaged=len(without),
             run=origin.run,
+            uncopied=origin.uncopied.objects,
+            uncopied_bytes=origin.uncopied.size_bytes,
         )
         self._confirm(manifest)
         self._repository.sync()  # all files that the manifest refers to must be durable before it exists

@@ -66,6 +66,8 @@ def export(invocation: Invocation) -> int:
             return print_error(error)
         display.end()
     print(f"export: {exporter.versions} versions are in {options.file}", file=sys.stderr)
+    if exporter.uncopied.objects:
+        print(f"export: the file refers to {exporter.uncopied}", file=sys.stderr)
     if has_targets and not options.has_secrets:
         print(
             "export: warning: the file omits the stored notification targets. To keep them, use --with-secrets.",
@@ -138,6 +140,8 @@ def _print(report: Report) -> None:
             "them with --with-secrets",
             file=sys.stderr,
         )
+    if report.uncopied.objects:
+        print(f"import: the file refers to {report.uncopied}; their bytes were not checked", file=sys.stderr)
     if report.aborted:
         print(
             f"{report.aborted} unfinished uploads cannot be resumed: their clients must start them again",

@@ -14,7 +14,7 @@ from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.store import Store
-from bleepstore.domain.config.names import LIFECYCLE, ORIGIN, READ_ONLY, REPLICATION
+from bleepstore.domain.config.names import LIFECYCLE, REPLICATION
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Removal
@@ -149,9 +149,7 @@ class Controls:
         return {(kind, name): text for kind in Kind for name, text in read(kind, "", ENTRIES_MAX)}
 
     def _destroy(self, bucket: str) -> None:
-        for document in (ORIGIN, READ_ONLY):
-            if document in self._store.metadata.bucket(bucket).documents:
-                self._store.metadata.put_document(bucket, document, None, new_op_id())
+        crud.make_ordinary(self._store.metadata, bucket)
         for each in list(iterate.versions_of(self._store.metadata, bucket)):
             if each.lock is not None and each.lock.legal_hold:
                 object_lock.put_legal_hold(self._store, each, is_on=False)

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.iterate import bucket_names, parts_of, uploads_of
+from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.config.names import REMOTE_TARGETS
 from bleepstore.domain.errors import DamagedData
@@ -58,6 +59,7 @@ class Exporter:
         self._verifies = verifies
         self._on_progress = tell
         self.versions = 0
+        self.uncopied = Uncopied()
 
     def lines(self) -> Iterator[str]:
         """Yield the lines of the export, each ending in a newline. Raises: S3Error, OSError."""
@@ -170,6 +172,7 @@ class Exporter:
         while found := self._metadata.scan_versions(sequence, PAGE, inline=True):
             lines: dict[str, list[str]] = {}
             for version in found:
+                self.uncopied = self.uncopied.including(version)
                 lines.setdefault(version.bucket, []).append(_text(self._version(version)))
             for bucket, texts in lines.items():
                 with open(self._path(bucket), "a", encoding="utf-8", newline="\n") as file:

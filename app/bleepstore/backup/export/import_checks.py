@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
+from functools import partial
 from itertools import islice
 
 from bleepstore import runtime
@@ -17,6 +18,7 @@ from bleepstore.backup.export.file_reader import (
 )
 from bleepstore.core import iterate
 from bleepstore.core.clock import store_clock
+from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX, MetadataStore
@@ -49,6 +51,21 @@ def require_unlocked(metadata: MetadataStore, buckets: Collection[str]) -> None:
                 )
 
 
+def require_no_lost_copies(metadata: MetadataStore, file: CheckedFile, buckets: Collection[str]) -> None:
+    """Raise ImportRefused if a reference to an origin would replace a copy, which may be the last one (I17)."""
+    attached = {name for name in buckets if ORIGIN in metadata.bucket(name).documents}
+    for _, line in file.numbered() if attached else ():
+        record = parse(line)
+        if isinstance(record, VersionLine) and (row := record.version).bucket in attached and row.content.origin_ref:
+            look_up = partial(metadata.look_up, row.bucket, row.key)
+            here = look_up(row.version_id).version or look_up().version
+            if here is not None and here.size_bytes and not here.content.origin_ref:
+                raise ImportRefused(
+                    f"The bucket {row.bucket} has its own bytes for {row.key!r}, but the file refers to an origin: "
+                    "the file is outdated. Nothing was deleted. Export again, or import into an empty store."
+                )
+
+
 def require_blobs(
     metadata: MetadataStore, file: CheckedFile, buckets: Collection[str], has_blob: Callable[[BlobRef], bool]
 ) -> None:
@@ -75,6 +92,8 @@ def blobs_in(file: CheckedFile, buckets: Collection[str]) -> Iterator[tuple[Blob
         record = parse(line)
         if isinstance(record, VersionLine | UploadLine) and bucket_of(record) in buckets:
             row = record[0]
+            if isinstance(record, VersionLine) and record.version.content.origin_ref:
+                continue
             own = record.version.content.blob if isinstance(record, VersionLine) else None
             for blob in [own] if own else [part.blob for part in record.parts]:
                 yield blob, f"{row.bucket}/{row.key}"

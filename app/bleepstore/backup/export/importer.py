@@ -40,18 +40,24 @@ from bleepstore.backup.export.file_reader import (
     parse,
 )
 from bleepstore.core import tasks
+from bleepstore.core.buckets.crud import make_ordinary
 from bleepstore.core.encryption import key_checks
 from bleepstore.core.feed import subscriptions
 from bleepstore.core.import_state import PROGRESS, ImportProgress
+from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.config import replication, reports
+from bleepstore.domain.config.names import ORIGIN, READ_ONLY
+from bleepstore.domain.config.origins import new_reference, origin_and_token
 from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, NoSuchBucket, NoSuchUpload, S3Error
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.names import has_version_time, new_op_id
 from bleepstore.domain.quotas import NO_LIMITS, Limits
 from bleepstore.domain.types import (
+    ORIGIN_MARK,
     REPLICA,
     BlobRef,
+    Content,
     NewBucket,
     NewVersion,
     Part,
@@ -93,6 +99,7 @@ class Report:
     left_out: int = 0
     aborted: int = 0
     kept: list[str] = field(default_factory=list)
+    uncopied: Uncopied = field(default_factory=Uncopied)
 
 
 class Importer:
@@ -217,6 +224,9 @@ class Importer:
         """Skip the lines that an earlier run completed."""
         for _, line in islice(self._file.numbered(), state.line):
             self._digest.update(line)
+            record = parse(line) if ORIGIN_MARK.encode() in line else None
+            if isinstance(record, VersionLine) and record.version.bucket not in state.kept:
+                self.report.uncopied = self.report.uncopied.including(record.version)
         if self._digest.hexdigest() != state.digest:
             raise ImportRefused(
                 f"The import of another file has loaded {state.line} lines and is not complete. Finish it first, or "
@@ -228,6 +238,7 @@ class Importer:
         ahead = [name for name, number in self._file.buckets.items() if number > self._done]
         replaced = {name for name in ahead if name != self._state.bucket and self._has_bucket(name)}
         import_checks.require_unlocked(self._metadata, sorted(replaced))
+        import_checks.require_no_lost_copies(self._metadata, self._file, replaced)
         import_checks.require_blobs(self._metadata, self._file, replaced, self._has_blob)
 
     def _save(self, **changed: Any) -> None:
@@ -350,6 +361,7 @@ class Importer:
     def _remove_bucket(self, name: str) -> None:
         """Delete a bucket and its contents. Raises: ObjectLocked."""
         now_ms = runtime.now_ms()
+        make_ordinary(self._metadata, name)
         while found := self._metadata.list_versions(VersionQuery(name), brief=True).entries:
             removals = [Removal(name, each.key, each.version_id, "", "", now_ms) for each in found]
             for outcome in self._metadata.remove_all([(each, None, new_op_id()) for each in removals]):
@@ -363,7 +375,15 @@ class Importer:
         self._save()  # once the settings apply, a resumed import could not safely write the versions again
         if self._metadata.bucket(bucket).versioning is not versioning:
             self._metadata.set_versioning(bucket, versioning, new_op_id())
-        for kind, text in documents.items():
+        if READ_ONLY in documents and not self._metadata.checks_guards:
+            raise ImportRefused(
+                f"The bucket {bucket} is read-only, which the metadata engine {self._metadata.name} does not support."
+            )
+        # READ_ONLY comes first, because a bucket that follows an origin must never be writable (I17).
+        for kind, text in sorted(documents.items(), key=lambda each: each[0] != READ_ONLY):
+            if kind == ORIGIN:
+                tasks.record(self._metadata, tasks.ORIGINS)
+                properties.ORIGINS_CHANGED.offer(self._metadata, new_op_id())
             if kind in reports.SCHEDULED:
                 tasks.record(self._metadata, tasks.REPORTS)
             self._metadata.put_document(bucket, kind, text, new_op_id())
@@ -372,6 +392,7 @@ class Importer:
         self, version: Version, parts: Sequence[Part], annotations: Sequence[tuple[Annotation, bytes]]
     ) -> None:
         self.report.versions += 1
+        self.report.uncopied = self.report.uncopied.including(version)
         # Replicas can leave a key's ids out of order, and an ordinary write would then advance the timestamp in the id.
         # It would also advance the time of a replica that stands above a later seed.
         is_replica = self._metadata.replicates and (
@@ -403,8 +424,11 @@ class Importer:
 
     def _flush_versions(self) -> None:
         versions, self._versions = self._versions, []
-        if versions:
-            self._metadata.publish_all(versions)
+        try:
+            if versions:
+                self._metadata.publish_all(versions)
+        except BlobCondemned:
+            self._metadata.publish_all(list(map(_with_new_origin_ref, versions)))
 
     def _annotate(self, version: Version, annotations: Sequence[tuple[Annotation, bytes]]) -> None:
         row = self._metadata.look_up(version.bucket, version.key, version.version_id).version
@@ -436,6 +460,12 @@ def abandon(metadata: MetadataStore) -> bool:
 def bucket_being_filled(metadata: MetadataStore) -> str:
     """Return the name of the bucket that an unfinished import was loading last, or "" if there is none."""
     return PROGRESS.read(metadata).bucket
+
+
+def _with_new_origin_ref(version: NewVersion) -> NewVersion:
+    """The sweep may have condemned a reference to an origin, but it has not deleted any bytes there."""
+    ref = version.content.origin_ref
+    return version if ref is None else version._replace(content=Content(new_reference(*origin_and_token(ref))))
 
 
 def _end(metadata: MetadataStore, state: ImportProgress, saved: str | None) -> None:

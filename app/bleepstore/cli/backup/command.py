@@ -35,6 +35,7 @@ from bleepstore.cli.progress import Display
 from bleepstore.cli.store import opened
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
+from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.domain.errors import S3Error
 from bleepstore.server.locks import DataLocked
 from bleepstore.server.recovery import run_recovery
@@ -90,6 +91,7 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
                 f"backup: {_described(manifest)}; {run.report.copied} blobs and {decimal_size(copied)} were "
                 f"new to {target.location}"
             )
+            _warn_of_origins("backup", manifest)
             if options.keep and not manifest.damaged:
                 run.report.begin("removing old snapshots")
                 pruned = prune(
@@ -141,7 +143,8 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
         finally:
             display.end()
             _show(reader.report.problems)
-    print(f"restore: this backup is {'incomplete' if manifest.damaged else 'whole'}: {_described(manifest)}")
+    verdict = "incomplete" if manifest.damaged else "intact, but needs its origins" if manifest.uncopied else "whole"
+    print(f"restore: this backup is {verdict}: {_described(manifest)}")
     if advice := engines.advice(config, manifest.metadata_bytes):
         print(f"restore: {advice}")
     return 1 if manifest.damaged else 0
@@ -196,6 +199,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
     where = "in the database" if metadata.is_remote else f"in {directory}"
     where = "in the cluster" if config.is_cluster else "on the disks" if config.manages_rqlite else where
     print(f"restore: {_described(manifest)} is {where}")
+    _warn_of_origins("restore", manifest)
     return 1 if run.report.problems or manifest.damaged else 0
 
 
@@ -241,7 +245,17 @@ def _described(manifest: Manifest) -> str:
     else:
         text = f"metadata alone, {decimal_size(manifest.metadata_bytes)}"
     damaged = f", without {manifest.damaged} damaged objects" if manifest.damaged else ""
-    return f"{manifest.id}: {text}{damaged}, version {manifest.version}"
+    uncopied = f", without {Uncopied(manifest.uncopied, manifest.uncopied_bytes)}" if manifest.uncopied else ""
+    return f"{manifest.id}: {text}{damaged}{uncopied}, version {manifest.version}"
+
+
+def _warn_of_origins(command: str, manifest: Manifest) -> None:
+    if manifest.uncopied:
+        print(
+            f"{command}: warning: the backup lacks the bytes of {manifest.uncopied} objects. They can be read only "
+            "while their origins keep them unchanged, and are named in storage.origins.",
+            file=sys.stderr,
+        )
 
 
 def _progress_callback(display: Display, renew: Callable[[], object]) -> Callable[[BackupReport], object]:

@@ -23,6 +23,7 @@ from bleepstore.core.store import SINGLE_PUT_MAX_BYTES
 from bleepstore.domain import digests
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import S3Error
+from bleepstore.domain.names import HOST_ID
 from bleepstore.replication.headers import ENCRYPTION, Headers
 from bleepstore.replication.remote import PARTS_AT_ONCE, REPLICA, REPLICATING, completion
 from bleepstore.s3_client.client import Download, Pairs, Response, Stream
@@ -62,6 +63,7 @@ class Transfer:
             self.differences.add("Lacks metadata that the source cannot send in headers")
         if any(name.startswith("x-minio-meta-") for name in found):
             self.differences.add("Lacks the metadata that MinIO keeps as x-minio-meta-*")
+        self._is_from_bleepstore = found.get("x-amz-id-2") == HOST_ID
         self._checksum_type = found.get("x-amz-checksum-type", "")
         self.reads_twice = self._etag is None or found.get(ENCRYPTION, "").startswith("aws:kms")
 
@@ -85,9 +87,14 @@ class Transfer:
     def _store_parts(self, query: Pairs, first: Headers, last: Headers, before_commit: Callable[[], None]) -> str:
         sizes = self._part_sizes()
         upload = partial(self._upload, query, sizes, before_commit)
+        if self._is_from_bleepstore and len(sizes) == 1 and self._may_come_from_origin():
+            self.reads_twice = True
         if not self._checksums or len(sizes) != self._count:
             return upload(first, last, None)
         name, value = self._checksums[0]
+        if self._is_from_bleepstore and self._checksum_type == digests.FULL_OBJECT and "crc" not in name:
+            self.differences.add("Lacks its checksum, which an object with parts cannot have")
+            return upload(first, last, None)
 
         def with_checksum(kind: str) -> str:
             described = [("x-amz-checksum-algorithm", _CHECKSUMS[name]), ("x-amz-checksum-type", kind)]
@@ -102,6 +109,11 @@ class Transfer:
                 if error.remote_code != "BadDigest":
                     raise
         return with_checksum(other)
+
+    def _may_come_from_origin(self) -> bool:
+        """An origin's object and its replicas have an ETag with "-1" that does not follow from their bytes."""
+        first = self._source.client.request("HEAD", self._version.key, [*self._version.query, ("partNumber", "1")])
+        return "x-amz-mp-parts-count" not in first.headers or first.headers.get("x-amz-replication-status") == "REPLICA"
 
     def _checksum_types(self, name: str, value: str) -> list[str]:
         """Return the types that a checksum can have. Garage neither names the type nor appends the number of parts."""

@@ -25,7 +25,7 @@ from bleepstore.core.lookup import origin_rules
 from bleepstore.core.store import KnownUsers, Store
 from bleepstore.domain import acl as acls
 from bleepstore.domain.acl import Acl, GranteeType
-from bleepstore.domain.config.names import ORIGIN, REPLICATION
+from bleepstore.domain.config.names import ORIGIN, READ_ONLY, REPLICATION
 from bleepstore.domain.errors import (
     AccessControlListNotSupported,
     AccessDenied,
@@ -49,6 +49,7 @@ from bleepstore.domain.object_lock import DOCUMENT, Configuration, dump_configur
 from bleepstore.domain.tags import BUCKET_TAGS_MAX, validate_tags
 from bleepstore.domain.types import Bucket, BucketQuery, NewBucket, Page, Tags, Versioning
 from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
 from bleepstore.util.frozen import frozen_dataclass
 
 TAGGING_DOCUMENT = "tagging"
@@ -178,6 +179,14 @@ def delete_bucket(store: Store, name: str) -> None:
     with suppress(S3Error):  # the bucket is gone, and a leftover property only takes space
         for property_name, text in owned:
             metadata.delete_note(property_name, text)
+
+
+def make_ordinary(metadata: MetadataStore, name: str) -> None:
+    """End a bucket's scans, and then let its objects be deleted. Use this only to destroy the whole bucket."""
+    documents = metadata.bucket(name).documents
+    for kind in (ORIGIN, READ_ONLY):
+        if kind in documents:
+            metadata.put_document(name, kind, None, new_op_id())
 
 
 def list_buckets(store: Store, query: BucketQuery) -> Page[Bucket]:

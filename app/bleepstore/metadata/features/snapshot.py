@@ -16,7 +16,7 @@ class CopiedBlob(NamedTuple):
     A backup uses `digest` to verify the stored bytes:
 
     * For an unencrypted blob, it is the ETag. If the ETag has the form of an MD5, it must match the stored bytes.
-      Otherwise the backup checks only the size.
+      Otherwise an engine may give the row's checksum as `ALGORITHM:base64`, or the backup checks only the size.
     * For an encrypted blob, it is `CRC64NVME:` followed by the CRC64NVME checksum of the stored bytes.
     """
 

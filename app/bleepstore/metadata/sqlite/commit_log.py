@@ -91,7 +91,7 @@ def _register_blobs(table: str, row: str, source: str = "") -> str:
     SELECT {row}.blob,
         {row}.size_bytes + ({seal} IS NOT NULL) * {TAG_BYTES} * (({row}.size_bytes + {FRAME_BYTES - 1}) / {FRAME_BYTES}),
         CASE WHEN {seal} IS NOT NULL THEN '{CRC}:' || {seal}
-            WHEN {row}.checksum_type = 'FULL_OBJECT' AND {row}.checksum_algorithm LIKE 'CRC%'
+            WHEN {row}.checksum_type = 'FULL_OBJECT' AND ({row}.checksum_algorithm LIKE 'CRC%' OR {row}.etag LIKE '%-%')
                 THEN {row}.checksum_algorithm || ':' || {row}.checksum_value
             WHEN length(unhex({row}.etag)) = 16 THEN lower({row}.etag) ELSE '' END,
         {NEXT_POSITION}

@@ -49,8 +49,11 @@ CACHE_KIB: Final = 2_048
 # The parts of aborted uploads and condemned blobs are left out, because their bytes may already be deleted.
 _IN_BACKEND: Final = "{0}.blob >= :first AND {0}.blob < :end AND instr({0}.blob, ':') = :colon"
 _ENCRYPTED: Final = f"size_bytes + {TAG_BYTES} * ((size_bytes + {FRAME_BYTES - 1}) / {FRAME_BYTES}), '{CRC}:' ||"
+_DIGEST: Final = (
+    "iif(instr(etag, '-') AND checksum_type = 'FULL_OBJECT', checksum_algorithm || ':' || checksum_value, etag)"
+)
 _BLOBS: Final = f"""
-SELECT blob, size_bytes, etag FROM versions WHERE {_IN_BACKEND.format("versions")} AND encryption IS NULL
+SELECT blob, size_bytes, {_DIGEST} FROM versions WHERE {_IN_BACKEND.format("versions")} AND encryption IS NULL
 UNION ALL
 SELECT blob, {_ENCRYPTED} (encryption ->> '$[4][1]') FROM versions
 WHERE {_IN_BACKEND.format("versions")} AND encryption IS NOT NULL
@@ -64,9 +67,10 @@ WHERE {_IN_BACKEND.format("parts")} AND uploads.state IN ('open', 'completed')
     AND NOT EXISTS (SELECT 1 FROM condemned WHERE condemned.blob = parts.blob) AND seal IS NOT NULL
 ORDER BY blob
 """  # noqa: S608 - constants
+# The pattern matches the references to origins.
 _TOTAL: Final = """
 SELECT sum(blobs), sum(size_bytes) FROM (
-    SELECT count(*) AS blobs, ifnull(sum(size_bytes), 0) AS size_bytes FROM versions WHERE blob IS NOT NULL
+    SELECT count(*) AS blobs, ifnull(sum(size_bytes), 0) AS size_bytes FROM versions WHERE blob NOT GLOB '@*:*'
     UNION ALL
     SELECT count(*), ifnull(sum(size_bytes), 0) FROM parts
 )

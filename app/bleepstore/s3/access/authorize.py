@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.authz.requirements import OWNER_ONLY
 from bleepstore.core import lookup
+from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.errors import (
     AccessDenied,
     InvalidArgument,
@@ -126,7 +127,6 @@ def authorise(request: S3Request) -> None:
         _check_extra_permissions(request, bucket)
         if version is not None or request.rule.needs not in _NEEDS_VERSION:
             return
-        lookup.require_indexed(request.bucket)  # also for a reader who may not list
     elif _is_left_to_view(request, action, bucket):
         return
     raise _denial(request, action, bucket)
@@ -168,7 +168,15 @@ def _denial(request: S3Request, action: str, bucket: Bucket | None) -> S3Error:
     is_absent = request.rule.needs in _NEEDS_VERSION and request.version is None
     if is_absent and access.may_list(request.principal, bucket, request.key, PolicyContext(request)):
         return not_found(request)
+    if is_absent:
+        _require_indexed_for_reader(request, action, bucket, request.key)
     return AccessDenied()
+
+
+def _require_indexed_for_reader(request: S3Request, action: str, bucket: Bucket, key: str) -> None:
+    """A reader who may not list gets AccessDenied for a missing key, which is as wrong as NoSuchKey while indexing."""
+    if ORIGIN in bucket.documents and access.allows(request.principal, action, bucket, key, PolicyContext(request)):
+        lookup.require_indexed(bucket)
 
 
 def _is_left_to_view(request: S3Request, action: str, bucket: Bucket | None) -> bool:
@@ -365,8 +373,7 @@ def require_source(request: S3Request, found: Lookup, key: str, version_id: str 
         if request.enforces_access and not access.may_list(
             request.principal, found.bucket, key, PolicyContext(request)
         ):
-            if access.permits(request.principal, "s3:GetObject", found.bucket, None, key, PolicyContext(request)):
-                lookup.require_indexed(found.bucket)
+            _require_indexed_for_reader(request, "s3:GetObject", found.bucket, key)
             raise AccessDenied
         lookup.require_indexed(found.bucket)
         if version is None or version_id is None:
