@@ -19,6 +19,7 @@ from bleepstore.domain.types import NULL_VERSION
 ACCOUNT_ID = "000000000000"  # the AWS account id; a single account owns the resources of all users
 KMS_ARN_PREFIX = "arn:aws:kms:"
 VAULT_MOUNT = "transit/"  # Vault's default mount; it is optional at the start of a master key name
+READER_HEADER = "x-bleepstore-reader"  # has the id of a store that reads its origin (I12)
 KEY_MAX_BYTES = 1024
 HOST_ID = "bleepstore"  # sent as x-amz-id-2, the header in which AWS identifies the serving host
 IDENTIFIER_LENGTH = 32  # the length of a version id or an upload id

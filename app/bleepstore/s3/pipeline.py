@@ -19,16 +19,17 @@ from bleepstore.auth import payload_mode
 from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.core.feed.describe import REQUEST
-from bleepstore.core.lookup import NEEDS_CURRENT, require_writable
+from bleepstore.core.lookup import NEEDS_CURRENT, require_writable, store_id
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import (
     AccessDenied,
     InternalError,
     MethodNotAllowed,
+    OriginIsThisStore,
     S3Error,
 )
-from bleepstore.domain.names import bucket_of_host, check_key, new_request_id
+from bleepstore.domain.names import READER_HEADER, bucket_of_host, check_key, new_request_id
 from bleepstore.domain.types import Bucket
 from bleepstore.s3.access.authorize import authorise, look_up_target
 from bleepstore.s3.error_responses import ErrorResponder, with_admin_hint
@@ -234,6 +235,8 @@ class Pipeline:
         page: cors_headers.CrossOriginRequest | None,
     ) -> S3Response:
         headers = incoming.headers
+        if READER_HEADER in headers.values and headers.get(READER_HEADER) == store_id(self._store):
+            raise OriginIsThisStore  # before authentication, because the keys may be those of the former service
         rule: Rule | None
         routing_error: S3Error | None = None
         if routed is not None:

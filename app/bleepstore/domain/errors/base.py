@@ -40,6 +40,10 @@ class DamagedData(InternalError):
     default = "The stored data does not match its checksum."
 
 
+class OriginIsThisStore(S3Error):
+    code, status, default = "OriginIsThisStore", 409, "A store cannot be its own origin."
+
+
 class BadDigest(S3Error):
     code, status, default = "BadDigest", 400, "The digest you specified did not match what was received."
 

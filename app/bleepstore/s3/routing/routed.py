@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol
 from bleepstore.auth.parsed_signature import ParsedSignature, SignatureTemplate
 from bleepstore.auth.signer_cache import query_signed_in_header
 from bleepstore.domain.errors import S3Error
-from bleepstore.domain.names import check_key
+from bleepstore.domain.names import READER_HEADER, check_key
 from bleepstore.s3.outcome import PLAIN, Protocols
 from bleepstore.s3.parsing.body import Wire
 from bleepstore.s3.request import Headers, Query, S3Response, Target
@@ -128,6 +128,8 @@ def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
     if not (is_tag_read or is_object_read) or not headers.asks_for_all:
         return None
     if not _PLAIN_READ_HEADERS.issuperset(headers.amz_names) or EXTRACT in headers.values:
+        return None
+    if READER_HEADER in headers.values:
         return None
     if is_tag_read:
         return TAGS_FORM
