@@ -5,11 +5,12 @@ boto3 would spend over a millisecond of CPU on each request, several times the c
 
 from __future__ import annotations
 
+import re
 import socket
 import ssl
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from copy import copy
 from functools import lru_cache, partial
 from typing import Final, NamedTuple, Protocol
@@ -41,9 +42,12 @@ _PASSING_CODES: Final = frozenset(
         "OperationAborted",
         "ConditionalRequestConflict",
         "QuotaExceeded",
+        "ThrottlingException",
+        "KMS.ThrottlingException",
         "XMinioAdminBucketQuotaExceeded",
     }
 )
+_AWS: Final = re.compile(r"(https://(?:[a-z0-9-]+\.)?s3)(?:[.-][a-z0-9-]+)?(\.amazonaws\.com(?:\.cn)?)")
 _EXPECT: Final = b"\r\nexpect: 100-continue"
 
 Pairs = Sequence[tuple[str, str]]
@@ -111,7 +115,7 @@ class Download:
 
 
 class Client:
-    """Sends signed, path-style requests, and never follows a redirect. Several greenlets may use it at once."""
+    """Sends requests, signed if it has keys, and never follows a redirect. Greenlets or threads may use it at once."""
 
     def __init__(
         self,
@@ -124,13 +128,20 @@ class Client:
         token: str = "",
         tls: ssl.SSLContext | None = None,
         certificate: ClientCertificate = NO_CERTIFICATE,
+        ca_file: str = "",
+        bucket_path: str | None = None,
         is_read_only: bool = False,
     ) -> None:
-        """Give either a complete context as `tls`, or a `certificate`, whose renewals new connections then follow."""
-        self._certificate, self._presented = certificate, ""
+        """Give either a complete context as `tls`, or `ca_file` and a `certificate`, which may be renewed.
+
+        `bucket_path` replaces "/BUCKET" in requests. It is empty if the endpoint's host names the bucket.
+        """
+        self._context = _Contexts(tls, ca_file, certificate).current
+        self._bucket_path = bucket_path
+        self._connect_max_s, self._silence_max_s = CONNECT_MAX_S, SILENCE_MAX_S
         self.endpoint, self.bucket, self.region, self.access_key = endpoint, bucket, region, access_key
         self._url = urlsplit(endpoint)
-        self._secret_key, self._token, self._tls = secret_key, token, tls
+        self._secret_key, self._token = secret_key, token
         self._is_read_only = is_read_only
         self._threads = runtime.Threads(CONNECTING_MAX)
         self._idle: list[tuple[_Connection, float]] = []
@@ -141,9 +152,24 @@ class Client:
         client.bucket = bucket
         return client
 
-    def in_region(self, region: str, endpoint: str) -> Client:
+    def with_keys(self, access_key: str, secret_key: str, token: str) -> Client:
         client = copy(self)
-        client.region = region
+        client.access_key, client._secret_key, client._token = access_key, secret_key, token
+        return client
+
+    def with_timeouts(self, connect_max_s: float, silence_max_s: float) -> Client:
+        client = copy(self)
+        client._connect_max_s, client._silence_max_s = connect_max_s, silence_max_s
+        return client
+
+    def redirected(self, error: Rejected) -> Client:
+        """Return a client for the region that an error names. Raises: that error, if it names no other region."""
+        if error.region == self.region or not re.fullmatch(r"[\w-]+", error.region, re.ASCII):
+            raise error
+        aws = _AWS.fullmatch(self.endpoint)
+        endpoint = f"{aws[1]}.{error.region}{aws[2]}" if aws else self.endpoint
+        client = copy(self)
+        client.region = error.region
         if endpoint != self.endpoint:
             client.endpoint, client._url, client._idle = endpoint, urlsplit(endpoint), []
         return client
@@ -166,9 +192,9 @@ class Client:
             raise _error_in(response)
         return response
 
-    def download(self, key: str, query: Pairs = (), headers: Pairs = ()) -> Download:
-        """Send a GET whose response may have any size. Raises: Unavailable, Rejected."""
-        download = self._exchange(self._head("GET", key, query, headers, b""), b"")
+    def download(self, key: str, query: Pairs = (), headers: Pairs = (), *, is_head: bool = False) -> Download:
+        """Send a GET whose response may have any size, or a HEAD. Raises: Unavailable, Rejected."""
+        download = self._exchange(self._head("HEAD" if is_head else "GET", key, query, headers, b""), b"")
         if download.status >= 300:
             raise _error_in(download.whole())
         return download
@@ -179,7 +205,8 @@ class Client:
         self._threads.close()
 
     def _head(self, method: str, key: str, query: Pairs, headers: Pairs, body: bytes | Stream) -> bytes:
-        path = f"/{self.bucket}/{canonical.encode_path(key)}" if key else f"/{self.bucket}"
+        root = f"/{self.bucket}" if self._bucket_path is None else self._bucket_path
+        path = f"{root}/{canonical.encode_path(key)}" if key else root or "/"
         parameters = canonical.canonical_query((name, canonical.encode_part(value)) for name, value in query)
         timestamp = _timestamp(int(time.time()))
         values = canonical.joined_headers(headers)
@@ -194,7 +221,8 @@ class Client:
         scope = Scope(self.access_key, timestamp[:8], self.region, canonical.SERVICE, canonical.TERMINAL)
         request = canonical.canonical_request(method, path, parameters, values, names, payload_mode.UNSIGNED_PAYLOAD)
         signing_key = _signing_key(self._secret_key, timestamp[:8], self.region)
-        values["authorization"], _ = authorization(signing_key, timestamp, scope, names, request)
+        if self.access_key:
+            values["authorization"], _ = authorization(signing_key, timestamp, scope, names, request)
         if isinstance(body, Stream):
             values |= {"content-length": str(body.size_bytes), "expect": "100-continue"}
         elif method in ("PUT", "POST"):
@@ -204,22 +232,25 @@ class Client:
 
     def _exchange(self, head: bytes, body: bytes | Stream) -> Download:
         try:
-            while self._idle:
-                connection, since_s = self._idle.pop()
-                if time.monotonic() - since_s > IDLE_MAX_S:
-                    connection.close()
-                    continue
-                try:
+            if connection := self._idle_connection():
+                with suppress(ConnectionError, ssl.SSLError):  # the service may have closed it while it was idle
                     return self._use(connection, head, body)
-                except (ConnectionError, ssl.SSLError):
-                    break  # the service may have closed the connection while it was idle
             return self._use(self._threads.offload(self._connect), head, body)
         except OSError as error:
             raise Unavailable(f"no response: {why_refused(error) or error.strerror or error}") from error
 
+    def _idle_connection(self) -> _Connection | None:
+        with suppress(IndexError):
+            while True:
+                connection, since_s = self._idle.pop()
+                if time.monotonic() - since_s <= IDLE_MAX_S:
+                    return connection
+                connection.close()
+        return None
+
     def _use(self, connection: _Connection, head: bytes, body: bytes | Stream) -> Download:
         try:
-            return Download(connection, *connection.request(head, body), self._release)
+            return Download(connection, *connection.request(head, body, self._silence_max_s), self._release)
         except BaseException:
             connection.abort()
             raise
@@ -231,13 +262,20 @@ class Client:
             connection.close()
 
     def _connect(self) -> _Connection:
-        return _Connection(dial(self._url, CONNECT_MAX_S, self._context))
+        return _Connection(dial(self._url, self._connect_max_s, self._context))
 
-    def _context(self) -> ssl.SSLContext:
+
+class _Contexts:
+    """Keeps one TLS context for a client and its copies, and replaces it when the certificate is renewed."""
+
+    def __init__(self, tls: ssl.SSLContext | None, ca_file: str, certificate: ClientCertificate) -> None:
+        self._tls, self._ca_file, self._certificate, self._presented = tls, ca_file, certificate, ""
+
+    def current(self) -> ssl.SSLContext:
         try:
             current = self._certificate.read()
             if self._tls is None or current != self._presented:
-                self._tls, self._presented = self._certificate.add_to(tls_context()), current
+                self._tls, self._presented = self._certificate.add_to(tls_context(self._ca_file)), current
         except ConfigError as error:  # the files may be half renewed
             raise Unavailable(str(error)) from None
         return self._tls
@@ -260,15 +298,15 @@ class _Connection(Connection):
         opened.setblocking(False)
         self._descriptor = opened.fileno()
         self._has_body = True
-        self.wait = partial(_wait_on_hub, self._descriptor, SILENCE_MAX_S)
         self._sends_continue = True
 
-    def request(self, head: bytes, body: bytes | Stream) -> Head:
+    def request(self, head: bytes, body: bytes | Stream, silence_max_s: float) -> Head:
+        self.wait = partial(_wait_on_hub, self._descriptor, silence_max_s)
         self._has_body = not head.startswith(b"HEAD")
         if isinstance(body, Stream):
             return self._stream(head, body)
         self.send(head + body)
-        runtime.wait_for_socket(self._descriptor, SILENCE_MAX_S, is_write=False)  # a read would find nothing yet
+        runtime.wait_for_socket(self._descriptor, silence_max_s, is_write=False)  # a read would find nothing yet
         return self._final_head()
 
     def body(self, status: int, headers: dict[str, str]) -> Iterator[bytes]:
@@ -293,14 +331,14 @@ class _Connection(Connection):
 
     def _early_head(self) -> Head | None:
         """Wait briefly for a response. If none comes, the next request on this connection does not wait."""
-        self.wait = partial(_wait_on_hub, self._descriptor, CONTINUE_MAX_S)
+        usual, self.wait = self.wait, partial(_wait_on_hub, self._descriptor, CONTINUE_MAX_S)
         try:
             return self.read_head()
         except TimeoutError:
             self._sends_continue = False
             return None
         finally:
-            self.wait = partial(_wait_on_hub, self._descriptor, SILENCE_MAX_S)
+            self.wait = usual
 
     def _final_head(self) -> Head:
         status, headers = self.read_head()

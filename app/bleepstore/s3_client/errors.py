@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bleepstore.domain.errors import InvalidRequest, ServiceUnavailable
+from bleepstore.util.tls_client import why_refused
 
 
 class Unavailable(ServiceUnavailable):
@@ -20,3 +21,13 @@ class Rejected(InvalidRequest):
         self.remote_code = remote_code
         self.region = region  # the bucket's region, if the service named it
         self.is_marker = is_marker  # the request named a delete marker
+
+    @property
+    def lacks_subresource(self) -> bool:
+        """Whether the requested sub-resource is not set, or the service does not have that feature."""
+        return self.answer in (404, 405, 501) and self.remote_code not in ("NoSuchBucket", "NoSuchKey", "NoSuchVersion")
+
+
+def may_pass(error: Exception) -> bool:
+    """Return whether a failed request is worth repeating."""
+    return error.answer == 500 if isinstance(error, Rejected) else not why_refused(error.__cause__)

@@ -20,7 +20,7 @@ from typing import Final
 import apsw
 
 from bleepstore import runtime
-from bleepstore.cli.migrate.listing import OBJECTS, VERSIONS, in_order, listed, pages, versions_of
+from bleepstore.cli.migrate.listing import VERSIONS, in_order, listed, pages, versions_of
 from bleepstore.cli.migrate.report import Report
 from bleepstore.cli.migrate.service import Service, patiently
 from bleepstore.cli.migrate.versions import Listed
@@ -28,6 +28,7 @@ from bleepstore.config import ConfigError
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.types import NULL_VERSION
 from bleepstore.s3_client.errors import Rejected
+from bleepstore.s3_client.listing import OBJECTS
 from bleepstore.util.text_files import read_text
 
 LARGE_PAGE_VERSIONS: Final = 30_000  # fits into a response even if the keys are as long as S3 allows

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
-from datetime import datetime
 from functools import partial
 from itertools import accumulate, groupby, takewhile
 from typing import Final, NamedTuple
-from urllib.parse import parse_qsl, unquote_plus
+from urllib.parse import parse_qsl
 
 from bleepstore import runtime
 from bleepstore.cli.migrate.service import Service
@@ -18,11 +17,11 @@ from bleepstore.config.state_file.bucket_settings import Element
 from bleepstore.replication import headers
 from bleepstore.s3_client.client import Pairs
 from bleepstore.s3_client.errors import Rejected
+from bleepstore.s3_client.listing import ENCODED, NO_CONTINUATION, Item, ListingPage
 from bleepstore.util.xml_reader import parse
 
 POLL_S: Final = 0.01
 VERSIONS: Final = ("versions", "")
-OBJECTS: Final = ("list-type", "2")
 
 
 class Page(NamedTuple):
@@ -64,26 +63,25 @@ def pages(bucket: Service, *query: tuple[str, str]) -> Iterator[Page]:
 
     Raises: Rejected, Unavailable.
     """
-    query, seen = (*query, ("encoding-type", "url")), {hash(())}
+    query, seen = (*query, ENCODED), set[int]()
     with _reading(bucket):
         page = _page(bucket, query)
         if VERSIONS in query and (page is None or page.tag == "ListBucketResult"):
             if bucket.is_versioned or bucket.is_minio:
                 raise ValueError("the bucket can have versions, but the service does not list them")
             return
-        while page is not None and page.findtext("IsTruncated") in ("true", "false"):
-            decode = unquote_plus if page.findtext("EncodingType") == "url" else str
-            is_last, markers = page.findtext("IsTruncated") == "false", _markers(page, decode)
+        while page is not None:
+            found = ListingPage(page)
+            is_last, markers = found.is_last, found.markers
             fetch = partial(_page, bucket, [*query, *markers])
             # The service lists while this page is read. A caller with a prefix rarely needs another page.
             following = fetch if is_last or "prefix" in dict(query) else _begun(fetch)
-            versions = [_version(each, decode) for each in page.iterchildren("Version", "DeleteMarker", "Contents")]
-            yield Page(versions, [decode(each.text or "") for each in page.iterfind("CommonPrefixes/Prefix")], is_last)
+            yield Page([_version(each) for each in found.items()], found.folders(), is_last)
             if is_last:
                 return
             page = None if hash(markers) in seen else following()
             seen.add(hash(markers))
-        raise ValueError("it does not say where it continues")
+        raise ValueError(NO_CONTINUATION)
 
 
 @contextmanager
@@ -92,15 +90,6 @@ def _reading(bucket: Service) -> Iterator[None]:
         yield
     except (ValueError, KeyError) as error:
         raise Rejected(f"a listing of {bucket.title} cannot be read: {error}") from None
-
-
-def _markers(page: Element, decode: Callable[[str], str]) -> Pairs:
-    markers = {
-        "key-marker": decode(page.findtext("NextKeyMarker", "")),
-        "version-id-marker": page.findtext("NextVersionIdMarker", ""),
-        "continuation-token": page.findtext("NextContinuationToken", ""),
-    }
-    return tuple(each for each in markers.items() if each[1])
 
 
 def _after(older: Listed, newer: Listed) -> Listed:
@@ -138,8 +127,8 @@ def _begun(fetch: Callable[[], Element | None]) -> Callable[[], Element | None]:
     return wait
 
 
-def _version(element: Element, decode: Callable[[str], str]) -> Listed:
-    texts = {child.tag: child.text or "" for child in element}
+def _version(item: Item) -> Listed:
+    element, texts = item.element, item.texts
     is_marker, properties, encryption = element.tag == "DeleteMarker", None, ""
     if "UserMetadata" in texts:
         found = {each.tag.lower(): each.text or "" for each in next(element.iterchildren("UserMetadata"))}
@@ -148,11 +137,11 @@ def _version(element: Element, decode: Callable[[str], str]) -> Listed:
         has_customer_key = f"{headers.ENCRYPTION}-customer-algorithm" in found
         encryption = CUSTOMER_KEY if has_customer_key else found.get(headers.ENCRYPTION, "")
     return Listed(
-        decode(texts["Key"]),
+        item.key,
         texts.get("VersionId", ""),
-        round(datetime.fromisoformat(texts["LastModified"]).timestamp() * 1_000),
-        "" if is_marker else texts.get("ETag", "").strip('"'),
-        0 if is_marker else int(texts["Size"]),
+        item.modified_ms,
+        item.etag,
+        item.size_bytes,
         is_marker,
         texts.get("IsLatest") != "false",
         properties,

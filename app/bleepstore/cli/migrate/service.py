@@ -15,8 +15,7 @@ from bleepstore.config import ConfigError
 from bleepstore.config.client import ClientCertificate
 from bleepstore.runtime.back_off import retry
 from bleepstore.s3_client.client import Client, Pairs, Response
-from bleepstore.s3_client.errors import Rejected, Unavailable
-from bleepstore.util.tls_client import why_refused
+from bleepstore.s3_client.errors import Rejected, Unavailable, may_pass
 
 DOCUMENT_MAX_BYTES: Final = 64 << 20
 PAUSES_S: Final = (0.5, 2.0, 5.0, 10.0)  # between the attempts at a request
@@ -44,9 +43,7 @@ def patiently(call: Callable[[], T]) -> T:
 
 
 def _may_pass(error: Exception) -> bool:
-    if why_refused(error.__cause__):
-        return False
-    return _REPEATED not in getattr(error, "__notes__", ()) and (not isinstance(error, Rejected) or error.answer == 500)
+    return may_pass(error) and _REPEATED not in getattr(error, "__notes__", ())
 
 
 class Service:
@@ -72,11 +69,7 @@ class Service:
         try:
             return self.get(key, query)
         except Rejected as error:
-            if error.answer not in (404, 405, 501) or error.remote_code in (
-                "NoSuchBucket",
-                "NoSuchKey",
-                "NoSuchVersion",
-            ):
+            if not error.lacks_subresource:
                 raise
             return None
 
@@ -122,13 +115,11 @@ class Service:
     def get_once(
         self, key: str = "", query: Pairs = (), headers: Pairs = (), max_bytes: int = DOCUMENT_MAX_BYTES
     ) -> Response:
+        client = self.client
         try:
-            download = self.client.download(key, query, headers)
+            download = client.download(key, query, headers)
         except Rejected as error:
-            if error.region == self.client.region or not re.fullmatch(r"[\w-]+", error.region):
-                raise
-            url = f"https://s3.{error.region}.amazonaws.com" if _AWS.fullmatch(self.url) else self.url
-            self.client = self.client.in_region(error.region, url)
+            self.client = client.redirected(error)
             download = self.client.download(key, query, headers)
         reason = f"a response of {self.title} is larger than {max_bytes} bytes"
         return download.whole(max_bytes, partial(TooLarge, reason))
