@@ -81,9 +81,9 @@ class AzureUpstream(Upstream):
     parts_max = BLOCKS_MAX
     flights_max = 2
 
-    def __init__(self, settings: Azure) -> None:
+    def __init__(self, settings: Azure, *, is_anonymous: bool = False) -> None:
         self._session = requests.Session()
-        self._container = _make_client(settings, self._session)
+        self._container = _make_client(settings, self._session, is_anonymous)
         prepare(self._session, self._container.url)
         # A connection string may hold a shared access signature instead of a key.
         self._url, _, self._signature = self._container.url.partition("?")
@@ -158,7 +158,7 @@ class AzureUpstream(Upstream):
         is_stream: bool = False,
         silence_max_s: float | None = None,
     ) -> Any:
-        """Send a request for one blob, and return the response.
+        """Send a request for one blob, or for the container if `name` is empty, and return the response.
 
         The response's body has already been read, unless `is_stream` is set. `silence_max_s` is the read timeout for
         this request, and defaults to READ_TIMEOUT_S.
@@ -174,10 +174,8 @@ class AzureUpstream(Upstream):
             }
         body: Any = BodyChunks((content,)) if content else None  # the library's type hints do not allow this iterable
         query_string = "&".join(part for part in (query, self._signature) if part)
-        request = HttpRequest(
-            method, f"{self._url}/{quote(name, safe='/~')}{'?' if query_string else ''}{query_string}", headers=sent,
-            content=body,
-        )  # fmt: skip
+        url = f"{self._url}/{quote(name, safe='/~')}" if name else self._url
+        request = HttpRequest(method, f"{url}?{query_string}" if query_string else url, headers=sent, content=body)
         # The pipeline signs the request. `_pipeline` is private, but other Azure packages use it too.
         options = {} if silence_max_s is None else {"read_timeout": silence_max_s}
         response = self._container._pipeline.run(request, stream=is_stream, **options).http_response
@@ -258,7 +256,7 @@ def _check(settings: Azure) -> None:
         raise ConfigError("storage.azure.endpoint_url: a managed identity requires https")
 
 
-def _make_client(settings: Azure, session: requests.Session) -> ContainerClient:
+def _make_client(settings: Azure, session: requests.Session, is_anonymous: bool) -> ContainerClient:
     """Create the client without connecting. Raises: ConfigError."""
     transport = RequestsTransport(
         session=session,
@@ -268,9 +266,10 @@ def _make_client(settings: Azure, session: requests.Session) -> ContainerClient:
         connection_verify=None,  # use the session's setting
     )
     options: dict[str, Any] = {"transport": transport, "retry_total": 0}
-    if settings.use_managed_identity:
+    if settings.use_managed_identity or is_anonymous:
         account_url = settings.endpoint_url or f"https://{settings.account}.blob.core.windows.net"
-        return ContainerClient(account_url, settings.container, credential=ManagedIdentity(), **options)
+        credential = None if is_anonymous else ManagedIdentity()
+        return ContainerClient(account_url, settings.container, credential=credential, **options)
     parts = [part for part in settings.connection_string.strip().split(";") if part]
     if settings.endpoint_url:
         parts = [part for part in parts if not part.lower().startswith("blobendpoint=")]

@@ -11,6 +11,8 @@ from bleepstore.storage.remote.credentials import cause
 from bleepstore.storage.remote.http_pool import transport_trouble
 from bleepstore.storage.remote.retry import Kind, Trouble, describe, kind_of_status
 
+ResponseError = HttpResponseError  # for callers that may not import the SDK
+
 NO_BLOB = "BlobNotFound"
 # Error codes that the service returns if an earlier attempt has already stored the blob or block list.
 ALREADY_STORED = frozenset({"BlobAlreadyExists", "ConditionNotMet", "InvalidBlockList", "UnauthorizedBlobOverwrite"})

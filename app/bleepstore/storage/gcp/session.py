@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
 GOOGLE_HOST_SUFFIX = ".googleapis.com"  # identifies Google's own hosts, including private endpoints
 SCOPE = "https://www.googleapis.com/auth/devstorage.read_write"
+READ_SCOPE = "https://www.googleapis.com/auth/devstorage.read_only"
 
 _TIMEOUTS_S = (CONNECT_TIMEOUT_S, READ_TIMEOUT_S)
 
@@ -36,11 +37,11 @@ class GcpSession:
     query the instance metadata service, which is slow on a machine that has no such service.
     """
 
-    def __init__(self, settings: Gcp) -> None:
+    def __init__(self, settings: Gcp, scope: str = SCOPE, *, is_anonymous: bool = False) -> None:
         """Load the configured credentials, without connecting. Raises: ConfigError."""
         self._endpoint = settings.endpoint_url.rstrip("/")
         self._project = settings.project or None
-        self._credentials = _credentials(settings)
+        self._credentials = AnonymousCredentials() if is_anonymous else _credentials(settings, scope)
         self._source = Source(errors.classify_credential_error)
         self._client: sdk.Client | None = None
         self._service_url = ""  # base URL that `_client` uses
@@ -123,9 +124,9 @@ class _Tokens:
         self._source.obtain(lambda: self._credentials.refresh(*args))
 
 
-def _credentials(settings: Gcp) -> Any:
+def _credentials(settings: Gcp, scope: str) -> Any:
     """Return the configured credentials, or None to use Google's default credentials. Raises: ConfigError."""
     if settings.credentials_file:
-        return credentials_in(settings.credentials_file, SCOPE, "storage.gcp.credentials_file")
+        return credentials_in(settings.credentials_file, scope, "storage.gcp.credentials_file")
     host = urlsplit(settings.endpoint_url).hostname or ""
     return AnonymousCredentials() if host and not host.endswith(GOOGLE_HOST_SUFFIX) else None

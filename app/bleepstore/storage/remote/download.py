@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Mapping
 
 from bleepstore.domain.errors import InternalError
 from bleepstore.storage.base import CHUNK_MAX_BYTES
@@ -14,6 +15,17 @@ CHUNK_TIMEOUT_S = 60.0
 
 _TOO_SLOW = Trouble(Kind.AWAY, "TooSlow")
 ENDS_EARLY = Trouble(Kind.WRONG, "EndsEarly")
+UNEXPECTED_RANGE = Trouble(Kind.WRONG, "UnexpectedRange")
+_CONTENT_RANGE = re.compile(r"bytes (\d+)-\d+/(\d+)", re.ASCII)
+
+
+def size_of_object(status: int, headers: Mapping[str, str], start: int) -> int | None:
+    """Return the size of the whole object, or None if a response's body does not begin at the offset `start`."""
+    if status == 206:
+        match = _CONTENT_RANGE.match(headers.get("content-range", ""))
+        return int(match[2]) if match and int(match[1]) == start else None
+    length = headers.get("content-length", "")
+    return int(length) if status == 200 and not start and length.isascii() and length.isdigit() else None
 
 
 class RemoteBody:

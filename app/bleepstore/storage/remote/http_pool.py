@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Iterator
 
 import requests
@@ -12,6 +11,7 @@ from requests.adapters import HTTPAdapter
 from requests.utils import get_environ_proxies
 from urllib3.connection import HTTPConnection
 
+from bleepstore.storage.remote.download import UNEXPECTED_RANGE, size_of_object
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError, describe
 from bleepstore.storage.remote.upstream import CONNECTIONS_MAX, Download
 from bleepstore.util import syscalls
@@ -22,7 +22,6 @@ CHUNK_BYTES = 1 << 16
 KEEPALIVE = syscalls.keepalive_options(idle_s=60, interval_s=15, probes=4)
 
 _SOCKET_OPTIONS = [*HTTPConnection.default_socket_options, *KEEPALIVE]
-_CONTENT_RANGE = re.compile(r"bytes (\d+)-\d+/(\d+)", re.ASCII)
 
 
 def prepare(session: requests.Session, url: str) -> None:
@@ -73,10 +72,10 @@ class ResponseDownload(Download):
         If the response begins at a different offset, close it and raise UpstreamError.
         """
         self._response = response
-        size_bytes = _size_of_object(response, start)
+        size_bytes = size_of_object(response.status_code, response.headers, start)
         if size_bytes is None:
             self.close()
-            raise UpstreamError(Trouble(Kind.WRONG, "UnexpectedRange"))
+            raise UpstreamError(UNEXPECTED_RANGE)
         self.size_bytes = size_bytes
 
     def read(self, count: int) -> bytes:
@@ -96,14 +95,3 @@ def transport_trouble(error: Exception) -> Trouble | None:
     if isinstance(error, (OSError, urllib3.exceptions.HTTPError)):  # the exceptions of `requests` are OSErrors
         return Trouble(Kind.AWAY, describe(error))
     return None
-
-
-def _size_of_object(response: requests.Response, start: int) -> int | None:
-    """Return the size of the whole object, or None if the response's body does not begin at the offset `start`."""
-    status, headers = response.status_code, response.headers
-    if status == requests.codes.partial_content:
-        match = _CONTENT_RANGE.match(headers.get("Content-Range", ""))
-        return int(match[2]) if match and int(match[1]) == start else None
-    length = headers.get("Content-Length", "")
-    is_whole = status == requests.codes.ok and not start
-    return int(length) if is_whole and length.isascii() and length.isdigit() else None

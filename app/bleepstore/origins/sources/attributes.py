@@ -1,0 +1,69 @@
+"""Turns a service's headers, metadata and tags into values that a row can hold and a response can send."""
+
+from __future__ import annotations
+
+import re
+from base64 import b64encode
+from collections.abc import Mapping
+from typing import Final
+from urllib.parse import quote
+
+from bleepstore.domain.dates import parse_date
+from bleepstore.domain.types import Attributes, Tags
+from bleepstore.origins.sources.base import Unreadable
+from bleepstore.util.xml_reader import parse
+
+TEXT_MAX_CHARS: Final = 16_384  # of an object's headers, and again of its tags
+
+_STORED: Final = ("Content-Encoding", "Cache-Control", "Content-Disposition", "Content-Language", "Expires")
+_CONTROL: Final = re.compile("[\x00-\x08\x0a-\x1f\x7f]")
+_FRAMING: Final = re.compile(r"\s*,\s*aws-chunked|aws-chunked\s*,?\s*", re.IGNORECASE)
+_NAME_PUNCTUATION: Final = "!#$%&'*+^`|"  # what a header's name may contain besides what `quote` always keeps
+
+
+def attributes_in(headers: Mapping[str, str], metadata_prefix: str) -> Attributes:
+    """Read headers that have one character for each byte. Raises: Unreadable."""
+    found: dict[str, str] = {}
+    for given, value in sorted(headers.items()):
+        name = quote(given, _NAME_PUNCTUATION, "latin-1").lower()
+        found[name] = f"{found[name]},{_sendable(value)}" if name in found else _sendable(value)
+    found["content-encoding"] = _FRAMING.sub("", found.get("content-encoding", ""))
+    stored = [("Content-Type", found.get("content-type") or "binary/octet-stream")]
+    stored += [(name, found[name.lower()]) for name in _STORED if found.get(name.lower())]
+    metadata = [
+        (name.removeprefix(metadata_prefix), value)
+        for name, value in sorted(found.items())
+        if name.startswith(metadata_prefix) and name != metadata_prefix
+    ]
+    redirect = found.get("x-amz-website-redirect-location", "")
+    _require_small([*stored, *metadata, ("", redirect)], "headers")
+    return Attributes(tuple(stored), tuple(metadata), website_redirect=redirect or None)
+
+
+def tags_in(document: bytes) -> Tags:
+    """Read the tag set of S3 or Azure. Raises: ValueError, Unreadable."""
+    top = parse(document)
+    if top.tag not in ("Tagging", "Tags"):
+        raise ValueError("it is not a tag set")
+    tags = sorted({each.findtext("Key", ""): each.findtext("Value", "") for each in top.iter("Tag")}.items())
+    _require_small(tags, "tags")
+    return tuple(tags)
+
+
+def milliseconds(date: str) -> int:
+    """Raises: ValueError."""
+    if (seconds := parse_date(date)) is None:
+        raise ValueError("an object has no valid date")
+    return seconds * 1_000
+
+
+def _sendable(value: str) -> str:
+    """Encode a value with control characters by RFC 2047, as AWS does with those that are not ASCII."""
+    return (
+        f"=?UTF-8?b?{b64encode(value.encode('latin-1')).decode()}?=" if _CONTROL.search(value) else value.strip(" \t")
+    )
+
+
+def _require_small(pairs: list[tuple[str, str]], what: str) -> None:
+    if sum(len(name) + len(value) for name, value in pairs) > TEXT_MAX_CHARS:
+        raise Unreadable(f"its {what} have more than {TEXT_MAX_CHARS:,} characters")

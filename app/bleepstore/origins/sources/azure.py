@@ -1,0 +1,124 @@
+"""Reads a container of Azure Blob Storage. The SDK is imported by the first request's thread.
+
+Entries have no `etag`, because a blob's Content-MD5 is whatever its writer has claimed.
+"""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import quote, unquote, urlencode
+
+from bleepstore.config import Config
+from bleepstore.config.origins import Origin
+from bleepstore.origins.sources import remote
+from bleepstore.origins.sources.attributes import attributes_in, milliseconds, tags_in
+from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, Unreadable
+from bleepstore.storage.remote.retry import Trouble
+from bleepstore.storage.remote.upstream import Download
+from bleepstore.util.lazy_import import LazyModule
+from bleepstore.util.xml_reader import parse
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from bleepstore.storage.azure import backend, errors
+    from bleepstore.storage.remote import http_pool
+else:
+    backend = LazyModule("bleepstore.storage.azure.backend")
+    errors = LazyModule("bleepstore.storage.azure.errors")
+    http_pool = LazyModule("bleepstore.storage.remote.http_pool")
+
+_FOLDER: Final = "hdi_isfolder"  # the metadata that marks a directory
+_OBSTACLES: Final = {
+    "BlobArchived": remote.ARCHIVED,
+    "BlobBeingRehydrated": remote.ARCHIVED,
+    "BlobUsesCustomerSpecifiedEncryption": remote.CUSTOMER_KEY,
+}
+
+
+class AzureSource(remote.RemoteSource):
+    def __init__(self, origin: Origin, config: Config, store_id: str) -> None:
+        super().__init__(origin, origin.azure.prefix)
+
+    def _list(self, prefix: str, cursor: str, limit: int) -> remote.Page:
+        wanted = [each for each in (("prefix", prefix), ("marker", cursor), ("maxresults", limit)) if each[1]]
+        query = f"restype=container&comp=list&include=metadata&{urlencode(wanted, quote_via=quote)}"
+        page = parse(self._container.send("GET", "", query).content)
+        if page.tag != "EnumerationResults":
+            raise ValueError("it is not a listing")
+        return remote.Page(
+            list(filter(None, map(_listed, page.iterfind("Blobs/Blob")))), page.findtext("NextMarker", "")
+        )
+
+    def _head(self, name: str) -> Description:
+        found = self._send("HEAD", name).headers
+        size_bytes = int(found["content-length"])
+        if _is_folder(size_bytes, found.get("x-ms-resource-type"), found.get(f"x-ms-meta-{_FOLDER}", "")):
+            raise remote.NotFound
+        if found.get("x-ms-access-tier") == "Archive":
+            raise Unreadable(remote.ARCHIVED)
+        if found.get("x-ms-copy-status") == "pending":
+            raise Unreadable("it is still being copied")
+        try:
+            tags = tags_in(self._send("GET", name, "comp=tags").content) if int(found.get("x-ms-tag-count", 0)) else ()
+        except remote.Forbidden:
+            raise Unreadable("the origin denies access to its tags") from None
+        entry = remote.entry_of(name, size_bytes, milliseconds(found["last-modified"]), found["etag"].strip('"'))
+        return Description(entry, attributes_in(found, "x-ms-meta-"), tags)
+
+    def _get(self, name: str, version: str, size_bytes: int, start: int, end: int) -> Download:
+        headers = {"If-Match": f'"{version}"', "x-ms-range": f"bytes={start}-{end - 1}"}
+        response = self._send("GET", name, "", headers).internal_response
+        if response.headers.get("etag", version).strip('"') != version:
+            response.close()
+            raise ObjectChanged
+        return http_pool.ResponseDownload(response, start)
+
+    def _classify(self, error: Exception) -> Trouble | None:
+        return errors.classify(error)
+
+    def _send(self, method: str, name: str, query: str = "", read: dict[str, str] | None = None) -> Any:
+        """Send a request for a blob. With the headers `read`, the response is a stream."""
+        if obstacle := _obstacle_in(name):
+            raise Unreadable(obstacle)
+        container, headers = self._container, {"Accept-Encoding": "identity", **(read or {})}
+        try:
+            return container.send(method, name, query, headers, is_stream=read is not None)
+        except errors.ResponseError as error:
+            if obstacle := _OBSTACLES.get(errors.code_of(error), ""):
+                raise Unreadable(obstacle) from None
+            status = error.status_code
+            if status not in (403, 404, 412, 416):
+                raise
+        # Raised out here, because `classify` also judges an error by its context.
+        raise remote.Forbidden if status == 403 else remote.NotFound if status == 404 else ObjectChanged
+
+    @cached_property
+    def _container(self) -> backend.AzureUpstream:
+        return backend.AzureUpstream(self._origin.azure, is_anonymous=self._origin.anonymous)
+
+
+def _listed(blob: _Element) -> Entry | None:
+    name, found = blob.findtext("Name", ""), {each.tag: each.text or "" for each in blob.iterfind("Properties/*")}
+    if blob.find("Name[@Encoded='true']") is not None:
+        name = unquote(name, errors="surrogateescape")
+    size_bytes = int(found["Content-Length"])
+    mark = next((each.text or "" for each in blob.iterfind("Metadata/*") if each.tag.lower() == _FOLDER), "")
+    if _is_folder(size_bytes, found.get("ResourceType"), mark):
+        return None
+    obstacle = remote.CUSTOMER_KEY if found.get("CustomerProvidedKeySha256") else _obstacle_in(name)
+    if found.get("AccessTier") == "Archive":
+        obstacle = remote.ARCHIVED
+    return remote.entry_of(
+        name, size_bytes, milliseconds(found["Last-Modified"]), found["Etag"].strip('"'), "", obstacle
+    )
+
+
+def _is_folder(size_bytes: int, resource_type: str | None, mark: str) -> bool:
+    return not size_bytes and (resource_type == "directory" or mark.lower() == "true")
+
+
+def _obstacle_in(name: str) -> str:
+    """The HTTP client resolves dot segments, and would ask for another blob, even in another container."""
+    return 'its name has the segment "." or ".."' if {".", ".."} & set(name.split("/")) else ""

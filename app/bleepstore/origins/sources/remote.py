@@ -1,0 +1,166 @@
+"""What the readers of all services share: threads, retries, the prefix, and resumed reads (specs/origin-services.md).
+
+A *name* is a key with the prefix. A token is "SIZE:VERSION", where the version is an ETag or a generation.
+"""
+
+from __future__ import annotations
+
+import re
+from abc import abstractmethod
+from collections.abc import Generator, Sequence
+from contextlib import closing
+from functools import partial
+from typing import Final, NamedTuple, NoReturn
+
+from bleepstore import runtime
+from bleepstore.config import ConfigError
+from bleepstore.config.origins import Origin
+from bleepstore.core.objects.blobs import OpenBody
+from bleepstore.domain.types import Body
+from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, OriginUnavailable, Source, Unreadable
+from bleepstore.storage.base import CHUNK_MAX_BYTES
+from bleepstore.storage.remote.backend import SCAN_PAGES_MAX, THREAD_WAIT_MAX_S
+from bleepstore.storage.remote.download import RemoteBody
+from bleepstore.storage.remote.retry import ATTEMPTS_MAX, Calls, Kind, Trouble, describe
+from bleepstore.storage.remote.upstream import Download
+from bleepstore.util import extras
+
+PAGE_ENTRIES_MAX: Final = 1_000
+PROBE_ENTRIES_MAX: Final = 10
+LATER_PAGE_ATTEMPTS_MAX: Final = 6  # giving up wastes all earlier pages
+
+ARCHIVED: Final = "it is archived"
+CUSTOMER_KEY: Final = "it is encrypted with a customer's key"
+
+_VERSION: Final = re.compile(r"[ -~]{1,180}")
+
+
+class Page(NamedTuple):
+    entries: list[Entry]  # under their names
+    cursor: str  # empty on the last page
+
+
+class NotFound(Exception):
+    """The service has answered 404, which may be about the object or the bucket."""
+
+
+class Forbidden(Exception):
+    """The service has answered 403, which may be about the object or the credentials, or hide a missing object."""
+
+
+def entry_of(name: str, size_bytes: int, modified_ms: int, version: str, etag: str = "", obstacle: str = "") -> Entry:
+    if not 0 <= size_bytes < 1 << 63:
+        raise ValueError("an object's size is out of range")
+    if size_bytes and not _VERSION.fullmatch(version):
+        return Entry(name, size_bytes, modified_ms, obstacle="it has no usable ETag")
+    return Entry(name, size_bytes, modified_ms, f"{size_bytes}:{version}" if size_bytes else "0:", etag, obstacle)
+
+
+class RemoteSource(Source):
+    """The abstract methods make one attempt, in a thread, and raise ValueError or KeyError for a bad response."""
+
+    def __init__(self, origin: Origin, prefix: str) -> None:
+        self._origin, self._prefix = origin, prefix
+        self._threads = runtime.Threads(runtime.REMOTE_THREADS, THREAD_WAIT_MAX_S)
+        self._calls = _OriginCalls(origin.name, self._trouble)
+
+    def pages(self) -> Generator[Sequence[Entry], None, None]:
+        cursor, seen = "", set[int]()
+        while hash(cursor) not in seen and len(seen) < SCAN_PAGES_MAX:
+            seen.add(hash(cursor))
+            run = partial(self._calls.run, attempts_max=LATER_PAGE_ATTEMPTS_MAX if cursor else ATTEMPTS_MAX)
+            entries, cursor = self._threads.offload(run, "list", self._page_of_keys, cursor)
+            yield entries
+            if not cursor:
+                return
+        raise OriginUnavailable(f"the listing of the origin {self._origin.name} does not end")
+
+    def describe(self, key: str) -> Description | None:
+        return self._threads.offload(self._calls.run, "head", self._describe_key, key)
+
+    def read(self, key: str, token: str, start: int, length: int) -> OpenBody:
+        return OpenBody(self._threads.offload(self._body, self._prefix + key, token, start, length), self._threads)
+
+    @abstractmethod
+    def _list(self, prefix: str, cursor: str, limit: int) -> Page: ...
+
+    @abstractmethod
+    def _head(self, name: str) -> Description:
+        """Raises: NotFound, Forbidden, Unreadable."""
+
+    @abstractmethod
+    def _get(self, name: str, version: str, size_bytes: int, start: int, end: int) -> Download:
+        """Open the stored bytes [start, end) of a version. Raises: ObjectChanged, NotFound, Forbidden, Unreadable."""
+
+    @abstractmethod
+    def _classify(self, error: Exception) -> Trouble | None:
+        """Classify an error of the service or its client, and return None for any other."""
+
+    def _page_of_keys(self, cursor: str) -> Page:
+        entries, cursor = self._list(self._prefix, cursor, PAGE_ENTRIES_MAX)
+        if not all(each.key.startswith(self._prefix) for each in entries):
+            raise ValueError("it lists objects outside the prefix")
+        cut = (each._replace(key=each.key.removeprefix(self._prefix)) for each in entries)
+        return Page([each for each in cut if each.key or each.size_bytes], cursor)
+
+    def _describe_key(self, key: str) -> Description | None:
+        for _ in range(2):  # it may have been written between the refusal and the listing
+            try:
+                found = self._head(self._prefix + key)
+            except (NotFound, Forbidden) as error:
+                if not self._is_listed_despite(self._prefix + key, error):
+                    return None
+            else:
+                if found.entry.obstacle:
+                    raise Unreadable(found.entry.obstacle)
+                return found._replace(entry=found.entry._replace(key=key))
+        raise Unreadable("the origin lists it, but does not serve it")
+
+    def _body(self, name: str, token: str, start: int, length: int) -> Body:
+        body = RemoteBody(self._calls, partial(self._open_range, name, token), start, start + length)
+        if length > CHUNK_MAX_BYTES:
+            return body
+        with closing(body):
+            return next(body)
+
+    def _open_range(self, name: str, token: str, start: int, end: int | None) -> Download:
+        size, _, version = token.partition(":")
+        if not size.isdecimal():  # the origin has been of another kind
+            raise ObjectChanged
+        try:
+            download = self._get(name, version, int(size), start, end or int(size))
+        except (NotFound, Forbidden, ObjectChanged) as error:  # SeaweedFS answers 412 for a missing bucket
+            self._is_listed_despite(name, error)
+            raise ObjectChanged from None
+        if download.size_bytes != int(size):
+            download.close()
+            raise ObjectChanged
+        return download
+
+    def _is_listed_despite(self, name: str, refusal: Exception) -> bool:
+        """Explain a refusal by a listing, which fails if the bucket or the keys are at fault. Raises: Unreadable."""
+        entries, has_more = self._list(name, "", PROBE_ENTRIES_MAX)
+        is_listed = any(each.key == name for each in entries)
+        if isinstance(refusal, Forbidden) and (is_listed or has_more):
+            raise Unreadable("the origin denies access to it")
+        return is_listed
+
+    def _trouble(self, error: Exception) -> Trouble | None:
+        if isinstance(error, ObjectChanged | Unreadable | OriginUnavailable):
+            return None
+        if isinstance(error, ImportError):
+            return Trouble(Kind.REFUSED, extras.needs("it", self._origin.backend))
+        if isinstance(error, ConfigError):
+            return Trouble(Kind.REFUSED, str(error))
+        if isinstance(error, ValueError | KeyError):
+            # The message of a library's subclass may quote a signed URL.
+            detail = str(error) if type(error) in (ValueError, KeyError) else describe(error)
+            return Trouble(Kind.WRONG, "unexpected response", detail)
+        return self._classify(error)
+
+
+class _OriginCalls(Calls):
+    def refuse(self, op: str, trouble: Trouble, attempts: int) -> NoReturn:
+        name = self._backend
+        reason = re.sub(r"\bstorage\.(?=aws|gcp|azure)", f"storage.origins.{name}.", str(trouble))
+        raise OriginUnavailable(f"the origin {name} cannot be read: {reason}") from None
