@@ -12,17 +12,19 @@ import pytest
 
 from tests.reliability.aftermath import NO_GRACE, run, sweep
 from tests.s3 import kinds
-from tests.s3.kinds import COLD, Held
+from tests.s3.kinds import COLD, FOLDER, Held
 from tests.support import engines, storages, tiers
 from tests.support.databases import Database
+from tests.support.origins import Attached, with_origins, write_files
 from tests.support.servers import METADATA_PREFIX, RunningServer
 
 ERASURE = "erasure"  # SQLite, with a main backend of 4+2 that loses a disk before the tool runs
 TIERED = "tiered"  # SQLite, with all blobs evicted before the tool runs, and with a rebuild afterwards
+ORIGIN_FILES = {f"{FOLDER}origin/uncopied": b"stays in the origin", "renamed": b"is copied by its rename"}
 
 
 class Site:
-    """A server with three backends.
+    """A server with three backends and an origin.
 
     `expected` is the content that the server must have. A tool that changes objects on purpose updates it.
     """
@@ -35,9 +37,13 @@ class Site:
         self._databases = 0
         self.server = RunningServer(folder / "data", ("--lifecycle.day_seconds", "1"))
         stack.callback(self.server.kill9)
+        self._set(with_origins(nas=write_files(folder / "nas", ORIGIN_FILES)))
         self.use_empty_storage("data")
         self.use_empty_metadata()
         self.s3 = self.server.start().client()
+        for bucket in ("unversioned", "suspended"):  # the third has Object Lock
+            Attached(self.server, bucket).attach("nas").run("take-over")
+            self.s3.rename_object(Bucket=bucket, Key=f"{FOLDER}origin/copied", RenameSource="renamed")
         kinds.fill(self.s3)
         self.expected: Held = kinds.read_all(self.s3)
         if self.is_erasure:

@@ -180,7 +180,8 @@ def scrub(site: Site) -> None:
         (site.folder / "unplugged").rename(site.folder / "data-disk1")
     report = json.loads(site.run("scrub", "--json"))["objects"]
     assert report["findings"] == []
-    assert report["versions_verified"] == sum(len(kinds.versions(site.s3, bucket)) for bucket in BUCKETS)
+    assert report["uncopied"] == 2
+    assert report["versions_verified"] + 2 == sum(len(kinds.versions(site.s3, bucket)) for bucket in BUCKETS)
 
 
 def inspect(site: Site) -> None:
