@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
@@ -273,7 +274,7 @@ def _parts_of(store: Store, version: Version, data_key: bytes | None) -> Iterato
                 algorithm=version.checksum_algorithm, data_key=data_key,
             )  # fmt: skip
         part = new_part(copy, 1, encryption, version.modified_ms)
-        yield part._replace(etag=version.etag) if is_md5_etag(version.etag) else part
+        yield replace(part, etag=version.etag) if is_md5_etag(version.etag) else part
 
 
 def _rows(store: Store, upload_id: str, runs: tuple[PartRun, ...]) -> Iterator[Part]:
