@@ -14,7 +14,7 @@ from tests.support.databases import Postgres, Redis, Rqlite
 from tests.support.origins import Attached, with_origins, write_files
 
 FILES = {"a": b"a" * 100, f"{'long' * 60}/{'key' * 80}": b"b" * 200, "empty": b""}
-UNCOPIED = "2 objects with 300 B that only an origin has"
+UNCOPIED = "2 objects with 300 bytes that only an origin has"
 
 
 @pytest.fixture
@@ -81,7 +81,7 @@ def test_a_backup_after_the_detach_is_whole_and_verifies_the_copies(site, root, 
         assert "is whole" in command(server, "restore", "--verify", backups)[0]
         flip(min(blob_files(server.data_dir)))
         assert "its CRC" in command(server, "backup", tmp_path / "others", status=1)[1]
-        assert "damaged versions 1" in command(server, "scrub", status=1)[0]
+        assert "damaged versions 1" in command(server, "scrub", status=3)[0]
         lose_the_store(server, {})
         command(server, "restore", backups)
         server.start()

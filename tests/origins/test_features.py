@@ -12,6 +12,9 @@ from urllib.request import urlopen
 
 import pytest
 
+from bleepstore.domain.config.names import FIRST_SCAN, ORIGIN
+from bleepstore.domain.events import Event
+from bleepstore.events.queue.envelope import type_of
 from tests.reliability.aftermath import sweep
 from tests.s3 import notified, raw, report_files
 from tests.support import replication, select
@@ -83,7 +86,7 @@ def test_an_unfinished_index_gives_no_partial_answer_and_no_events(gateway, root
         site.s3.put_bucket_policy(Bucket=site.bucket, Policy=json.dumps({"Statement": [allowed]}))
         assert status_of(f"{gateway.endpoint}/indexing{path}") == 503
     report_files.put_inventory(site.s3, site.bucket, other)
-    wait_until(lambda: "reports.not_written" in gateway.log(), "the inventory's failure")
+    assert "still indexing" in "".join(command(gateway, "admin", "reports", "run", site.bucket, "all", status=1))
     assert replication.keys(site.s3, other) == []
 
     with notified.listening(gateway, site.bucket, notified.CREATED, notified.REMOVED) as response:
@@ -96,6 +99,11 @@ def test_an_unfinished_index_gives_no_partial_answer_and_no_events(gateway, root
         site.run("scan")
         heard = notified.summary(list(islice(notified.heard(response), 2)))
     assert heard == [("s3:ObjectCreated:Put", "new"), ("s3:ObjectRemoved:Delete", "in/large")]
+
+
+def test_the_queue_gets_no_event_of_the_first_scan():
+    changes = (Event(1, "id", "publish", "bucket", "key", "null", 0, each) for each in (FIRST_SCAN, ORIGIN))
+    assert list(map(type_of, changes)) == ["", "object.created"]
 
 
 def test_a_following_bucket_refuses_writes_with_the_reason(gateway, following, other):

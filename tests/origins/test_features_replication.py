@@ -6,10 +6,15 @@ import shutil
 
 import pytest
 
+from bleepstore.domain.types import Version
+from bleepstore.replication import pieces
+from loadtests.support import peers
 from tests.support import comparer, replication
 from tests.support.commands import command
+from tests.support.components import require
 from tests.support.origins import Attached, assert_serves, with_origins, write_files
 from tests.support.replication import ON, Site, put_rules, rule, versioned
+from tests.support.servers import boto_client
 from tests.support.waiting import wait_until
 
 FILES = {"large": random.Random(1).randbytes(1_500_000), "from-1970": b"small", "empty": b""}
@@ -77,6 +82,29 @@ def test_objects_that_had_parts_are_replicated_and_migrated(start_server, far, i
     far.s3.put_object(Bucket=old, Key="random", Body=b"y", ServerSideEncryption="aws:kms", ChecksumAlgorithm="SHA256")
     for copy in copy_everywhere(started(start_server, as_origin(far.server, old)), far, is_detached=is_detached):
         assert_serves(*copy, {"large": b"xxx", "random": b"y"})
+
+
+def test_files_are_replicated_to_an_ordinary_service(start_server, tmp_path, tmp_path_factory):
+    here = started(start_server, write_files(tmp_path / "nas", FILES))
+    Attached(here.server, "photos").attach("old").run("take-over")
+    here.s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration=ON)
+    with peers.minio(tmp_path_factory.mktemp("minio"), require("minio")) as minio:
+        service = replication.Service(minio.signer.endpoint, minio.signer.access_key, minio.signer.secret_key)
+        remote = versioned(s3 := boto_client(*service))
+        arn = here.add_target("photos", here, remote, **service._asdict())
+        put_rules(here.s3, "photos", rule(arn, ExistingObjectReplication=ON))
+        here.settle("photos")
+        here.resync("photos")
+        assert "replication.failed" not in here.server.log()
+        comparer.assert_alike(here.s3, "photos", s3, remote, (*comparer.IDS_AND_TIMES, "ETag"))
+
+
+@pytest.mark.parametrize("cut", [pieces.replica, pieces.ordinary])
+def test_a_blob_of_more_than_5_gib_is_sent_in_parts(cut):
+    version = Version("bucket", "key", "null", 1, True, False, "", 0, size_bytes=(1 << 40) + 1, etag=f"{'0' * 32}-1")
+    parts = cut(None, version)
+    assert [each.number for each in parts] == list(range(1, 10_001))
+    assert sum(each.size_bytes for each in parts) == version.size_bytes
 
 
 def test_nothing_is_replicated_to_an_origin_until_it_is_detached(start_server, far):
