@@ -65,6 +65,15 @@ def check_overlaps(config: Config, given: Mapping[str, Given], data_dir: str, fi
                 _check_service(origin, config)
 
 
+def data_paths(config: Config) -> list[tuple[str, str]]:
+    """Return a description and the path of each file or directory that has the store's metadata or blobs."""
+    own = [("metadata", config.metadata.path)] if config.metadata.path else []
+    if config.is_cluster or config.storage.backend == "erasure":
+        own.append(("cluster.data_dir", config.cluster.data_dir))
+    own += [(f"backend {name}", path) for name, storage in storages_of(config).items() for path in _paths_of(storage)]
+    return own
+
+
 def _absolute(origin: Origin, search_dirs: SearchDirs | None) -> Origin:
     """A missing directory is not looked for elsewhere, because it may merely be unmounted."""
     if key_file := origin.gcp.credentials_file:
@@ -80,11 +89,7 @@ def _absolute(origin: Origin, search_dirs: SearchDirs | None) -> Origin:
 
 def _check_data(directory: str, config: Config, data_dir: str) -> None:
     own = [("data directory", data_dir), ("data directory", access_log_spool_dir(config))]
-    own.append(("metadata", config.metadata.path))
-    if config.is_cluster or config.storage.backend == "erasure":
-        own.append(("cluster.data_dir", config.cluster.data_dir))
-    own += [(f"backend {name}", path) for name, storage in storages_of(config).items() for path in _paths_of(storage)]
-    for what, path in own:
+    for what, path in (*own, *data_paths(config)):
         if path and (contains(directory, path) or contains(path, directory)):
             advice = "Keep the store elsewhere with --data-dir" if what == "data directory" else "Move one of them"
             raise ValueError(

@@ -13,12 +13,12 @@ DIFFERENT = {"os": "fsync|sendfile", "socket": "SOCK_SEQPACKET|SO_RCVLOWAT", "se
 EXEMPT = ("util/syscalls.py", "cluster/", "runtime/lifetime.py", "server/grpc_process.py", "cli/privileges.py")
 # These have a fallback, which tests/pythons exercises.
 READERS_OF_PROC = {
-    "config/paths.py",
     "core/clock/store_clock.py",
     "core/leases.py",
     "observe/metrics/process_collector.py",
     "observe/metrics/worker_files.py",
     "util/child_python.py",
+    "util/mounts.py",
     "util/procinfo.py",
 }
 

@@ -8,14 +8,12 @@ import stat
 from collections.abc import Callable, Generator, Sequence
 from functools import partial
 from itertools import islice
-from operator import attrgetter
 from typing import Final, TypeVar
 
 from bleepstore import runtime
 from bleepstore.config import Config
-from bleepstore.config.backend_checks import config_of
+from bleepstore.config.origin_checks import data_paths
 from bleepstore.config.origins import Origin
-from bleepstore.config.paths import STORAGE_PATHS
 from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Attributes
@@ -39,7 +37,7 @@ _AS_FILE: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_NOCTTY  # i
 
 class DirectorySource(Source):
     def __init__(self, origin: Origin, config: Config, store_id: str) -> None:
-        self._root = Root(origin.path, _own_paths(config))
+        self._root = Root(origin.path, [path for _, path in data_paths(config)])
         self._readers = runtime.Threads(READ_THREADS, runtime.QUEUE_WAIT_MAX_S)
         self._lister = runtime.Threads(1)  # so that a walk is never closed during one of its steps
 
@@ -125,14 +123,3 @@ def _regular(key: str, status: os.stat_result) -> Entry:
     if entry.obstacle:
         raise Unreadable(entry.obstacle)
     return entry
-
-
-def _own_paths(config: Config) -> list[str]:
-    paths = [config.metadata.path, config.cluster.data_dir if config.manages_rqlite else None]
-    for each in (config, *(config_of(config, backend) for backend in config.storage.backends)):
-        storage = each.storage
-        if storage.backend == "erasure":
-            paths += storage.erasure.disks
-        elif storage.backend in STORAGE_PATHS and (storage.backend != "memory" or storage.memory.persistence):
-            paths.append(attrgetter(STORAGE_PATHS[storage.backend])(each))
-    return [path for path in paths if path]

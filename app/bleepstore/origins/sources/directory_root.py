@@ -15,7 +15,7 @@ from typing import Final
 
 from bleepstore.origins.sources.base import OriginUnavailable
 from bleepstore.util import syscalls
-from bleepstore.util.mounts import mount_of, mounts, on_device
+from bleepstore.util.mounts import contains, mount_of, mounts
 
 # A cached file on one of these is opened without waiting for a network or another process.
 LOCAL_FILE_SYSTEMS: Final = frozenset({"bcachefs", "btrfs", "ext2", "ext3", "ext4", "f2fs", "xfs", "zfs"})
@@ -83,20 +83,22 @@ class Root:
             raise OriginUnavailable(f"the directory {self.path} was replaced or unmounted while it was being read")
 
     def _check(self, fd: int) -> None:
-        table, root, status = mounts(), Path(os.path.realpath(self.path)), os.fstat(fd)
-        identity, above = _identity(status), _identities([root, *root.parents])
+        table, root, identity = mounts(), Path(os.path.realpath(self.path)), _identity(os.fstat(fd))
+        above = _identities([root, *root.parents])
+        below = [each for each in table if Path(each.point).is_relative_to(root)]
         own: dict[Identity, str] = {}
-        for path in map(Path, map(os.path.realpath, self._own_paths)):
-            itself = _identities([path])
-            own |= dict.fromkeys(itself, str(path))
-            ours, theirs = on_device(table, path), on_device(table, root)
-            is_nested = ours.is_relative_to(theirs) or theirs.is_relative_to(ours)
-            if is_nested or itself & above or identity in _identities(path.parents):
+        for path in map(os.path.realpath, self._own_paths):
+            itself, device = _identities([Path(path)]), mount_of(table, Path(path)).device
+            own |= dict.fromkeys(itself, path)
+            served = [self.path, *(each.point for each in below if each.device == device)]
+            is_nested = any(contains(each, path) or contains(path, each) for each in served)
+            if is_nested or itself & above or identity in _identities(Path(path).parents):
                 self._checked = self._local = None
-                raise self._overlap(str(path))
+                raise self._overlap(path)
         self.require_in_place(fd)
-        is_local = mount_of(table, root).kind in LOCAL_FILE_SYSTEMS
-        self._own, self._checked, self._local = own, identity, identity if is_local else None
+        device = f"{os.major(identity[0])}:{os.minor(identity[0])}"  # that of a Btrfs subvolume is not in the table
+        mount = next((each for each in table if each.device == device), mount_of(table, root))
+        self._own, self._checked, self._local = own, identity, identity if mount.kind in LOCAL_FILE_SYSTEMS else None
 
     def _overlap(self, own: str) -> OriginUnavailable:
         return OriginUnavailable(f"the directory {self.path} overlaps this store's own data at {own}")

@@ -1,0 +1,106 @@
+"""Directory origins on file systems that are bound elsewhere, unmounted or hung."""
+
+import os
+import signal
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from bleepstore.origins.sources.base import OriginUnavailable
+from bleepstore.origins.sources.directory import READ_THREADS
+from tests.support.components import require, require_path, require_root
+from tests.support.disks import unmount
+from tests.support.origins import Attached, with_origins, write_files
+from tests.support.process_tree import is_stopped
+from tests.support.waiting import wait_until
+from tests.unit.origins.test_directory import LONG, at_once, listed, raised, read, source_at
+
+pytestmark = pytest.mark.full
+
+
+@contextmanager
+def mounted(option, source, place):
+    require_root()
+    place.mkdir(parents=True, exist_ok=True)
+    subprocess.run([require("mount"), "-o", option, source, place], check=True)
+    try:
+        yield place
+    finally:
+        subprocess.run(["umount", "--lazy", "--quiet", place], check=False)
+
+
+@pytest.fixture
+def disk(tmp_path):
+    subprocess.run([require("mkfs.ext4"), "-q", tmp_path / "image", "16M"], check=True)
+    with mounted("loop", tmp_path / "image", tmp_path / "a disk") as place:
+        yield write_files(place, {"short": b"short", "long": LONG})
+
+
+@pytest.mark.parametrize("bound", ["", "data", "data/objects", "data/objects/blobs"])
+@pytest.mark.parametrize("place", ["origin", "origin/below"])
+def test_a_bind_mount_does_not_hide_the_stores_data(tmp_path, bound, place):
+    home = write_files(tmp_path / "a home", {"data/objects/blobs/blob": b"x"})
+    with mounted("bind", home / bound, tmp_path / place):
+        caught = raised(OriginUnavailable, listed, source_at(tmp_path / "origin", home / "data"))
+    assert "own data" in caught.reason
+
+
+def test_a_local_disk_needs_no_thread_and_stays_unmountable(disk):
+    source = source_at(disk)
+    found = listed(source)
+    assert read(source, found["long"]) == LONG
+    assert at_once(source, found["long"]) is None
+    if hasattr(os, "RWF_NOWAIT"):
+        assert wait_until(lambda: at_once(source, found["short"]), "a read from the cache") == b"short"
+    subprocess.run(["umount", disk], check=True)
+    assert at_once(source, found["short"]) is None
+
+
+def test_an_unmount_fails_the_listing(disk):
+    write_files(disk, dict.fromkeys(map(str, range(2_001)), b""))
+    pages = source_at(disk).pages()
+    next(pages)
+    unmount(disk)
+    raised(OriginUnavailable, list, pages)
+
+
+@pytest.mark.parametrize("folder", [".", "below"])
+def test_a_hung_mount_blocks_only_its_own_readers(tmp_path, start_server, server, s3, bucket, folder):
+    """The mount appears after the server has found the directory to be local, and the kernel caches its paths."""
+    require_root()
+    require_path("/dev/fuse", "load the module fuse")
+    root = write_files(tmp_path / "root", {"below/file": b"local"})
+    s3.put_object(Bucket=bucket, Key=os.path.relpath("below/file", folder), Body=b"bytes")
+    nas = Attached(start_server(environ=with_origins(nas=root)), "nas").attach("nas")
+    nas.s3.create_bucket(Bucket="other")
+    (worker,) = nas.server.worker_pids()
+    (root / "below/file").unlink()
+    (root / "below").rmdir()
+    (root / folder).mkdir(exist_ok=True)
+    options = f"url={server.endpoint},use_path_request_style,entry_timeout=3600,attr_timeout=3600"
+    keys = {"AWSACCESSKEYID": server.access_key, "AWSSECRETACCESSKEY": server.secret_key}
+
+    def hung_threads():
+        return sum("request_wait" in each.read_text() for each in Path(f"/proc/{worker}/task").glob("*/wchan"))
+
+    with (
+        ThreadPoolExecutor(READ_THREADS) as pool,
+        subprocess.Popen([require("s3fs"), bucket, root / folder, "-f", "-o", options], env=keys) as daemon,
+    ):
+        try:
+            wait_until(lambda: (root / folder).is_mount() or daemon.poll(), "the mount")
+            assert nas.get("below/file") == b"bytes"
+            daemon.send_signal(signal.SIGSTOP)
+            wait_until(lambda: is_stopped(daemon.pid), "the mount to hang")
+            reads = [pool.submit(nas.get, "below/file") for _ in range(READ_THREADS)]
+            wait_until(lambda: hung_threads() == READ_THREADS, "every reader to hang")
+            nas.s3.put_object(Bucket="other", Key="key", Body=LONG)
+            assert nas.keys() == ["below/file"]
+            daemon.send_signal(signal.SIGCONT)
+            assert {each.result() for each in reads} == {b"bytes"}
+        finally:
+            daemon.kill()
+            unmount(root / folder)
