@@ -12,6 +12,7 @@ from pathlib import Path
 from tests.console.browser import Tab, launched
 from tests.console.site import ROOT, Site, at, in_folder, settings
 from tests.support.jobs import Jobs, rows
+from tests.support.origins import Attached, with_origins, write_files
 from tests.support.servers import RunningServer
 from tests.support.webhooks import Receiver
 
@@ -77,6 +78,13 @@ PAGES = {
         name: (f"/{name}",)
         for name in ("connect", "users", "groups", "keys", "policies", "jobs", "audit", "configuration")
     },
+    "origins": ("/origins",),
+    "attach": ("/origins", lambda tab: tab.press("Attach origin")),
+    "origin": (at("scans", "/origin"),),
+    "take-over": (at("scans", "/origin"), lambda tab: tab.press("Take over")),
+    "failing-origin": (at("archive", "/origin"),),
+    "following": (at("scans"),),
+    "indexing": (at("archive"),),
     "user": ("/user?name=weather-app",),
     "group": ("/group?name=analysts",),
     "new-key": ("/keys/new",),
@@ -91,8 +99,11 @@ PAGES = {
 
 @contextmanager
 def sample_site(folder: Path):
+    nas = write_files(folder / "nas", {"2025/ridge.svg": PICTURE.encode(), "index.csv": READINGS.encode()})
+    (nas / "latest").symlink_to("2025")
+    origins = with_origins(nas=nas, usb=folder / "unmounted")
     with Receiver() as webhook:
-        server = RunningServer(folder / "data", environ=settings(folder, webhook.url))
+        server = RunningServer(folder / "data", environ=origins | settings(folder, webhook.url))
         try:
             yield _filled(Site(server.start()))
         finally:
@@ -133,6 +144,10 @@ def _filled(site: Site) -> Site:
     site.s3.put_object(Bucket=BUCKET, Key="weather/readings.csv", Body=READINGS, **described)
     site.bucket({"database.dump": bytes(9_000_000)}, name="backups", ObjectLockEnabledForBucket=True)
     site.bucket(name="uploads")
+    Attached(site.server, "scans").attach("nas")
+    failing = Attached(site.server, "archive")
+    failing.call("PUT", origin="usb")
+    failing.wait_for(lambda status: status["scan_error"])
     site.user(*in_folder(BUCKET, "weather/"), name="weather-app")
     rule = {
         "ID": "old versions",

@@ -13,7 +13,17 @@ from werkzeug.exceptions import HTTPException
 
 from bleepstore.console import context, forms, guards, pacing, pages
 from bleepstore.console.access import groups, keys, policies, users
-from bleepstore.console.buckets import home, lifecycle, notifications, public, replication, rules, settings, web
+from bleepstore.console.buckets import (
+    home,
+    lifecycle,
+    notifications,
+    origins,
+    public,
+    replication,
+    rules,
+    settings,
+    web,
+)
 from bleepstore.console.errors import Failure
 from bleepstore.console.form_parser import FormRequest
 from bleepstore.console.login import openid, views as login
@@ -39,7 +49,7 @@ from bleepstore.version import __version__
 FORM_MAX_BYTES: Final = 4 << 20
 ASSET_AGE_S: Final = 86_400
 
-_PAGES: Final = (login, openid, home, users, groups, keys, policies, overview, traffic)
+_PAGES: Final = (login, openid, home, origins, users, groups, keys, policies, overview, traffic)
 _BUCKET_PAGES: Final = (
     browse, search, uploads, downloads, bulk, details, versions, preview, share,
     settings, public, web, lifecycle, notifications, replication, rules,

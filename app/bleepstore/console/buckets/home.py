@@ -28,7 +28,7 @@ def index() -> str:
         buckets=buckets,
         following=following,
         folders=folders,
-        public=reach.public_buckets(names | {bucket for bucket, prefix in folders if not prefix}),
+        marks=reach.marks_of(names | {bucket for bucket, prefix in folders if not prefix}),
     )
 
 

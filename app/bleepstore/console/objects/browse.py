@@ -34,7 +34,8 @@ def folder(bucket: str) -> str | Response:
     page = attempt(lambda: listing.run(query, read))
     if page is None:
         return flask.redirect(url(unsorted=1))
-    if isinstance(page, Failure) and page.status != 403:
+    is_indexing = can.origin_state == "indexing" and isinstance(page, Failure) and page.status == 503
+    if isinstance(page, Failure) and page.status != 403 and not is_indexing:
         raise page
     return render(
         "objects/folder",
@@ -42,6 +43,7 @@ def folder(bucket: str) -> str | Response:
         prefix=prefix,
         page=page,
         can=can,
+        is_indexing=is_indexing,
         shows_deleted=shows_deleted,
         order=order,
         folder_url=url,

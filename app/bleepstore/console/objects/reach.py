@@ -20,6 +20,8 @@ from bleepstore.console.context import might
 from bleepstore.console.objects.address import Address
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud, object_lock
+from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.origins import State, attachment_of
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.policy.model import Statement
@@ -44,6 +46,8 @@ class Reach(NamedTuple):
     deletes: bool
     configures: bool
     publishes: bool
+    is_read_only: bool
+    origin_state: State | None  # None unless the bucket needs an origin
     has_object_lock: bool
     is_suspended: bool  # the bucket's versioning
     might: Callable[[str], bool]  # whether an action may be allowed on any object, also by the bucket's policy
@@ -52,17 +56,28 @@ class Reach(NamedTuple):
     folders: list[str]  # folders further down that the visitor can use, if they may not list this one
 
 
+class Marks(NamedTuple):
+    """What the list of buckets shows beside a name."""
+
+    is_public: bool  # and the visitor may call GetBucketPolicyStatus
+    is_read_only: bool
+    origin_state: State | None
+
+
 def in_folder(bucket: str, prefix: str) -> Reach:
     def view(request: S3Request) -> Reach:
         found = request.bucket
         lists = _may(request, "s3:ListBucket", found, prefix)
         paths = set(_named_paths(request, found))
         named = _folders(request, found, paths)
+        is_read_only = READ_ONLY in found.documents
         return Reach(
-            writes=_may_below(request, "s3:PutObject", found, prefix, paths),
-            deletes=_may_below(request, "s3:DeleteObject", found, prefix, paths),
+            writes=not is_read_only and _may_below(request, "s3:PutObject", found, prefix, paths),
+            deletes=not is_read_only and _may_below(request, "s3:DeleteObject", found, prefix, paths),
             configures=any(_may(request, action, found) for action in _SETTINGS),
             publishes=_may(request, "s3:PutBucketPolicy", found),
+            is_read_only=is_read_only,
+            origin_state=_origin_state(found),
             has_object_lock=object_lock.configuration(found) is not None,
             might=lambda action: might(action) or access.might_permit(request.principal, action, found),
             is_suspended=found.versioning is Versioning.SUSPENDED,
@@ -100,16 +115,14 @@ def is_public(address: Address) -> bool:
     return gateway.run("ConsolePermissions", "", gateway.target(address.bucket), view)
 
 
-def public_buckets(names: Iterable[str]) -> set[str]:
-    """Return those of the buckets that are public, and whose GetBucketPolicyStatus the visitor may call."""
-
-    def view(request: S3Request) -> set[str]:
-        found = set()
+def marks_of(names: Iterable[str]) -> dict[str, Marks]:
+    def view(request: S3Request) -> dict[str, Marks]:
+        found = {}
         for name in paced(names):
             with suppress(NoSuchBucket):
                 bucket = lookup.bucket(request.store, name)
-                if _is_open(bucket) and _may(request, "s3:GetBucketPolicyStatus", bucket):
-                    found.add(name)
+                is_open = _is_open(bucket) and _may(request, "s3:GetBucketPolicyStatus", bucket)
+                found[name] = Marks(is_open, READ_ONLY in bucket.documents, _origin_state(bucket))
         return found
 
     return gateway.run("ConsolePermissions", "", "/", view)
@@ -127,6 +140,11 @@ def everywhere() -> list[tuple[str, str]]:
         return found
 
     return gateway.run("ConsolePermissions", "", "/", view)
+
+
+def _origin_state(bucket: Bucket) -> State | None:
+    attachment = attachment_of(bucket)
+    return None if attachment is None or attachment.state is State.DETACHED else attachment.state
 
 
 def _is_open(bucket: Bucket) -> bool:
