@@ -491,6 +491,42 @@ tests:
       - {series: 'bleepstore_replication_failed_total{job="bleepstore", instance="s3:9000", bucket="photos", destination="backup"}', values: '3x90'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreReplicationFails", alertstate="firing"})', eval_time: 30m, exp_samples: []}
+  - name: BleepStoreOriginScanFails fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_origin_scan_failing{job="bleepstore", instance="s3:9000", bucket="photos"}', values: '0x10 1x30'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, bucket) (ALERTS{alertname="BleepStoreOriginScanFails", alertstate="firing"})', eval_time: 30m, exp_samples: [{labels: '{alertname="BleepStoreOriginScanFails", severity="warning", bucket="photos"}', value: 1}]}
+  - name: BleepStoreOriginScanFails is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_origin_scan_failing{job="bleepstore", instance="s3:9000", bucket="photos"}', values: '0x20 1x10 0x10'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, bucket) (ALERTS{alertname="BleepStoreOriginScanFails", alertstate="firing"})', eval_time: 30m, exp_samples: []}
+  - name: BleepStoreOriginCopyFails fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_origin_copy_failing{job="bleepstore", instance="s3:9000", bucket="photos"}', values: '0x10 1x30'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, bucket) (ALERTS{alertname="BleepStoreOriginCopyFails", alertstate="firing"})', eval_time: 30m, exp_samples: [{labels: '{alertname="BleepStoreOriginCopyFails", severity="warning", bucket="photos"}', value: 1}]}
+  - name: BleepStoreOriginCopyFails is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_origin_copy_failing{job="bleepstore", instance="s3:9000", bucket="photos"}', values: '0x20 1x10 0x10'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, bucket) (ALERTS{alertname="BleepStoreOriginCopyFails", alertstate="firing"})', eval_time: 30m, exp_samples: []}
+  - name: BleepStoreOriginObjectsAreUnreadable fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_origin_unreadable_objects{job="bleepstore", instance="s3:9000", bucket="photos"}', values: '0x28 1x10'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, bucket) (ALERTS{alertname="BleepStoreOriginObjectsAreUnreadable", alertstate="firing"})', eval_time: 30m, exp_samples: [{labels: '{alertname="BleepStoreOriginObjectsAreUnreadable", severity="critical", bucket="photos"}', value: 1}]}
+  - name: BleepStoreOriginObjectsAreUnreadable is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_origin_unreadable_objects{job="bleepstore", instance="s3:9000", bucket="photos"}', values: '1x10 0x30'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, bucket) (ALERTS{alertname="BleepStoreOriginObjectsAreUnreadable", alertstate="firing"})', eval_time: 30m, exp_samples: []}
   - name: BleepStoreReportFails fires
     interval: 1m
     input_series:

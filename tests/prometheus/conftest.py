@@ -18,6 +18,7 @@ from tests.support.cluster import Cluster
 from tests.support.components import require_prometheus, require_python
 from tests.support.fault_proxy import FaultProxy
 from tests.support.gateways import BUCKET, aws_environment
+from tests.support.origins import write_files
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 
@@ -44,7 +45,8 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
 def running_scene(directory: Path) -> Iterator[Scene]:
     """Start the servers, Prometheus and the load.
 
-    `embedded` has two workers, a separate metrics port that requires a token, a low connection limit and a queue.
+    `embedded` has two workers, a separate metrics port that requires a token, a low connection limit, a queue and
+    an origin.
     """
     require_prometheus()
     require_python("boto3")
@@ -55,7 +57,8 @@ def running_scene(directory: Path) -> Iterator[Scene]:
     with ExitStack() as stack:
         broker = stack.enter_context(RedisStreams.running(directory))
         queue = ("--queue.enabled", "true", "--queue.redis.url", broker.url)
-        embedded = RunningServer(directory / "embedded", (*guarded, *small, *queue), workers=2)
+        origin = ("--origin", f"attached={write_files(directory / 'origin', {'a.txt': b'a'})}")
+        embedded = RunningServer(directory / "embedded", (*guarded, *small, *queue, *origin), workers=2)
         upstream = RunningServer(directory / "upstream")
         for server in (embedded, upstream):
             stack.callback(server.kill9)

@@ -7,7 +7,9 @@ from bleepstore.bootstrap.store_factory import root
 from bleepstore.config import Config
 from bleepstore.core.store import Store
 from bleepstore.observe.metrics.registry import Metrics
+from bleepstore.observe.metrics.store_collector import ScrapeCollector
 from bleepstore.origins import runner
+from bleepstore.origins.metrics import origin_gauges
 
 
 def run(config: Config, store: Store, metrics: Metrics | None) -> None:
@@ -15,4 +17,6 @@ def run(config: Config, store: Store, metrics: Metrics | None) -> None:
         from bleepstore.origins.startup import attach_in_cluster
 
         runtime.spawn(attach_in_cluster, config, store, root(config).id)
+    if metrics is not None:
+        metrics.register(ScrapeCollector(origins=lambda: origin_gauges(store)))
     runner.run_forever(store)

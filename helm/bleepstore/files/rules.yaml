@@ -337,6 +337,29 @@ groups:
           summary: BleepStore at {{ $labels.instance }} could not replicate some changes of {{ $labels.bucket }}
           description: "{{ $value | humanize }} changes failed in the last hour. Failed versions are retried with growing pauses."
           runbook: specs/alerts.md#bleepstorereplicationfails
+      - alert: BleepStoreOriginScanFails
+        expr: bleepstore_origin_scan_failing > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} cannot scan the origin of {{ $labels.bucket }}
+          description: Scans have failed or been suspended for 15 minutes, so the bucket may be out of date.
+          runbook: specs/alerts.md#bleepstoreoriginscanfails
+      - alert: BleepStoreOriginCopyFails
+        expr: bleepstore_origin_copy_failing > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} cannot copy from the origin of {{ $labels.bucket }}
+          description: Background copying has failed for 15 minutes.
+          runbook: specs/alerts.md#bleepstoreorigincopyfails
+      - alert: BleepStoreOriginObjectsAreUnreadable
+        expr: bleepstore_origin_unreadable_objects > 0
+        labels: {severity: critical}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} cannot read objects in the origin of {{ $labels.bucket }}
+          description: At least {{ $value }} objects that have no copy here are changed, missing or unreadable there.
+          runbook: specs/alerts.md#bleepstoreoriginobjectsareunreadable
       - alert: BleepStoreReportFails
         expr: bleepstore_reports_failed > 0
         for: 1h
