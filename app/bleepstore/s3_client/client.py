@@ -240,8 +240,8 @@ class Client:
             raise Unavailable(f"no response: {why_refused(error) or error.strerror or error}") from error
 
     def _idle_connection(self) -> _Connection | None:
-        with suppress(IndexError):
-            while True:
+        with suppress(IndexError):  # another thread has taken the last one
+            while self._idle:
                 connection, since_s = self._idle.pop()
                 if time.monotonic() - since_s <= IDLE_MAX_S:
                     return connection

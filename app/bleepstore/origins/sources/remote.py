@@ -76,7 +76,7 @@ class RemoteSource(Source):
         raise OriginUnavailable(f"the listing of the origin {self._origin.name} does not end")
 
     def describe(self, key: str) -> Description | None:
-        return self._threads.offload(self._calls.run, "head", self._describe_key, key)
+        return self._threads.offload(lambda: self._calls.run("head", self._describe_key, key))
 
     def read(self, key: str, token: str, start: int, length: int) -> OpenBody:
         return OpenBody(self._threads.offload(self._body, self._prefix + key, token, start, length), self._threads)
