@@ -118,11 +118,9 @@ def test_a_cluster_takes_over_while_its_scanning_node_is_suspended(tmp_path, ser
     for key in ("a/0100", "b", "overwritten"):
         s3.put_object(Bucket=bucket, Key=key, Body=content(key, 0), Tagging="a=b", Metadata={"name": key})
     with FaultProxy(server.endpoint) as proxy:
-        keys = {"access_key_id": server.access_key, "secret_access_key": server.secret_key}
-        old = {"backend": "aws", "aws": {"bucket": bucket, "endpoint_url": proxy.url, "use_path_style": True, **keys}}
         cluster = Cluster(tmp_path)
         for node in cluster.nodes:
-            node.environ = with_origins(old=old) | real_timeouts(*TIMEOUTS)
+            node.environ = with_origins(old=behind(proxy, server, bucket)) | real_timeouts(*TIMEOUTS)
         with cluster.running():
             sides = [Attached(node, "photos") for node in cluster.nodes]
             for side in sides:
@@ -158,3 +156,24 @@ def patiently(call, *arguments):
         with suppress(AdminError, AssertionError):
             return call(*arguments)
     return call(*arguments)
+
+
+def test_objects_that_vanish_after_the_listing_keep_their_copies(start_server, server, s3, bucket):
+    s3.put_object(Bucket=bucket, Key="key", Body=b"copied")
+
+    def emptied(exchange):
+        s3.delete_object(Bucket=bucket, Key="key")
+        passing(exchange)
+
+    with FaultProxy(server.endpoint) as proxy:
+        here = Attached(start_server(environ=with_origins(old=behind(proxy, server, bucket))), "photos")
+        here.attach("old", copy="all").wait_for(lambda status: status["uncopied"] == 0)
+        proxy.add(Fault(emptied, "HEAD", ("/key",)))
+
+        assert "listed, but then not found" in here.refusal("take-over")
+        here.assert_serves({"key": b"copied"})
+
+
+def behind(proxy, server, bucket):
+    keys = {"access_key_id": server.access_key, "secret_access_key": server.secret_key}
+    return {"backend": "aws", "aws": {"bucket": bucket, "endpoint_url": proxy.url, "use_path_style": True, **keys}}

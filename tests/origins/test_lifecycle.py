@@ -198,6 +198,8 @@ def test_detach_names_what_a_forgotten_client_wrote_to_the_origin(attach):
     write_files(root, {"late": b"late"})
 
     assert "'late'" in bucket.refusal("detach")
+    os.utime(root / "late", (1, 1))
+    assert "added with old dates" in bucket.refusal("detach")
     bucket.run("detach", accept_skipped=True)
     bucket.assert_serves(FILES)
 

@@ -8,7 +8,7 @@ from typing import Final
 from bleepstore.core import iterate
 from bleepstore.core.buckets.crud import delete_bucket
 from bleepstore.domain.config.names import READ_ONLY
-from bleepstore.domain.config.origins import State
+from bleepstore.domain.config.origins import Fingerprint, State
 from bleepstore.domain.errors import PreconditionFailed, S3Error
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import NULL_VERSION, ListQuery
@@ -16,7 +16,7 @@ from bleepstore.origins import fill
 from bleepstore.origins.access import origins_of
 from bleepstore.origins.rounds import Refused, Round
 from bleepstore.origins.rows import Rows, has_content, is_ahead
-from bleepstore.origins.scan import Scan
+from bleepstore.origins.scan import Scan, including
 from bleepstore.origins.sources.base import OriginUnavailable, Source, Unreadable
 from bleepstore.origins.status import Action, Depth, Problem, Request, log
 
@@ -25,6 +25,7 @@ COPY_PASSES_MAX: Final = 3  # a row that changes during its copy needs another
 
 def scan(round_: Round, request: Request) -> None:
     """Scan the origin or, after the take-over, only count what is left to copy."""
+    round_.record(lambda old: old._replace(has_started=True))
     if round_.attachment.is_scanned and request.depth is not Depth.NONE:
         with round_.recording("scan_error"):
             _check_location(round_, request)
@@ -54,8 +55,8 @@ def take_over(round_: Round, request: Request) -> None:
                 )
             if not result.objects:
                 raise Refused("The origin is empty. Is it mounted? To take over nothing, add --accept-skipped.")
-        newest_ms = None if result is None else result.newest_ms
-        round_.amend(lambda old: old._replace(state=State.TAKEN_OVER, newest_ms=newest_ms))
+        fingerprint = None if result is None else result.fingerprint
+        round_.amend(lambda old: old._replace(state=State.TAKEN_OVER, taken_over=fingerprint))
     # Clients may write only now that no scan can.
     round_.store.metadata.put_document(round_.confirm().name, READ_ONLY, None, new_op_id())
 
@@ -123,16 +124,17 @@ def _check_location(round_: Round, request: Request) -> None:
 
 def _check_late_writes(round_: Round) -> None:
     """Refuse to detach if a client has gone on writing to the origin, which is likely to be deleted next (I18)."""
-    newest_ms, now_ms = round_.attachment.newest_ms, round_.store.now_ms()
-    if newest_ms is None:
+    known, now_ms = round_.attachment.taken_over, round_.store.now_ms()
+    if known is None:
         return
-    listed, late, example = 0, 0, ""
+    found, listed, late, example = Fingerprint(), 0, 0, ""
     try:
         with closing(_source(round_).pages()) as pages:
             for page in pages:
                 round_.progress("listing", listed := listed + len(page))
+                found = including(found, page, now_ms)
                 for entry in page:
-                    if entry.modified_ms > newest_ms and not is_ahead(entry, now_ms):
+                    if entry.modified_ms > known.newest_ms and not is_ahead(entry, now_ms):
                         problem = Problem.of(entry.key, "it was written after the take-over")
                         log.warning("origin.skipped", extra={"bucket": round_.bucket.name, **problem._asdict()})
                         late, example = late + 1, example or problem.key
@@ -141,10 +143,13 @@ def _check_late_writes(round_: Round) -> None:
             f"Everything is copied, but the origin cannot be checked for writes since the take-over: {error.reason}. "
             "To detach without that check, add --accept-skipped."
         ) from None
-    if late:
+    if found.digest != known.digest:
+        change = "Objects were deleted or renamed there, or added with old dates"
+        if late:
+            change = f"{late:,} of its objects are newer, such as {example!r}, and the server's log names them all"
         raise Refused(
-            f"{late:,} of the origin's objects were written after the take-over, such as {example!r}. The server's log "
-            "names them all. Upload those that you need, and then add --accept-skipped."
+            f"Everything is copied, but the origin has changed since the take-over. {change}. Repeat the changes that "
+            "you need here, and then add --accept-skipped."
         )
 
 

@@ -119,7 +119,7 @@ def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
 
 def _restarted(old: Status) -> Status:
     """Start a round with new options, unless a request is running or the bucket is suspended."""
-    return old if old.request or not old.round else old._replace(round=old.round + 1, activity="starting")
+    return old if old.request or not old.has_started else old._replace(round=old.round + 1, activity="starting")
 
 
 def _wake(store: Store) -> None:

@@ -11,10 +11,11 @@ from contextlib import closing
 from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
+from zlib import crc32
 
 from bleepstore import runtime
 from bleepstore.core import iterate
-from bleepstore.domain.config.origins import State
+from bleepstore.domain.config.origins import Fingerprint, State
 from bleepstore.domain.errors import PreconditionFailed, S3Error
 from bleepstore.domain.names import KEY_MAX_BYTES, check_key
 from bleepstore.domain.types import Content, ListQuery, NewVersion, Version
@@ -43,7 +44,7 @@ class Scan:
         self._listing = SortedListing(scratch_dir)
         self._counts = Counter[str]()
         self._skipped: list[Problem] = []
-        self._newest_ms = 0
+        self._fingerprint = Fingerprint()
 
     def run(self) -> ScanResult:
         """Scan, and record the result. Raises: Refused, OriginUnavailable, and the errors of the metadata."""
@@ -58,7 +59,7 @@ class Scan:
                 self._update()
         result = ScanResult(
             self._store.now_ms(), counts["objects"], counts["added"], counts["changed"], counts["removed"],
-            counts["skipped"], tuple(self._skipped), self._newest_ms,
+            counts["skipped"], tuple(self._skipped), self._fingerprint,
         )  # fmt: skip
         self._round.record(
             lambda old: old._replace(scan=result, uncopied=counts["uncopied"], uncopied_bytes=counts["uncopied_bytes"])
@@ -71,9 +72,7 @@ class Scan:
         with closing(self._source.pages()) as pages:
             for page in pages:
                 self._listing.add([each for each in page if self._is_valid(each.key)])
-                now_ms = self._store.now_ms()
-                times_ms = [each.modified_ms for each in page if not is_ahead(each, now_ms)]
-                self._newest_ms = max([self._newest_ms, *times_ms])
+                self._fingerprint = including(self._fingerprint, page, self._store.now_ms())
                 self._counts["listed"] += len(page)
                 self._round.progress("listing", self._counts["listed"])
 
@@ -113,7 +112,8 @@ class Scan:
         look_up = partial(self._store.metadata.look_up, self._round.bucket.name)
         while batch := list(islice(different, BATCH_KEYS)):
             for _ in attempts_at("the bucket's objects"):
-                batch = [Pair(key, None, look_up(key).version) for key in self._commit(batch)]
+                conflicts = set(self._commit(batch))
+                batch = [each._replace(row=look_up(each.key).version) for each in batch if each.key in conflicts]
                 if not batch:
                     break
 
@@ -150,6 +150,9 @@ class Scan:
                 found = self._source.describe(key)
             except Unreadable as error:
                 self._skip(key, error.reason)
+                return
+            if entry and not found:  # a deletion must first pass the next scan's `_check_deletions`
+                self._skip(key, "it was listed, but then not found")
                 return
             if found and entry and found.entry.token == entry.token:  # the next listing must match the row's time
                 found = found._replace(entry=found.entry._replace(modified_ms=entry.modified_ms))
@@ -199,6 +202,13 @@ class Scan:
             if not number % BATCH_KEYS:
                 self._round.progress(activity, min(number, total), total)
             yield pair
+
+
+def including(fingerprint: Fingerprint, page: Sequence[Entry], now_ms: int) -> Fingerprint:
+    """Add a page of a listing to its fingerprint. The order of the entries does not matter."""
+    digest = sum(crc32(f"{each.token}/{each.key}".encode(errors="surrogateescape")) for each in page)
+    newest_ms = max((each.modified_ms for each in page if not is_ahead(each, now_ms)), default=0)
+    return Fingerprint(fingerprint.digest + digest, max(fingerprint.newest_ms, newest_ms))
 
 
 def _merged(entries: Iterator[Entry], rows: Iterator[Version]) -> Iterator[Pair]:

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from bleepstore.core.buckets import origin_rules
 from bleepstore.core.store import Store
-from bleepstore.domain.config.origins import Attachment, State
+from bleepstore.domain.config.origins import Attachment, Fingerprint, State
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata import properties
@@ -65,7 +65,7 @@ class ScanResult(NamedTuple):
     removed: int = 0
     skipped: int = 0
     skipped_examples: tuple[Problem, ...] = ()
-    newest_ms: int = 0
+    fingerprint: Fingerprint = Fingerprint()
 
 
 class Status(NamedTuple):
@@ -84,10 +84,11 @@ class Status(NamedTuple):
     uncopied_bytes: int = 0
     copy_after: str = ""  # the key after which copying resumes
     unreadable: tuple[Problem, ...] = ()
+    has_started: bool = False
 
     def is_suspended(self, attachment: Attachment) -> bool:
         """A restore drops the status. A scan might then delete the very copies that the restore was meant to rescue."""
-        return not self.round and attachment.state is not State.INDEXING
+        return not self.has_started and attachment.state is not State.INDEXING
 
 
 def read(store: Store, bucket: Bucket) -> Status:

@@ -29,6 +29,13 @@ class Copy(enum.StrEnum):
     ALL = "all"
 
 
+class Fingerprint(NamedTuple):
+    """Sums up a listing of the origin, so that a later one shows whether anybody has written to it."""
+
+    digest: int = 0
+    newest_ms: int = 0  # by the origin's clock
+
+
 class Attachment(NamedTuple):
     """The bucket document ORIGIN. It outlives a detach, so that attaching again changes nothing."""
 
@@ -37,7 +44,7 @@ class Attachment(NamedTuple):
     state: State = State.INDEXING
     copy: Copy = Copy.NEVER
     scan_every_s: int | None = None  # None: automatic; 0: only on request
-    newest_ms: int | None = None  # the time of the origin's newest object at the take-over, by the origin's clock
+    taken_over: Fingerprint | None = None
 
     @property
     def is_scanned(self) -> bool:
