@@ -35,9 +35,7 @@ def scan(round_: Round, request: Request) -> None:
     else:
         fill.count_uncopied(round_)
     solved = [each for each in round_.status.unreadable if _is_solved(round_, each)]
-    round_.record(
-        lambda old: old._replace(scan_error="", unreadable=tuple(each for each in old.unreadable if each not in solved))
-    )
+    round_.record(lambda old: old._replace(unreadable=tuple(each for each in old.unreadable if each not in solved)))
 
 
 def take_over(round_: Round, request: Request) -> None:
@@ -57,6 +55,7 @@ def take_over(round_: Round, request: Request) -> None:
                 raise Refused("The origin is empty. Is it mounted? To take over nothing, add --accept-skipped.")
         fingerprint = None if result is None else result.fingerprint
         round_.amend(lambda old: old._replace(state=State.TAKEN_OVER, taken_over=fingerprint))
+    round_.record(lambda old: old._replace(scan_error=""))
     # Clients may write only now that no scan can.
     round_.store.metadata.put_document(round_.confirm().name, READ_ONLY, None, new_op_id())
 

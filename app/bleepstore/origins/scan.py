@@ -62,7 +62,9 @@ class Scan:
             counts["skipped"], tuple(self._skipped), self._fingerprint,
         )  # fmt: skip
         self._round.record(
-            lambda old: old._replace(scan=result, uncopied=counts["uncopied"], uncopied_bytes=counts["uncopied_bytes"])
+            lambda old: old._replace(
+                scan=result, scan_error="", uncopied=counts["uncopied"], uncopied_bytes=counts["uncopied_bytes"]
+            )
         )
         if changes := {name: counts[name] for name in ("added", "changed", "removed") if counts[name]}:
             log.info("origin.scanned", extra={"bucket": self._round.bucket.name, **changes})
