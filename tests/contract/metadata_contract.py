@@ -23,6 +23,7 @@ from tests.contract.metadata.conditions import ConditionContract
 from tests.contract.metadata.durable import DurableContract
 from tests.contract.metadata.exchange import ExchangeContract
 from tests.contract.metadata.garbage import GarbageContract
+from tests.contract.metadata.guards import GuardContract
 from tests.contract.metadata.identities import IdentityContract, SharedIdentityContract
 from tests.contract.metadata.importing import ImportContract
 from tests.contract.metadata.listing import ListingContract
@@ -57,6 +58,7 @@ class MetadataContract(
     IdentityContract,
     AgingContract,
     PremiseContract,
+    GuardContract,
     LockContract,
     RenameContract,
     AppendContract,

@@ -6,9 +6,12 @@ import threading
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Self
 
+from bleepstore.domain.errors import S3Error
+from bleepstore.domain.types import NewVersion, Published
 from bleepstore.metadata.engines.sorted_keys import SortedKeys
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
 from bleepstore.metadata.kv.store import KeyValueStore
+from bleepstore.runtime import paced
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -91,3 +94,7 @@ class MemoryStore(KeyValueStore):
     @classmethod
     def from_config(cls, config: Config) -> Self:  # noqa: ARG003  # the same for all engines; this one has no settings
         return cls()
+
+    def publish_each(self, versions: Sequence[tuple[NewVersion, str]]) -> Sequence[Published | S3Error]:
+        publish_each = super().publish_each  # commits never wait here, so only `paced` lets other requests run
+        return [publish_each([each])[0] for each in paced(versions)]

@@ -283,9 +283,14 @@ class KeyValueBase:
 
         Raises: BlobCondemned if the garbage collector has already marked the content for deletion.
         """
+        self._retried(lambda: self._register_in(layout.content_scope(content), (content,), bucket_id, home))
 
-        def attempt() -> None:
-            tx = self._in(layout.content_scope(content))
+    def _register_in(self, scope: bytes, contents: Sequence[bytes], bucket_id: int, home: int | None = None) -> None:
+        """Make one attempt at `_register` for content items of one scope. Raises: BlobCondemned, Conflict."""
+        tx = self._in(scope)
+        if len(contents) > 1:
+            tx.read_ahead(*contents)
+        for content in contents:
             value = tx.get(content)
             if value is None and content.startswith(layout.UPLOAD) and home is None:
                 raise BlobCondemned  # the upload was swept so long ago that even its record has expired
@@ -294,9 +299,7 @@ class KeyValueBase:
                 raise BlobCondemned
             if bucket_id not in row.holders:
                 tx.put(content, dump_content(dataclasses.replace(row, holders=(*row.holders, bucket_id))))
-                tx.commit()
-
-        self._retried(attempt)
+        tx.commit()
 
     def _count(self, tx: Transaction, bucket: Bucket, deltas: Mapping[bytes, int], released_ms: int) -> None:
         """Apply `deltas` to the bucket's reference counts.

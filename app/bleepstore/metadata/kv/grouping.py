@@ -19,6 +19,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 from bleepstore.domain import quotas
@@ -36,6 +37,7 @@ from bleepstore.domain.types import (
     Versioning,
 )
 from bleepstore.metadata.base import BlobCondemned
+from bleepstore.metadata.batching import copy_of
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.bucket_queues import BucketQueues
 from bleepstore.metadata.kv.key_rows import content_of, heads
@@ -45,10 +47,10 @@ from bleepstore.metadata.kv.quotas import limits_key
 from bleepstore.metadata.kv.rows import BucketRow, load_version
 from bleepstore.metadata.kv.store import KeyValueStore
 from bleepstore.metadata.threads import THREADS_MAX, WAIT_MAX_S
-from bleepstore.runtime import Threads
+from bleepstore.runtime import Threads, paced
 
 # These methods never block the hub, and must not wait in a pool thread. Pass them to `in_threads` as `except_for`.
-GROUPED_METHODS: Final = frozenset({"bucket", "look_up", "publish", "remove"})
+GROUPED_METHODS: Final = frozenset({"bucket", "look_up", "publish", "publish_each", "remove"})
 READS_MAX: Final = 64  # in one batch
 KEYS_PER_WRITE: Final = 16  # a group has this many of a commit's keys for each member; a new object needs six
 # After this many conflicts the members try separately, so that one contended key does not fail them all.
@@ -79,10 +81,10 @@ class GroupingStore(KeyValueStore):
 
     def __init__(self, *args: Any, **named: Any) -> None:
         super().__init__(*args, **named)
-        group_max = self._keyspace.batch_max // KEYS_PER_WRITE
+        self._group_max = self._keyspace.batch_max // KEYS_PER_WRITE
         self._reads = BucketQueues("metadata-reads", self._read_batch, READS_MAX, self._is_distant)
         self._writes: BucketQueues[_Write, Any] = BucketQueues(
-            "metadata-writes", self._write_group, group_max, self._is_distant, lingers=True
+            "metadata-writes", self._write_group, self._group_max, self._is_distant, lingers=True
         )
         self._offload = Threads(THREADS_MAX, WAIT_MAX_S).offload
 
@@ -138,19 +140,20 @@ class GroupingStore(KeyValueStore):
         with suppress(Ungrouped):
             content = content_of(new.content)
             holder = None if content is None else self._register_early(new, condition, content)
-            ahead = () if content is None else (layout.REF_COUNT + content,)
-
-            def attempt(tx: Transaction, row: BucketRow) -> Published:
-                if holder not in (None, row.bucket.id):
-                    raise Ungrouped  # the bucket has been deleted and created again
-                return self._publish(tx, row, new, condition, op_id, is_registered=True)
-
-            user_id = quotas.counted(new.writer, new.owner_id)
-            published: Published = self._writes.call(
-                new.bucket, _Write(attempt, new.key, new.version_id, ahead, user_id)
-            )
+            published: Published = self._writes.call(new.bucket, self._member(new, condition, op_id, holder))
             return published
         return self._offload(super().publish, new, condition, op_id)
+
+    def publish_each(self, versions: Sequence[tuple[NewVersion, str]]) -> Sequence[Published | S3Error]:
+        outcomes: list[Any] = []
+        for name, run in groupby(versions, lambda each: each[0].bucket):
+            outcomes += self._publish_in_groups(name, list(run))
+        left = [each for each, outcome in zip(versions, outcomes, strict=True) if isinstance(outcome, Ungrouped)]
+        for outcome in outcomes:
+            if not isinstance(outcome, Published | S3Error | Ungrouped):
+                raise outcome
+        separate = iter(super().publish_each(left))
+        return [next(separate) if isinstance(outcome, Ungrouped) else outcome for outcome in outcomes]
 
     def remove(self, removal: Removal, condition: Condition | None, op_id: str) -> Removed:
         # Removing a version by its id, or for a lifecycle rule, usually scans the key's other versions.
@@ -161,6 +164,47 @@ class GroupingStore(KeyValueStore):
                 return removed
         return self._offload(super().remove, removal, condition, op_id)
 
+    def _member(self, new: NewVersion, condition: Condition | None, op_id: str, holder: int | None) -> _Write:
+        """Return a publish as a member of a group. `holder` is the bucket that is registered with its content."""
+
+        def attempt(tx: Transaction, row: BucketRow) -> Published:
+            if holder not in (None, row.bucket.id):
+                raise Ungrouped  # the bucket has been deleted and created again
+            return self._publish(tx, row, new, condition, op_id, is_registered=True)
+
+        content = content_of(new.content)
+        ahead = () if content is None else (layout.REF_COUNT + content,)
+        return _Write(attempt, new.key, new.version_id, ahead, quotas.counted(new.writer, new.owner_id))
+
+    def _publish_in_groups(self, name: str, versions: Sequence[tuple[NewVersion, str]]) -> Sequence[object]:
+        """Commit one bucket's versions in full groups, without its queue. Return the result or the error of each."""
+        try:
+            holder = self._offload(self._register_all, name, [new for new, _ in versions])
+        except (Ungrouped, S3Error) as error:
+            return [copy_of(error) if _concerns_all(error) else Ungrouped() for _ in versions]
+        writes = [self._member(new, None, op_id, holder) for new, op_id in paced(versions)]
+        results: list[object] = []
+        for first in range(0, len(writes), self._group_max):
+            group = writes[first : first + self._group_max]
+            try:
+                results += self._offload(self._write_group, name, group)
+            except (Ungrouped, S3Error) as error:
+                results += [copy_of(error) for _ in group]
+        return results
+
+    def _register_all(self, name: str, versions: Sequence[NewVersion]) -> int:
+        """Do what `_register_early` does, with one commit for each scope. Raises: Ungrouped, S3Error."""
+        bucket, step = self._read_bucket(name), self._keyspace.batch_max
+        if any(new.completes or (new.guard and new.guard[:2] != (bucket.id, bucket.generation)) for new in versions):
+            raise Ungrouped
+        by_scope: dict[bytes, list[bytes]] = {}
+        for content in filter(None, {content_of(new.content) for new in versions}):
+            by_scope.setdefault(layout.content_scope(content), []).append(content)
+        for scope, contents in by_scope.items():
+            for first in range(0, len(contents), step):
+                self._retried(partial(self._register_in, scope, contents[first : first + step], bucket.id))
+        return bucket.id
+
     def _register_early(self, new: NewVersion, condition: Condition | None, content: bytes) -> int:
         """Register the bucket with a new version's content (see layout.py), and return the bucket's id.
 
@@ -170,7 +214,7 @@ class GroupingStore(KeyValueStore):
         Raises: Ungrouped if the write may well be rejected, which would leave an unused registration behind.
         """
         bucket_id = self._known_ids.get(new.bucket)
-        if bucket_id is None or condition is not None or new.completes is not None:
+        if bucket_id is None or condition is not None or new.completes is not None or new.guard is not None:
             raise Ungrouped
         try:
             self._offload(self._register, content, bucket_id)

@@ -52,21 +52,33 @@ class KeyedProperties(KeyValueBase, MetadataStore):
         return self._retried(attempt)
 
     def some_blobs(self, backend: str | None, limit: int) -> Sequence[BlobRef]:
-        wanted = (blob for blob in self._blobs() if (blob.partition(":")[0] if ":" in blob else None) == backend)
+        wanted = (blob for blob in self._blobs(backend) if _backend_of(blob) == backend)
         return list(islice(wanted, limit))
 
-    def _blobs(self) -> Iterator[BlobRef]:
-        """Yield the blobs that are in use.
+    def _blobs(self, backend: str | None) -> Iterator[BlobRef]:
+        """Yield the blobs that are in use, but not necessarily those of other backends than `backend`.
 
         This scans the blobs' reference counts rather than the object versions. In most stores that is much less work,
         because many versions keep their data in the metadata itself and have no blob.
         """
         prefix = layout.REF_COUNT + layout.blob_content("")
         for bucket_id in self._scope_ids():
-            for key, entry in self._under(layout.bucket_scope(bucket_id), prefix, _PAGE):
-                if load_ref_count(entry.value).count:
-                    yield BlobRef(key[len(prefix) :].decode())
+            start = prefix
+            while rows := self._keyspace.scan(layout.bucket_scope(bucket_id), start, layout.prefix_end(prefix), _PAGE):
+                for key, entry in rows:
+                    blob = BlobRef(key[len(prefix) :].decode())
+                    if load_ref_count(entry.value).count:
+                        yield blob
+                if len(rows) < _PAGE:
+                    break
+                # Jump over the references with another name, of which an origin can have millions.
+                name = _backend_of(blob)
+                start = key + b"\x00" if name in (None, backend) else prefix + f"{name};".encode()
         after = ("", 0)
         while parts := self.scan_parts(after, _PAGE):
             yield from (part.blob for _, part in parts)
             after = (parts[-1][0], parts[-1][1].number)
+
+
+def _backend_of(blob: BlobRef) -> str | None:
+    return blob.partition(":")[0] if ":" in blob else None

@@ -27,7 +27,17 @@ KEEP_NOTE: Final = "INSERT INTO notes (name, body) VALUES (:name, :body) ON CONF
 READ_PROGRESS: Final = "SELECT sequence FROM plan"
 
 # Blob references of the main backend contain no colon. Those of a named backend begin with its name and a colon.
-_BLOBS: Final = "SELECT blob FROM {0} WHERE blob >= :first AND blob < :end AND instr(blob, ':') = :colon LIMIT :limit"
+# The walk jumps over all references with another name, of which an origin can have millions.
+_BLOBS: Final = """
+WITH RECURSIVE walk (blob) AS (
+    SELECT (SELECT min(blob) FROM {0} WHERE blob >= :first)
+    UNION ALL
+    SELECT (SELECT min(blob) FROM {0} WHERE blob > iif(instr(walk.blob, ':') IN (0, :colon), walk.blob,
+        substr(walk.blob, 1, instr(walk.blob, ':')) || char(0x10ffff)))
+    FROM walk WHERE walk.blob < :end
+)
+SELECT blob FROM walk WHERE blob < :end AND instr(blob, ':') = :colon LIMIT :limit
+"""
 SOME_BLOBS: Final = f"""
 SELECT blob FROM ({_BLOBS.format("versions")}) UNION SELECT blob FROM ({_BLOBS.format("parts")}) LIMIT :limit
 """  # noqa: S608 - constants
