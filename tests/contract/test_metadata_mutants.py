@@ -18,7 +18,7 @@ from bleepstore.domain.appends import Append
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.renames import Rename
-from bleepstore.domain.types import BlobRef, Condition, ListQuery, NewVersion, Page, Published, Version, VersionQuery
+from bleepstore.domain.types import Condition, ListQuery, NewVersion, Page, Published, Version, VersionQuery
 from bleepstore.metadata.engines.memory import MemoryKeyspace, MemoryStore
 from bleepstore.metadata.kv import annotations as keyed_annotations, layout, rename as renaming, shared_blobs
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
@@ -261,9 +261,9 @@ def leases_to_everybody(patch: Patch) -> None:
 def moves_without_a_look_at_the_row(patch: Patch) -> None:
     move = BlobMoves._move_blob
 
-    def blind(self: BlobMoves, version: Version, new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
+    def blind(self: BlobMoves, version: Version, *rest: Any) -> bool:
         now = self.look_up(version.bucket, version.key).version  # type: ignore[attr-defined]
-        return move(self, now or version, new, now_ms, sure_until_s)
+        return move(self, now or version, *rest)
 
     patch.setattr(BlobMoves, "_move_blob", blind)
 

@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
-from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.errors import BucketReadOnly, ServiceUnavailable
 from bleepstore.domain.renames import Token
 from bleepstore.domain.types import Content, PartRun
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.features.lifecycle import Reminder
 from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.contract.metadata import appending, exchange, replicas
+from tests.contract.metadata import appending, exchange, guards, replicas
 from tests.contract.metadata.renaming import rename
 from tests.contract.metadata.scene import Scene, inline
 from tests.support.databases import Database, Postgres
@@ -139,3 +139,17 @@ def test_a_store_with_data_is_not_replaced(make: Make, change: Callable[[Scene],
     with pytest.raises(ServiceUnavailable, match="has buckets or users already"):
         store.restore(pieces)
     assert exchange.export(store) == before
+
+
+@pytest.mark.parametrize("engines", [("postgres", "sqlite"), ("sqlite", "postgres")], ids=str)
+def test_a_restored_bucket_keeps_its_origin(make: Make, engines: tuple[str, str], tmp_path: Path) -> None:
+    scene, target = Scene(opened(make(engines[0], "source"))), make(engines[1], "target")
+    bucket = guards.attached(scene)
+    target.restore(snapshot(scene.store, tmp_path))
+    scene.store = opened(target)
+    assert list(target.verify()) == []
+    assert list(target.configured("origin", "", 10)) == [bucket]
+    with pytest.raises(BucketReadOnly):
+        scene.put(bucket, "k")
+    guards.publish(scene, guards.guarded(scene, bucket))
+    assert scene.sweep() == [guards.ORIGIN_REF]
