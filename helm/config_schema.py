@@ -9,7 +9,6 @@ from bleepstore.config.backends import Backends
 from bleepstore.config.buckets import DefaultBuckets
 from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Kind, Size, TextList
 from bleepstore.config.notifications import Targets
-from bleepstore.config.origins import Origins
 from bleepstore.config.users import Users
 
 # Settings that users must not put into `config`: other values of the chart set them, or they would not fit the pod's
@@ -22,7 +21,7 @@ DECIDED = (
     "auth.former_identity_key_file",
     "metadata.engine", "metadata.sqlite.path", "metadata.rocksdb.path", "metadata.local.root_dir",
     "storage.backend", "storage.local.root_dir", "storage.memory.snapshot_path", "storage.sqlite.",
-    "storage.aws.", "storage.gcp.", "storage.azure.", "storage.erasure.disks", "storage.tiered.cold",
+    "storage.aws.", "storage.gcp.", "storage.azure.", "storage.erasure.disks", "storage.tiered.cold", "storage.origins",
     "cluster.node_id", "cluster.peers", "cluster.discovery", "cluster.expected_nodes", "cluster.bind_addr",
     "cluster.advertise_addr", "cluster.data_dir", "cluster.secret", "cluster.secret_file",
     "encryption.keys", "encryption.keys_file",
@@ -73,7 +72,7 @@ def schema_of(kind: Kind[Any]) -> dict[str, Any]:
             return {"enum": list(kind.names)}
         case TextList() | DefaultBuckets() | Users() | Targets():
             return {"type": ["array", "string"]}
-        case Backends() | Origins():
+        case Backends():
             return {"type": ["object", "string"]}
     return {"type": ["string", "integer"]}
 

@@ -89,6 +89,8 @@ storage:
     existingSecret: "" # a Secret with a connection string
     connectionStringKey: connection-string
 
+origins: {} # existing data to serve, by name. Each has volume and an optional path, or aws, gcp or azure as in `storage`; and optionally attachAs, anonymous and verifyEtags
+
 # Applies only in cluster mode. config.storage.erasure chooses the code, which is three copies by default.
 cluster:
   existingSecret: "" # a Secret with at least 32 characters by which the nodes authenticate each other; if empty, one is generated and kept

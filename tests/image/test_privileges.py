@@ -284,3 +284,18 @@ def test_root_only_secrets_and_certificates_are_read_at_start_up_but_not_on_relo
     assert any("reload.refused" in container.logs() for _ in attempts())
     context = ssl.create_default_context(cadata=pem[pem.index("-----BEGIN CERTIFICATE") :])
     urllib.request.urlopen(f"https://localhost:{port}/healthz", context=context, timeout=PATIENCE_S).close()
+
+
+def test_an_origin_is_served_and_never_prepared_for_the_user(run: Run, data: Path) -> None:
+    (data / "a.txt").write_bytes(BODY)
+    (data / "a.txt").chmod(0o644)
+    before = owners(data)
+    container = run("-v", f"{data}:/photos:ro", command=("serve", "--origin", "photos=/photos"))
+    wait_until_answered(container)
+    assert any("origin.scanned" in container.logs() for _ in attempts())
+    assert container.client().get_object(Bucket="photos", Key="a.txt")["Body"].read() == BODY
+    assert rights(container) == only(USER)
+    for options in ((), NO_CAPABILITIES):
+        twice = ("-v", f"{data}:/photos:ro", "-v", f"{data}:/data", *options)
+        assert "overlaps" in refusal(run(*twice, command=("serve", "--origin", "photos=/photos")))
+    assert owners(data) == before

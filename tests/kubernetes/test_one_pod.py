@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from pathlib import Path
 
@@ -150,3 +151,27 @@ def test_four_workers_run_locust_and_select_within_the_default_memory_limit(rele
         "sh", "-c", "cd /sys/fs/cgroup; cat memory.events || cat memory/memory.oom_control"
     )
     release.wait_for_rollout()
+
+
+def test_a_claim_is_served_as_an_origin_and_keeps_its_owner(release: Release) -> None:
+    """A first release with another fsGroup fills the claim."""
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "photos"}, "spec": spec}
+    release.kubectl("apply", "--filename=-", stdin=json.dumps(claim))
+    release.upgrade(
+        "--set=extraVolumes[0].name=photos,extraVolumes[0].persistentVolumeClaim.claimName=photos",
+        "--set=extraVolumeMounts[0].name=photos,extraVolumeMounts[0].mountPath=/origins/nas",
+        "--set=podSecurityContext.fsGroup=4321",
+    )
+    release.wait_for_rollout()
+    release.exec("sh", "-c", "cd /origins/nas && echo first > a.txt && chgrp 4321 a.txt && chmod 644 a.txt")
+
+    release.upgrade(
+        "--set=origins.nas.attachAs=photos,origins.nas.volume.persistentVolumeClaim.claimName=photos",
+        "--set=buckets[0].name=photos,buckets[0].policy=download",
+    )
+    release.wait_for_rollout()
+    release.until("origin.scanned", "logs", POD)
+    fetch = "from urllib.request import urlopen; print(urlopen('http://127.0.0.1:9000/photos/a.txt').read().decode())"
+    assert release.exec("python", "-c", fetch).strip() == "first"
+    assert release.exec("stat", "--format=%g %a", "/origins/nas/a.txt").strip() == "4321 644"

@@ -3,6 +3,7 @@
 {{- include "bleepstore.checkMode" . -}}
 {{- include (ternary "bleepstore.checkCluster" "bleepstore.checkReplicas" (eq .Values.mode "cluster")) . -}}
 {{- include "bleepstore.checkStorage" . -}}
+{{- include "bleepstore.checkOrigins" . -}}
 {{- include "bleepstore.checkAccess" . -}}
 {{- include "bleepstore.checkIdentities" . -}}
 {{- include "bleepstore.checkNetwork" . -}}

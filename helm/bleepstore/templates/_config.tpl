@@ -45,6 +45,9 @@
 {{- $storage = merge (dict "backend" "tiered" "tiered" (dict "cold" .Values.storage.backend)) $storage -}}
 {{- end -}}
 {{- end -}}
+{{- with (include "bleepstore.origins" . | fromJson).settings -}}
+{{- $_ := set $storage "origins" . -}}
+{{- end -}}
 {{- $observability := dict "health_check" true "metrics" .Values.metrics.enabled -}}
 {{- if include "bleepstore.hasMetricsPort" . -}}
 {{- $_ := set $observability "metrics_bind" (printf "%s:%d" (include "bleepstore.bindHost" .) (int .Values.metrics.port)) -}}
@@ -110,14 +113,20 @@
 {{- toJson $all -}}
 {{- end -}}
 
-{{/* JSON: the selected storage service's section, without secrets and unset values. */}}
-{{- define "bleepstore.remoteStorage" -}}
+{{/* Takes the values of a storage service. JSON: its settings, without secrets and unset values. */}}
+{{- define "bleepstore.serviceSection" -}}
 {{- $section := dict -}}
-{{- range $name, $value := index .Values.storage .Values.storage.backend -}}
+{{- range $name, $value := . -}}
 {{- if and $value (ne $name "existingSecret") (not (hasSuffix "Key" $name)) -}}
 {{- $_ := set $section (snakecase $name) $value -}}
 {{- end -}}
 {{- end -}}
+{{- toJson $section -}}
+{{- end -}}
+
+{{/* JSON: the selected storage service's section. */}}
+{{- define "bleepstore.remoteStorage" -}}
+{{- $section := include "bleepstore.serviceSection" (index .Values.storage .Values.storage.backend) | fromJson -}}
 {{- if and (eq .Values.storage.backend "gcp") .Values.storage.gcp.existingSecret -}}
 {{- $_ := set $section "credentials_file" "/etc/bleepstore/gcp/credentials.json" -}}
 {{- end -}}
@@ -170,6 +179,7 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- include "bleepstore.originEntries" (list . "env" 0) }}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}

@@ -1,7 +1,9 @@
 {{/* The pod template of both the StatefulSet and the Deployment. */}}
 {{- define "bleepstore.pod" -}}
 {{- /* Azure workload identity applies only to pods with this label. podLabels can override it. */}}
-{{- $identity := ternary (dict "azure.workload.identity/use" "true") (dict) (and (eq .Values.storage.backend "azure") .Values.storage.azure.useManagedIdentity) }}
+{{- $isManaged := and (eq .Values.storage.backend "azure") .Values.storage.azure.useManagedIdentity }}
+{{- range compact (values (default (dict) .Values.origins)) }}{{ if (.azure).useManagedIdentity }}{{ $isManaged = true }}{{ end }}{{ end }}
+{{- $identity := ternary (dict "azure.workload.identity/use" "true") (dict) $isManaged }}
 metadata:
   labels:
     {{- include "bleepstore.labels" (list . "server" (merge (deepCopy .Values.podLabels) $identity)) | nindent 4 }}
@@ -157,6 +159,7 @@ runtimeClassName: {{ . | quote }}
     {{- if include "bleepstore.gcpSecret" . }}
     - {name: gcp, mountPath: /etc/bleepstore/gcp, readOnly: true}
     {{- end }}
+    {{- include "bleepstore.originEntries" (list . "volumeMounts" 4) }}
     {{- with .Values.extraVolumeMounts }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -263,6 +266,7 @@ runtimeClassName: {{ . | quote }}
     secretName: {{ . | quote }}
     items: [{key: {{ $.Values.storage.gcp.credentialsKey | quote }}, path: credentials.json}]
 {{- end }}
+{{- include "bleepstore.originEntries" (list . "volumes" 0) }}
 {{- with .Values.extraVolumes }}
 {{ toYaml . }}
 {{- end }}
