@@ -51,6 +51,7 @@ CHANGES = [
     ("users.0.enabled", "", False, "/users/app"),
     ("buckets.0.owner", "", "carl", None),
     ("buckets.0.location", "", "eu-west-1", None),
+    ("buckets.0.origin", "", {"name": "nas"}, None),
     ("buckets.0.seed", "", "folder", None),
     ("buckets.0.abac", "Enabled", "Disabled", "get_bucket_abac"),
     ("buckets.0.tags", "2024", "2025", "get_bucket_tagging"),

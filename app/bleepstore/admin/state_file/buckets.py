@@ -9,6 +9,7 @@ from functools import partial
 from itertools import count
 from typing import Any, Final
 
+from bleepstore.admin.state_file import origins
 from bleepstore.admin.state_file.sections import Field, InvalidState, Omitted, Section, fixed_field, quota_field
 from bleepstore.admin.state_file.targets import REMOTE_TARGETS, has_stale_rules
 from bleepstore.admin.state_file.workspace import Pairs, Workspace
@@ -55,7 +56,12 @@ def _create(space: Workspace, name: str, entry: Entry) -> None:
     owners = {ROOT: space.identities.root} | {key: each.principal for key, each in space.identities.fixed.items()}
     if (owner := owners.get(entry.get("owner", ROOT))) is None:
         raise InvalidState(f"the owner {entry['owner']} is not a user of the server's configuration")
-    crud.create_bucket(space.store, crud.BucketSpec(name, owner.id, entry.get("location")))
+    spec = crud.BucketSpec(name, owner.id, entry.get("location"))
+    # A cluster may not have attached its buckets yet. The options follow later, when the encryption has been set.
+    if origin := space.store.startup_origins.get(name) or (entry.get("origin") or {}).get("name"):
+        origins.attach(space, spec, {"name": origin})
+    else:
+        crud.create_bucket(space.store, spec)
     space.identities.log(space.by, "CreateBucket", f"bucket/{name}")
 
 
@@ -178,6 +184,7 @@ BUCKETS: Final = Section(
     {
         "owner": fixed_field(_owner, ROOT),
         "location": Field(_location, _confirm_location, Omitted.KEPT),
+        "origin": origins.ORIGIN,
         **{setting: Field(partial(_read, setting), partial(_write, setting)) for setting in SETTINGS},
         "versioning": Field(partial(_read, "versioning"), _write_versioning, Omitted.KEPT),
         "object_lock": Field(partial(_read, "object_lock"), _write_object_lock),

@@ -108,7 +108,9 @@ def _paused_expiry(effects: list[_Effect]) -> Iterator[_Effect]:
 def _removals(space: Workspace, state: State, result: Result) -> Iterator[Step]:
     needed = destinations(space, state["buckets"]) if "buckets" in state else set()
     for step in paced(removals(space, state)):
-        if step.section is BUCKETS and has_objects(space, step.name):
+        if step.section is BUCKETS and BUCKETS.fields["origin"].read(space, step.name):
+            result.changes.append(Change("bucket", step.name, "kept, because it has an origin"))
+        elif step.section is BUCKETS and has_objects(space, step.name):
             result.changes.append(Change("bucket", step.name, "kept, because it has objects"))
         elif step.section is BUCKETS and step.name in needed:
             result.changes.append(Change("bucket", step.name, "kept, because a bucket's settings name it"))

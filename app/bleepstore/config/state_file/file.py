@@ -63,6 +63,8 @@ class StateFile:
             self._private.add(path.resolve())
             try:
                 if key == "seed":
+                    if entry.get("origin"):
+                        raise ValueError("a bucket that follows an origin is read-only; give either seed or origin")
                     self.seeds[entry["name"]] = dict(sorted(_seeds_in(path)))
                 elif key in CERTIFICATES:
                     entry[key] = str(path)
