@@ -17,6 +17,7 @@ GIVEN = {
     "embedded-exposed": {("Secret", "bobs")},
     "embedded-users": {("Secret", "bobs"), ("Secret", "identity")},
     "embedded-openshift": {("Secret", "root-keys"), ("PersistentVolumeClaim", "objects")},
+    "embedded-origins": {("Secret", "aws-keys"), ("PersistentVolumeClaim", "photos")},
     "embedded-memory": {("ServiceAccount", "default")},
     "gateway-aws": {("Secret", "aws-keys")},
     "gateway-redis": {("Secret", "redis")},

@@ -37,7 +37,7 @@ def test_one_file_holds_from_attach_to_detach(start_server, environ):
     assert "photos" not in apply(server, [PHOTOS | {"origin": {"name": "nas"}}])
     assert dumped(server) == [PHOTOS]
     assert "cannot remove an origin" in apply(server, [PHOTOS | {"origin": None}], status=2)
-    assert "with the origin nas" in apply(server, [PHOTOS | {"origin": {"name": "empty"}}], status=2)
+    assert "with the origin nas" in apply(server, [PHOTOS | {"origin": {"name": "empty"}}], status=1)
     for action in ("scan", "take-over", "detach"):
         bucket.run(action)
         assert "photos" not in apply(server, [PHOTOS], "--prune")
@@ -61,9 +61,9 @@ def test_a_conflict_or_a_dry_run_changes_nothing_and_reads_no_origin(start_serve
         assert "created" in apply(server, [PHOTOS], "--diff")
         rules = {"Rules": [{"Status": "Enabled", "Filter": {}, "Expiration": {"Days": 1}}]}
         for key, value in {"versioning": True, "object_lock": True, "lifecycle": rules, "seed": "."}.items():
-            output = apply(server, [{"name": "other"}, PHOTOS | {key: value}], status=2)
+            output = apply(server, [{"name": "other"}, PHOTOS | {key: value}], status=2 if key == "seed" else 1)
             assert "origin" in output.partition(f"buckets[1].{key}")[2], output
-        assert "no origin named typo" in apply(server, [PHOTOS | {"origin": {"name": "typo"}}], status=2)
+        assert "no origin named typo" in apply(server, [PHOTOS | {"origin": {"name": "typo"}}], status=1)
         assert dumped(server) == []
         service.setblocking(False)
         with pytest.raises(BlockingIOError):

@@ -69,7 +69,7 @@ def test_minios_erasure_format_stops_the_start(start_server, tmp_path):
     assert "bleepstore migrate" in refusal(start_server("--origin", f"photos={old}", wait=False))
 
 
-@pytest.mark.parametrize(("backend", "package"), [("aws", "boto3"), ("gcp", "google"), ("azure", "azure")])
+@pytest.mark.parametrize(("backend", "package"), [("aws", "botocore"), ("gcp", "google"), ("azure", "azure")])
 def test_a_missing_extra_is_named(start_server, tmp_path, backend, package):
     run = f"import runpy, sys; sys.modules['{package}'] = None; runpy.run_module('bleepstore', run_name='__main__')"
     (tmp_path / "without.py").write_text(run)

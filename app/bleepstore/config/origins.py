@@ -87,6 +87,8 @@ def _check_values(name: str, values: dict[str, Any]) -> None:
         raise ValueError(f"{name}.{_REQUIRED[backend]} is missing")
     if (foreign := "path" if backend in SERVICES else "anonymous") in given:
         raise ValueError(f"{name}.{foreign}: this key does not apply, because its backend is {backend}")
+    if backend == "azure" and not given & {"azure.account", "azure.endpoint_url", "azure.connection_string"}:
+        raise ValueError(f"{name}.azure: give account, endpoint_url or connection_string")
     if ("aws.access_key_id" in given) != ("aws.secret_access_key" in given):
         raise ValueError(f"{name}.aws: give both access_key_id and secret_access_key, or neither")
     if "anonymous" in given and (credentials := given.intersection(_CREDENTIALS)):

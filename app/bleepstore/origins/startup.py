@@ -25,6 +25,8 @@ from bleepstore.util import extras
 
 RETRY_S: Final = 1.0
 
+_PACKAGES: Final = {"aws": "botocore", "gcp": "google.cloud.storage", "azure": "azure.storage.blob"}
+
 
 def check(config: Config, store: Store) -> Iterator[str]:
     """Yield warnings. The state of an origin that a bucket already has never stops a server. Raises: ConfigError."""
@@ -50,7 +52,8 @@ def probe(config: Config) -> Iterator[str]:
                 if not any(pages):
                     yield f"the origin {origin.name} is empty"
         except S3Error as error:
-            yield f"the origin {origin.name} cannot be read: {status.reason_of(error)}"
+            about = f"the origin {origin.name} cannot be read: "
+            yield about + status.reason_of(error).removeprefix(about)
 
 
 def attach_missing(config: Config, store: Store, owner_id: str) -> bool:
@@ -87,12 +90,20 @@ def _find(store: Store, name: str) -> Bucket | None:
 
 
 def _check_client(origin: Origin, config: Config) -> None:
-    if origin.backend == "aws" and not (origin.anonymous or origin.aws.access_key_id or find_spec("boto3")):
-        raise ConfigError(extras.needs(f"without aws.access_key_id or anonymous, the origin {origin.name}", "aws"))
+    needs_no_sdk = origin.path or origin.aws.access_key_id or (origin.backend == "aws" and origin.anonymous)
+    if not (needs_no_sdk or _is_installed(_PACKAGES[origin.backend])):
+        why = "without aws.access_key_id or anonymous, " if origin.backend == "aws" else ""
+        raise ConfigError(extras.needs(f"{why}the origin {origin.name}", origin.backend))
     try:
         source_for(origin, config, "")
     except OriginUnavailable as error:
         raise ConfigError(f"storage.origins: {origin.name}: {error.reason}") from None
+
+
+def _is_installed(package: str) -> bool:
+    with suppress(ImportError):  # even its parent is missing
+        return find_spec(package) is not None
+    return False
 
 
 def _check_existing(origin: Origin, bucket: Bucket) -> None:

@@ -62,6 +62,7 @@ def test_secrets_are_expanded_and_hidden(tmp_path):
         (dict.fromkeys(range(ORIGINS_MAX + 1), NAS), {}, "at most 1000 origins"),
         ({"a": {"backend": "local"}}, {}, "expected one of directory"),
         ({"a": {"backend": "azure"}}, {}, "a.azure.container is missing"),
+        ({"a": {"backend": "azure", "azure": {"container": "abc"}}}, {}, "give account"),
         ({"a": aws(secret_key="hush-hush")}, {}, "did you mean aws.secret_access_key"),
         ({"a": aws(secret_access_key="hush-hush")}, {}, "give both"),
         ({"a": aws(**KEYS) | {"anonymous": True}}, {}, "cannot be combined"),
