@@ -38,6 +38,10 @@ def unpack_release(commit: str, folder: Path) -> Path:
     return folder / "app"
 
 
+def allows_origins(node: RunningNode) -> bool:
+    return build_store(node.config()).do_nodes_check_guards()
+
+
 def records_arrivals(node: RunningNode) -> bool:
     return build_store(node.config()).are_nodes_upgraded()
 
@@ -55,6 +59,7 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, commit: str) -> None:
         load.wait_for_writes(WRITES_EACH)
         for node in cluster.nodes:
             healthy(node)
+            assert not allows_origins(cluster.nodes[0])
             if commit == BEFORE_ARRIVALS:
                 assert not records_arrivals(cluster.nodes[0])
             assert node.terminate() == 0
@@ -65,7 +70,8 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, commit: str) -> None:
             recent = load.ledger.acknowledged[-100:]
             assert [ledger.complaints_of_reading([each], recent) for each in cluster.nodes] == [[], [], []]
         writing.close()
-        wait_until(lambda: all(map(records_arrivals, cluster.nodes)), "the nodes to notice the upgrade")
+        wait_until(lambda: all(map(allows_origins, cluster.nodes)), "the nodes to notice the upgrade")
+        assert all(map(records_arrivals, cluster.nodes))
         assert any(previous.glob("bleepstore/cluster/__pycache__/*")), "the previous release did not run"
         assert load.complaints() + load.ledger.complaints_of_listing(node) == []
         assert ledger.complaints_of_reading(cluster.nodes, load.ledger.acknowledged) == []

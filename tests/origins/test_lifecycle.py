@@ -67,6 +67,7 @@ def test_a_detached_bucket_is_whole_without_its_origin_which_was_never_written(a
     before = comparer.snapshot(bucket.s3, bucket.bucket)
 
     assert bucket.run("detach")["state"] == bucket.run("detach")["state"] == "detached"
+    assert not bucket.status()["scan_error"]
     assert traces_of_writes(root) == untouched
     shutil.rmtree(root)
     comparer.assert_holds(bucket.s3, bucket.bucket, before)

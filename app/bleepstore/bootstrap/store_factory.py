@@ -100,7 +100,8 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         verified=VerifiedBlobs(config.storage.verify_reads),
         converted=_converted(config, metadata),
         why_read_only=why_read_only,
-        are_nodes_upgraded=_upgrade_check(config),
+        are_nodes_upgraded=_upgrade_check(config, of_guards=False),
+        do_nodes_check_guards=_upgrade_check(config, of_guards=True),
         refills_replicas=config.feed.refill_replicas,
         client_certificate=config.client,
         origins=cache(partial(_origins, config)),
@@ -215,12 +216,12 @@ def _why_read_only(config: Config, tiered: TieredStorage | None) -> Callable[[],
     return str if tiered is None else tiered.why_fenced
 
 
-def _upgrade_check(config: Config) -> Callable[[], bool]:
+def _upgrade_check(config: Config, *, of_guards: bool) -> Callable[[], bool]:
     if not config.is_cluster:
         return lambda: True
-    from bleepstore.cluster.record_format import RecordFormat
+    from bleepstore.cluster.record_format import ARRIVALS, GUARDS, RecordFormat
 
-    return RecordFormat(config.cluster.data_dir).is_shared
+    return RecordFormat(config.cluster.data_dir, GUARDS if of_guards else ARRIVALS).is_shared
 
 
 def _converted(config: Config, metadata: MetadataStore) -> ConvertedPool | None:

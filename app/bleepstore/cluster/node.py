@@ -57,7 +57,7 @@ class ClusterNode:
         self._pool.open()
         self._layout = managed_rqlite.load_layout(self._directory)
         self._found: Layout | None = None  # the layout of a cluster that does not list this node
-        self._format = record_format.RecordFormat(self._directory)
+        self._formats = [record_format.RecordFormat(self._directory, n) for n in range(1, record_format.NEWEST + 1)]
         self._run = secrets.token_hex(8)
         self._started_s = time.monotonic()
         self._settings = hello.shared_settings(config)
@@ -280,9 +280,10 @@ class ClusterNode:
     def _take_part(self, layout: Layout, peers: Sequence[Hello]) -> None:
         if self._voter is not None:
             self._voter.step(layout, peers)
-        upgraded = {each.node for each in peers if each.record_format >= record_format.NEWEST}
-        if all(each.id in upgraded or each.id == self._file.state.node for each in layout.nodes):
-            self._format.announce()
+        for known in self._formats:
+            upgraded = {each.node for each in peers if each.record_format >= known.number}
+            if all(each.id in upgraded or each.id == self._file.state.node for each in layout.nodes):
+                known.announce()
         if self._file.state.is_formed:
             return
         # A write must not be acknowledged while the first voter is still alone.

@@ -1,7 +1,7 @@
 """Tells a node's workers when every node understands this release's records in the metadata.
 
-Each greeting names the newest format that its node knows. Once the supervisor has heard this release's format from all
-members at once, it creates an empty file in the data directory. The answer thus survives a restart while a node is down.
+Each greeting names the newest format that its node knows. Once the supervisor has heard a format from all members at
+once, it creates an empty file in the data directory. The answer thus survives a restart while a node is down.
 """
 
 from __future__ import annotations
@@ -12,22 +12,25 @@ from typing import Final
 
 from bleepstore import runtime
 
-NEWEST: Final = 1  # replicas have a time of arrival
+ARRIVALS: Final = 1  # replicas have a time of arrival
+GUARDS: Final = 2  # buckets can be read-only, and can have origins
+NEWEST: Final = GUARDS
 
 
 class RecordFormat:
-    def __init__(self, directory: str) -> None:
-        self._file = Path(directory, f"record-format-{NEWEST}")
+    def __init__(self, directory: str, number: int) -> None:
+        self.number = number
+        self._file = Path(directory, f"record-format-{number}")
         self._is_shared = False
 
     def announce(self) -> None:
-        """Record that all nodes know the newest format. On a full disk, a later call tries again."""
+        """Record that all nodes know this format. On a full disk, a later call tries again."""
         if not self._is_shared:
             with suppress(OSError):
                 self._file.touch(0o600)
                 self._is_shared = True
 
     def is_shared(self) -> bool:
-        """Return whether all nodes know the newest format."""
+        """Return whether all nodes know this format."""
         self._is_shared = self._is_shared or runtime.offload(self._file.exists)
         return self._is_shared

@@ -153,7 +153,9 @@ class Store:
     converted: ConvertedPool | None = None  # None unless this is a node of a cluster
     new_object_id: Callable[[], str] = new_version_id  # gives PutObject its version ids
     why_read_only: Callable[[], str] = str  # returns "" unless the store is fenced or has `server.read_only`
-    are_nodes_upgraded: Callable[[], bool] = lambda: True  # false during a cluster's rolling upgrade
+    # These two are false while a cluster has nodes that lack the arrival times of replicas, or read-only buckets.
+    are_nodes_upgraded: Callable[[], bool] = lambda: True
+    do_nodes_check_guards: Callable[[], bool] = lambda: True
     refills_replicas: bool = True
     form_clock_s: Callable[[], float] = time.time  # signed POST forms expire by this clock
     client_certificate: ClientCertificate = NO_CERTIFICATE  # replication presents it to its targets

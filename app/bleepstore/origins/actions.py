@@ -67,7 +67,7 @@ def detach(round_: Round, request: Request) -> None:
     left = fill.count_uncopied(round_)
     for _ in range(COPY_PASSES_MAX):
         if left and not round_.status.unreadable:
-            fill.copy_all(round_)
+            fill.CopyPass(round_).run()
             left = fill.count_uncopied(round_)
     if left:
         raise Refused(

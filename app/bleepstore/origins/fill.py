@@ -16,15 +16,16 @@ from bleepstore.core.maintenance.move_copy import SURE_S
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.copies import SourcePayload
 from bleepstore.core.store import Store
-from bleepstore.domain.errors import DamagedData, EntityTooLarge, InvalidBucketState, SlowDown
+from bleepstore.domain.errors import DamagedData, EntityTooLarge, InvalidBucketState, S3Error, SlowDown
 from bleepstore.domain.types import NULL_VERSION, Bucket, Version, VersionQuery
 from bleepstore.origins import status
 from bleepstore.origins.rounds import Round
-from bleepstore.origins.sources.base import ObjectChanged, Unreadable
+from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Unreadable
 from bleepstore.runtime.back_off import retry
 
 COPIES_AT_ONCE: Final = 8
 BATCH_OBJECTS: Final = 128
+FAILURES_IN_A_ROW_MAX: Final = 24
 PAUSES_S: Final = (0.5, 2.0, 5.0)  # while the store is busy
 SETTLE_S: Final = 2.0  # a file system's clock may tick this rarely, so a younger file can change and keep its token
 
@@ -60,33 +61,52 @@ def require_unencrypted(store: Store, bucket: Bucket) -> None:
         )
 
 
-def copy_all(round_: Round, until_s: float = inf) -> None:
-    """Copy the bucket's objects from the stored cursor on, until the monotonic time `until_s`. Raises: S3Error."""
-    store, total, done = round_.store, round_.status.uncopied or 0, 0
+class CopyPass:
+    """Copies a bucket's objects from the stored cursor on. One that fails does not hold up those after it."""
 
-    def copy(version: Version) -> int:
-        nonlocal done
-        round_.progress("copying", min(done, total), total)
+    def __init__(self, round_: Round) -> None:
+        self._round, self._store = round_, round_.store
+        self._done, self._total = 0, round_.status.uncopied or 0
+        self._failure: OriginUnavailable | None = None
+        self._failures_in_a_row = 0
+
+    def run(self, until_s: float = inf) -> None:
+        """Copy until the end of the bucket, or until the monotonic time `until_s`. Raises: S3Error."""
+        remaining = _uncopied(self._round, self._round.status.copy_after)
+        while batch := list(islice(remaining, BATCH_OBJECTS)):
+            sizes = runtime.gather([partial(self._copy, each) for each in batch], COPIES_AT_ONCE)
+            self._round.record(partial(_advanced, batch[-1].key, sizes))
+            if self._store.monotonic() >= until_s:
+                break
+        else:
+            self._round.record(lambda old: old._replace(copy_after=""))
+        if self._failure is not None:
+            raise self._failure
+
+    def _copy(self, version: Version) -> int:
+        """Return the number of bytes copied."""
+        round_, store = self._round, self._store
+        round_.progress("copying", min(self._done, self._total), self._total)
         try:
             retry(partial(copy_in, store, version), SlowDown, PAUSES_S)
         except (ObjectChanged, Unreadable, DamagedData, EntityTooLarge) as error:
             if is_uncopied(store, version) and not (round_.attachment.is_scanned and isinstance(error, ObjectChanged)):
                 status.report_unreadable(store, round_.bucket, version.key, error)
             return 0
-        done += 1
+        except OriginUnavailable as error:  # a bad sector looks like an outage
+            log_failure(version, error)
+            self._failure = OriginUnavailable(f"{version.key!r} was not copied: {error.reason}")
+            self._failures_in_a_row += 1
+            if self._failures_in_a_row >= FAILURES_IN_A_ROW_MAX:
+                raise self._failure from None
+            return 0
+        self._done, self._failures_in_a_row = self._done + 1, 0
         return version.size_bytes
 
-    def advance(key: str, sizes: list[int], old: status.Status) -> status.Status:
-        left, left_bytes = (old.uncopied or 0) - sum(map(bool, sizes)), old.uncopied_bytes - sum(sizes)
-        return old._replace(copy_after=key, uncopied=max(left, 0), uncopied_bytes=max(left_bytes, 0))
 
-    remaining = _uncopied(round_, round_.status.copy_after)
-    while batch := list(islice(remaining, BATCH_OBJECTS)):
-        sizes = runtime.gather([partial(copy, each) for each in batch], COPIES_AT_ONCE)
-        round_.record(partial(advance, batch[-1].key, sizes))
-        if store.monotonic() >= until_s:
-            return
-    round_.record(lambda old: old._replace(copy_after=""))
+def log_failure(version: Version, error: S3Error) -> None:
+    fields = {"bucket": version.bucket, "key": version.key, "reason": status.reason_of(error)}
+    status.log.warning("origin.not_copied", extra=fields)
 
 
 def count_uncopied(round_: Round) -> int:
@@ -103,6 +123,11 @@ def is_uncopied(store: Store, version: Version) -> bool:
     """Return whether a version that referred to the origin still does."""
     row = store.metadata.look_up(version.bucket, version.key, NULL_VERSION).version
     return row is not None and row.content.blob == version.content.blob
+
+
+def _advanced(key: str, sizes: list[int], old: status.Status) -> status.Status:
+    left, left_bytes = (old.uncopied or 0) - sum(map(bool, sizes)), old.uncopied_bytes - sum(sizes)
+    return old._replace(copy_after=key, uncopied=max(left, 0), uncopied_bytes=max(left_bytes, 0))
 
 
 def _uncopied(round_: Round, after: str) -> Iterator[Version]:

@@ -11,7 +11,6 @@ from bleepstore.domain.config.origins import Copy, attachment_of
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BlobRef, Version
 from bleepstore.origins import fill
-from bleepstore.origins.status import log, reason_of
 
 QUEUE_MAX: Final = 1_000  # an object that finds the queue full is copied after a later read
 COPIES_AT_ONCE: Final = 4
@@ -47,8 +46,7 @@ class ReadCopies:
             elif fill.is_uncopied(store, version):
                 fill.copy_in(store, version)
         except S3Error as error:
-            fields = {"bucket": version.bucket, "key": version.key, "reason": reason_of(error)}
-            log.warning("origin.not_copied", extra=fields)
+            fill.log_failure(version, error)
         finally:
             self._running.discard(ref)
             self._start(store)

@@ -68,7 +68,7 @@ def of_bucket(store: Store, bucket: Bucket) -> Report:
             break
     state = attachment.state
     if state is State.DETACHED:
-        found = Status(round=1, scan=found.scan, uncopied=0)  # no problem matters any more
+        found = Status(scan=found.scan, uncopied=0)  # no problem matters any more
     elif state is State.TAKEN_OVER and READ_ONLY in bucket.documents:
         state = State.FOLLOWING
     scan = found.scan or ScanResult()

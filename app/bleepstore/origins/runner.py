@@ -141,7 +141,7 @@ class BucketRunner:
         """Copy until the next scan is due."""
         if round_.status.uncopied or round_.status.copy_after:
             with round_.recording("copy_error"):
-                fill.copy_all(round_, self._store.monotonic() + self._pause_s(round_.attachment, round_.status))
+                fill.CopyPass(round_).run(self._store.monotonic() + self._pause_s(round_.attachment, round_.status))
 
 
 def _scans_by_itself(attachment: Attachment) -> bool:

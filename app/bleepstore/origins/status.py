@@ -88,7 +88,7 @@ class Status(NamedTuple):
 
     def is_suspended(self, attachment: Attachment) -> bool:
         """A restore drops the status. A scan might then delete the very copies that the restore was meant to rescue."""
-        return not self.has_started and attachment.state is not State.INDEXING
+        return not self.has_started and attachment.state in (State.FOLLOWING, State.TAKEN_OVER)
 
 
 def read(store: Store, bucket: Bucket) -> Status:

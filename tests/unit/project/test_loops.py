@@ -25,6 +25,7 @@ ENDS = {
         "events/queue/backlog.limit_forever",
         "observe/metrics/history.record_forever",
         "observe/metrics/instruments.run_forever",
+        "origins/runner.run_forever",
         "runtime/greenlet_pool._serve",
         "server/worker._follow_renewals",
         "tiering/backend.save_reads",

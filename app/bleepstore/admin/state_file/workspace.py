@@ -84,7 +84,7 @@ class Workspace:
                 feed=FeedState(),
                 unstarted_tasks={},
                 tiered=None,
-                are_nodes_upgraded=lambda: True,  # a starting node may not have heard from the others yet
+                do_nodes_check_guards=lambda: True,  # a starting node may not have heard from the others yet
             )
             yield Workspace(copied, self.by, unrecorded, is_rehearsal=True, prunes=self.prunes)
 

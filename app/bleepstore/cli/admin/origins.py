@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 import sys
 from functools import partial
 from typing import Final
@@ -18,6 +19,10 @@ _COMMAND: Final = "bleepstore admin origin"
 _COLUMNS: Final = ("bucket", "origin", "state", "copy", "objects", "uncopied_bytes", "last_scan", "problems")
 _FIELDS: Final = ("origin", "copy", "scan_every_s", "scan", "accept_deletions", "accept_location", "accept_skipped")
 _PROBLEMS: Final = ("scan_error", "copy_error", "unreadable", "skipped")
+_HIDDEN_KEYS: Final = (
+    "if the origin is MinIO, it does not list a key such as photo/thumb while the object photo exists. The bucket "
+    "lacks such keys, so upload them yourself before you delete the origin."
+)
 _GOALS: Final = {
     "scan": ("following", "taken-over", "detached"),
     "take-over": ("taken-over", "detached"),
@@ -144,6 +149,8 @@ def _conclude(report: Report, options: Options) -> None:
         print(f"warning: {warning}", file=sys.stderr)
     elif report["objects"] == 0 and report["state"] == "following" and not is_running:
         print("warning: the origin is empty. Is its location right, and is it mounted?", file=sys.stderr)
+    if report["state"] != "following" and not is_running and re.match("s3://.* at http", report["location"]):
+        print(f"warning: {_HIDDEN_KEYS}", file=sys.stderr)
     if not options.as_json:
         print("\n" + (goes_on(options.name) if is_running else _NEXT_STEPS[report["state"]].format(options.name)))
 

@@ -66,7 +66,8 @@ def has_origins_date(bucket: Bucket, version: Version) -> bool:
     found = attachment_of(bucket)
     if found is None or version.version_id != NULL_VERSION or version.is_delete_marker:
         return False
-    return bool(found.is_scanned or version.content.origin_ref or version.modified_ms <= (found.newest_ms or 0))
+    newest_ms = found.taken_over.newest_ms if found.taken_over else 0
+    return bool(found.is_scanned or version.content.origin_ref or version.modified_ms <= newest_ms)
 
 
 def copied_in(store: Store, version: Version) -> Version | None:

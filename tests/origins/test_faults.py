@@ -1,4 +1,4 @@
-"""Servers that are killed or suspended while they scan and copy a changing origin, on each kind of deployment."""
+"""Servers that are killed or suspended, and origins that fail, in the middle of a scan or a copy."""
 
 import json
 import random
@@ -15,7 +15,7 @@ from tests.guard.long_timeouts import TIMEOUTS, real_timeouts
 from tests.support import comparer, databases
 from tests.support.cluster import Cluster
 from tests.support.commands import command
-from tests.support.fault_proxy import Fault, FaultProxy, passing
+from tests.support.fault_proxy import Fault, FaultProxy, answer, passing
 from tests.support.origins import Attached, with_origins, write_files
 from tests.support.waiting import LONG_PATIENCE_S, attempts, let_pass
 
@@ -172,6 +172,21 @@ def test_objects_that_vanish_after_the_listing_keep_their_copies(start_server, s
 
         assert "listed, but then not found" in here.refusal("take-over")
         here.assert_serves({"key": b"copied"})
+
+
+def test_an_object_that_always_fails_is_named_and_does_not_hold_up_the_others(start_server, server, s3, bucket):
+    files = {f"key-{number}": b"intact" for number in range(140)}
+    for key in ("broken", *files):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"intact")
+    with FaultProxy(server.endpoint) as proxy:
+        here = Attached(start_server(environ=with_origins(old=behind(proxy, server, bucket))), "photos")
+        here.attach("old").run("take-over", scan="quick")
+        proxy.add(Fault(answer(500), "GET", ("/broken",), times=1_000))
+
+        assert "'broken' was not copied" in here.refusal("detach")
+        proxy.go_away()
+        here.s3.delete_object(Bucket="photos", Key="broken")
+        here.assert_serves(files)
 
 
 def behind(proxy, server, bucket):
