@@ -1,10 +1,14 @@
 """Backups, exports and checks of a store with an origin. None of them needs the origin, and each says what it skips."""
 
 import json
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 
 import pytest
 
+from bleepstore import registry
+from bleepstore.backup.export import importer
+from bleepstore.backup.export.file_reader import open_checked
+from bleepstore.config import load_config
 from tests.reliability.aftermath import sweep
 from tests.support import comparer
 from tests.support.commands import command
@@ -129,3 +133,23 @@ def test_checks_and_the_sweep_skip_the_origin(site, root):
     site.s3.delete_object(Bucket=site.bucket, Key="a")
     assert "blobs deleted 0" in sweep(server)
     assert (root / "a").read_bytes() == FILES["a"]
+
+
+def test_an_import_resumes_after_every_line(site, root, tmp_path, monkeypatch):
+    server, before = site.server, comparer.snapshot(site.s3, site.bucket)
+    command(server, "export", tmp_path / "export")
+    lose_the_store(server, {})
+    monkeypatch.setattr(importer, "SAVE_EVERY_S", -1)
+    metadata = registry.metadata_store("sqlite", load_config({}, {"BLEEPSTORE_DATA_DIR": str(server.data_dir)}))
+    metadata.migrate()
+    metadata.open()
+
+    def interrupt(_):
+        raise InterruptedError
+
+    with closing(metadata), open_checked(str(tmp_path / "export"), None) as file:
+        for _ in range(file.lines - 1):
+            with pytest.raises(InterruptedError):
+                importer.Importer(metadata, file, tell=interrupt).run()
+    assert UNCOPIED in command(server, "import", tmp_path / "export")[1]
+    assert_follows_on_request(site, root, before)

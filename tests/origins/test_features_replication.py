@@ -12,6 +12,8 @@ from loadtests.support import peers
 from tests.support import comparer, replication
 from tests.support.commands import command
 from tests.support.components import require
+from tests.support.damage import put_damaged
+from tests.support.data_files import blob_files
 from tests.support.origins import Attached, assert_serves, with_origins, write_files
 from tests.support.replication import ON, Site, put_rules, rule, versioned
 from tests.support.servers import boto_client
@@ -131,3 +133,16 @@ def test_nothing_is_replicated_to_an_origin_until_it_is_detached(start_server, f
     here.settle(source)
     photos.assert_serves({"key": b"the only copy"})
     assert_serves(far.s3, old, {"key": b"newer"})
+
+
+def test_no_copy_gives_an_origins_damage_a_fresh_checksum(start_server):
+    far = start_server("--storage.verify_reads", "never")
+    old, content = versioned(far.client()), FILES["large"]
+    put_damaged(far.client(), far.data_dir, Bucket=old, Key="key", Body=content)
+    photos = Attached(started(start_server, as_origin(far, old)).server, "photos").attach("old")
+    photos.run("take-over")
+    assert "does not match" in photos.error("copy_object", Key="copy", CopySource="photos/key")
+    assert "does not match" in photos.error("rename_object", Key="renamed", RenameSource="key")
+    assert "does not match" in photos.error("put_object", Key="key", Body=b"x", WriteOffsetBytes=len(content))
+    assert "could not be copied" in photos.refusal("detach")
+    assert blob_files(photos.server.data_dir) == set()

@@ -196,6 +196,8 @@ def read_all(s3: Any) -> Held:
         for listed in versions(s3, bucket):
             key, version_id = listed["Key"], listed["VersionId"]
             found = _read(s3, {"Bucket": bucket, "Key": key, "VersionId": version_id})
+            if key.endswith("/uncopied"):  # it gains a checksum when a tool copies it from its origin
+                found = {name: value for name, value in found.items() if "checksum" not in name.lower()}
             if listed["IsLatest"]:
                 held[bucket, key, CURRENT] = found
             if version_id != "null":
