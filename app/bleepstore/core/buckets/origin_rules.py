@@ -36,20 +36,24 @@ def require_indexed(bucket: Bucket) -> None:
 
 def require_deletable(bucket: Bucket) -> None:
     if (found := attachment_of(bucket)) and found.is_scanned:
-        raise InvalidBucketState(f"The bucket follows an origin. To delete it, run {_command('discard', bucket)}.")
+        raise InvalidBucketState(
+            f"The bucket follows an origin. To delete it, run `bleepstore admin origin discard {bucket.name}`."
+        )
 
 
 def require_taken_over(bucket: Bucket, setting: str) -> None:
     if (found := attachment_of(bucket)) and found.is_scanned:
         raise InvalidBucketState(
-            f"A bucket that follows an origin cannot have {setting}. Run {_command('take-over', bucket)} first."
+            f"A bucket that follows an origin cannot have {setting}. "
+            f"Run `bleepstore admin origin take-over {bucket.name}` first."
         )
 
 
 def require_lockable(bucket: Bucket) -> None:
     if (found := attachment_of(bucket)) and found.state is not State.DETACHED:
         raise InvalidBucketState(
-            f"Object Lock cannot protect the bytes in the bucket's origin. Run {_command('detach', bucket)} first."
+            f"Object Lock cannot protect the bytes in the bucket's origin. "
+            f"Run `bleepstore admin origin detach {bucket.name}` first."
         )
 
 
@@ -57,7 +61,7 @@ def require_no_plain_copies(bucket: Bucket) -> None:
     if (found := attachment_of(bucket)) and found.state is not State.DETACHED and found.copy is not Copy.NEVER:
         raise InvalidBucketState(
             "The bucket copies objects from its origin, and these copies would not be encrypted. Attach it again with "
-            f"--copy never, or run {_command('detach', bucket)} first."
+            f"--copy never, or run `bleepstore admin origin detach {bucket.name}` first."
         )
 
 
@@ -75,7 +79,3 @@ def copied_in(store: Store, version: Version) -> Version | None:
     store.origins().copy_in(store, version)
     now = store.metadata.look_up(version.bucket, version.key, version.version_id).version
     return now if now and now.sequence == version.sequence and not now.content.origin_ref else None
-
-
-def _command(action: str, bucket: Bucket) -> str:
-    return f"`bleepstore admin origin {action} {bucket.name}`"
