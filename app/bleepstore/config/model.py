@@ -295,9 +295,6 @@ class Storage:
         "additional backends by name, each with backend, buckets, location, default and that backend's own settings",
         is_secret=True,
     )
-    origins: tuple[Origin, ...] = setting(
-        (), Origins(), "existing buckets and directories by name, which the server may read and serve", is_secret=True
-    )
     adopt: str = setting(
         "",
         Text(),
@@ -312,6 +309,9 @@ class Storage:
     aws: Aws = Aws()
     gcp: Gcp = Gcp()
     azure: Azure = Azure()
+    origins: tuple[Origin, ...] = setting(
+        (), Origins(), "existing buckets and directories by name, which the server may read and serve", is_secret=True
+    )
 
     @property
     def uses_root_dir(self) -> bool:

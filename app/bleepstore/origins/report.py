@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
+from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.config.origins import Attachment, Copy, State
@@ -53,7 +54,7 @@ class Report(NamedTuple):
 
 def of_store(store: Store, after: str = "") -> Iterator[Report]:
     """Describe the buckets that are not detached, ordered by name."""
-    for bucket, _ in status.attached_buckets(store, after):
+    for bucket, _ in attached_buckets(store, after):
         with suppress(NoSuchBucket, InvalidBucketState):  # it has just been discarded
             yield of_bucket(store, bucket)
 

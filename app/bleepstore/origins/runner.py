@@ -7,6 +7,7 @@ from math import inf
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.leases import HeartbeatLease, renewing
 from bleepstore.core.store import Store
 from bleepstore.domain.config.origins import Attachment, Copy, State, attachment_of
@@ -37,7 +38,7 @@ def run_forever(store: Store) -> None:
         with suppress(S3Error):  # the metadata may be unavailable
             changed = properties.ORIGINS_CHANGED.text(store.metadata)
             if changed != seen or store.monotonic() >= look_s:
-                buckets = [bucket for bucket, _ in status.attached_buckets(store)]
+                buckets = [bucket for bucket, _ in attached_buckets(store)]
                 runners = {each.id: runners.get(each.id) or BucketRunner(store, each) for each in buckets}
                 seen, look_s = changed, store.monotonic() + LOOK_EVERY_S
                 for runner in runners.values():

@@ -13,6 +13,7 @@ from bleepstore.config import Config, ConfigError
 from bleepstore.config.minio_data import why_no_origin
 from bleepstore.config.origins import Origin
 from bleepstore.core.buckets.crud import BucketSpec
+from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.buckets.policy import canned
 from bleepstore.core.store import Store
 from bleepstore.domain.config.origins import attachment_of
@@ -30,7 +31,7 @@ _PACKAGES: Final = {"aws": "botocore", "gcp": "google.cloud.storage", "azure": "
 
 def check(config: Config, store: Store) -> Iterator[str]:
     """Yield warnings. The state of an origin that a bucket already has never stops a server. Raises: ConfigError."""
-    in_use = {attachment.origin for _, attachment in status.attached_buckets(store)}
+    in_use = {attachment.origin for _, attachment in attached_buckets(store)}
     for origin in config.storage.origins:
         _check_client(origin, config)
         if origin.attach_as and (bucket := _find(store, origin.attach_as)):

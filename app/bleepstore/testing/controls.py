@@ -10,6 +10,7 @@ from bleepstore.bootstrap.store_factory import ensure_default_buckets, root
 from bleepstore.config import Config
 from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, object_lock
+from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.lifecycle.worker import LifecycleRunner
@@ -135,7 +136,7 @@ class Controls:
 
         return any(
             attachment.state is State.INDEXING and not status.read(self._store, bucket).failures
-            for bucket, attachment in status.attached_buckets(self._store)
+            for bucket, attachment in attached_buckets(self._store)
         )
 
     def _having(self, setting: str) -> set[str]:
