@@ -14,6 +14,8 @@ from tests.support.jobs import allow
 from tests.support.origins import Attached, with_origins, write_files
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
+pytestmark = pytest.mark.ci
+
 FILES = {"a.txt": b"first", "b/c.txt": b"second"}
 PATH = "/admin/buckets/photos/origin"
 SECRET = "secret-of-the-origin"

@@ -17,6 +17,8 @@ from tests.support.data_files import blob_files
 from tests.support.databases import Postgres, Redis, Rqlite
 from tests.support.origins import Attached, with_origins, write_files
 
+pytestmark = pytest.mark.full
+
 FILES = {"a": b"a" * 100, f"{'long' * 60}/{'key' * 80}": b"b" * 200, "empty": b""}
 UNCOPIED = "2 objects with 300 bytes that only an origin has"
 

@@ -25,6 +25,8 @@ from tests.support.replication import ON
 from tests.support.servers import RunningServer
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.ci
+
 FILES = {"in/large": random.Random(1).randbytes(300_000), "in/table.csv": b"a,1\nb,2\n"}
 ENCRYPTED = {"Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]}
 COLD = {"Filter": {"ObjectSizeGreaterThan": 1}, "Transitions": [{"Days": 30, "StorageClass": "GLACIER_IR"}], **ON}

@@ -7,7 +7,6 @@ import logging
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from bleepstore.core.buckets import origin_rules
 from bleepstore.core.store import Store
 from bleepstore.domain.config.origins import Attachment, Fingerprint, State
 from bleepstore.domain.errors import S3Error
@@ -20,7 +19,6 @@ EXAMPLES_MAX: Final = 10  # problems of each kind in a status; the log has them 
 TEXT_MAX_CHARS: Final = 1_100
 
 log: Final = logging.getLogger("bleepstore.origins")
-attached_buckets: Final = origin_rules.attached_buckets
 
 
 class Action(enum.StrEnum):

@@ -55,9 +55,9 @@ def test_no_declaration_is_hidden_by_an_earlier_one() -> None:
 @pytest.mark.parametrize(
     ("transfer", "dropped"),
     [
-        (Transfer.FULL_RESTORE, {"restored", "orphans.x", "run", "place:x", f"place:{MAIN}"}),
-        (Transfer.METADATA_RESTORE, {"restored", "orphans.x"}),
-        (Transfer.REBUILD, {"restored", "orphans.x", f"place:{MAIN}"}),
+        (Transfer.FULL_RESTORE, {"restored", "origins/bucket/x", "orphans.x", "run", "place:x", f"place:{MAIN}"}),
+        (Transfer.METADATA_RESTORE, {"restored", "origins/bucket/x", "orphans.x"}),
+        (Transfer.REBUILD, {"restored", "origins/bucket/x", "orphans.x", f"place:{MAIN}"}),
         (Transfer.CONVERSION, {"run", "place:x", f"place:{MAIN}"}),
     ],
 )

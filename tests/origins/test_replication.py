@@ -19,6 +19,8 @@ from tests.support.replication import ON, Site, put_rules, rule, versioned
 from tests.support.servers import boto_client
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.full
+
 FILES = {"large": random.Random(1).randbytes(1_500_000), "from-1970": b"small", "empty": b""}
 
 
