@@ -18,7 +18,7 @@ from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Attributes
 from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, OriginUnavailable, Source, Unreadable
-from bleepstore.origins.sources.directory_reader import AT_ONCE_BYTES, FileReader
+from bleepstore.origins.sources.directory_reader import AT_ONCE_BYTES, FileReader, read_short
 from bleepstore.origins.sources.directory_root import ABSENT, Root
 from bleepstore.origins.sources.directory_types import attributes_for
 from bleepstore.origins.sources.directory_walk import FORBIDDEN, entry_of, walk
@@ -78,14 +78,11 @@ class DirectorySource(Source):
         if (fd := self._root.open_at_once(key)) is None:
             return None
         try:
-            reader = FileReader(fd, token, start, length, is_local=True)
-            if length > AT_ONCE_BYTES:
-                return reader
-            body = reader.next_at_once()
-            reader.close()
+            if length <= AT_ONCE_BYTES:
+                return read_short(fd, token, start, length)
+            return FileReader(fd, token, start, length, is_local=True)
         except (ObjectChanged, OSError):
             return None  # the blocking read finds the cause
-        return body
 
     def _in_thread(self, key: str, function: Callable[[str], T]) -> T | None:
         """Return the function's result, or None if there is no such file. Raises: Unreadable, OriginUnavailable."""

@@ -20,21 +20,27 @@ from bleepstore.util import syscalls
 AT_ONCE_BYTES: Final = 256 << 10  # the hub's chunks stay in the CPU's cache until they are sent
 
 
+def read_short(fd: int, token: str, start: int, length: int) -> bytes | None:
+    """Read from a local file and close it. Return None if that might block. Raises: ObjectChanged, OSError."""
+    try:
+        before, chunk = _status(fd, token), _cached(fd, start, length)
+        _require_unchanged(before, os.fstat(fd))
+        return chunk
+    finally:
+        os.close(fd)
+
+
 class FileReader(Iterator[bytes]):
     """Owns `fd`, and closes it with the last chunk or an error. `is_local` means that fstat and close do not block."""
 
     def __init__(self, fd: int, token: str, start: int, length: int, *, is_local: bool) -> None:
         """Raises: ObjectChanged, OSError."""
         try:
-            status = os.fstat(fd)
-            if not stat.S_ISREG(status.st_mode) or token_of(status) != token:
-                raise ObjectChanged
-            self._file = FileIO(fd)
+            self._before, self._file = _status(fd, token), FileIO(fd)
         except BaseException:
             os.close(fd)
             raise
-        self._token, self._changed_ns, self._is_local = token, status.st_ctime_ns, is_local
-        self._offset, self._left = start, length
+        self._offset, self._left, self._is_local = start, length, is_local
 
     def __next__(self) -> bytes:
         if not self._left:
@@ -49,14 +55,8 @@ class FileReader(Iterator[bytes]):
         """Return the next chunk, b"" at the end, or None if reading might block. Raises: ObjectChanged."""
         if not self._left:
             return b""
-        if not self._is_local:
-            return None
-        buffer = bytearray(min(self._left, AT_ONCE_BYTES))
-        try:
-            is_cached = syscalls.read_cached(self._file.fileno(), (buffer,), self._offset) == len(buffer)
-            return self._checked(bytes(buffer)) if is_cached else None
-        except OSError:
-            return None
+        chunk = _cached(self._file.fileno(), self._offset, min(self._left, AT_ONCE_BYTES)) if self._is_local else None
+        return None if chunk is None else self._checked(chunk)
 
     def close(self) -> None:
         if self._is_local:
@@ -66,12 +66,32 @@ class FileReader(Iterator[bytes]):
 
     def _checked(self, chunk: bytes) -> bytes:
         if len(chunk) in (0, self._left):
-            status = os.fstat(self._file.fileno())
-            self._file.close()
-            # A writer can restore mtime, but not ctime. Replacing the file also changes ctime, and leaves its bytes.
-            is_touched = status.st_ctime_ns != self._changed_ns and status.st_nlink > 0
-            if not chunk or is_touched or token_of(status) != self._token:
-                raise ObjectChanged
+            with self._file:
+                _require_unchanged(self._before, os.fstat(self._file.fileno()))
+        if not chunk:
+            raise ObjectChanged
         self._offset += len(chunk)
         self._left -= len(chunk)
         return chunk
+
+
+def _status(fd: int, token: str) -> os.stat_result:
+    status = os.fstat(fd)
+    if not stat.S_ISREG(status.st_mode) or token_of(status) != token:
+        raise ObjectChanged
+    return status
+
+
+def _cached(fd: int, start: int, length: int) -> bytes | None:
+    buffer = bytearray(length)
+    try:
+        return bytes(buffer) if syscalls.read_cached(fd, (buffer,), start) == length else None
+    except OSError:
+        return None
+
+
+def _require_unchanged(before: os.stat_result, now: os.stat_result) -> None:
+    """A writer can restore mtime, but not ctime. Replacing the file also changes ctime, but leaves its bytes."""
+    is_touched = now.st_ctime_ns != before.st_ctime_ns and now.st_nlink > 0
+    if is_touched or now.st_mtime_ns != before.st_mtime_ns or now.st_size != before.st_size:
+        raise ObjectChanged
