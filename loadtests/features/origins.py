@@ -102,14 +102,22 @@ def reads(folder: Path, files: int) -> Iterator[Result]:
     rclone, client = require("rclone"), require("wrk")
     small, large = _write(folder, files, SMALL_BYTES), _write(folder, LARGE_FILES, LARGE_BYTES)
     write_files(folder / "served" / BUCKET, {f"{setups.DENIED_FOLDER}/key": b"denied"})
+    for key in small:  # the first read writes the access time, which would burden only the server that goes first
+        (folder / "served" / BUCKET / key).read_bytes()
 
     def gets(keys: Sequence[str], size_bytes: int, clients: int, server: peers.Server) -> Callable[[], measure.Answers]:
         _check_objects(server, keys, size_bytes)
-        requests = [sdk.get(server.signer, f"/{BUCKET}/{key}") for key in keys]
-        job = measure.Job("GET", requests, b"", repeats=True)
-        if size_bytes == LARGE_BYTES:
-            return partial(measure.run_clients, server.target, job, clients, 2, ROUND_S)
-        return partial(wrk.run, client, server.target, job, clients, 2, ROUND_S, size_bytes)
+        dice = random.Random(0)
+
+        def run() -> measure.Answers:
+            """Each round has a new order and new signatures, so that no cache knows its requests."""
+            requests = [sdk.get(server.signer, f"/{BUCKET}/{key}") for key in dice.sample(keys, len(keys))]
+            job = measure.Job("GET", requests, b"", repeats=True)
+            if size_bytes == LARGE_BYTES:
+                return measure.run_clients(server.target, job, clients, 2, ROUND_S)
+            return wrk.run(client, server.target, job, clients, 2, ROUND_S, size_bytes)
+
+        return run
 
     def pages(server: peers.Server) -> Callable[[], measure.Answers]:
         query = [("delimiter", "/"), ("list-type", "2"), ("max-keys", str(PAGE_KEYS)), ("prefix", f"{SMALL_BYTES}/")]
