@@ -8,6 +8,7 @@
 from __future__ import annotations
 
 import argparse
+import json
 import os
 import random
 import re
@@ -28,8 +29,8 @@ from bleepstore.config import load_config
 from loadtests.support import measure, peers, sdk, setups, wrk
 from loadtests.support.checks import StageFailed, ask, check_deny
 from loadtests.support.interrupts import end_in_order
+from tests.support.commands import administered
 from tests.support.components import require
-from tests.support.origins import with_origins, write_files
 from tests.support.process_tree import cpu_s, own_bytes
 
 BUCKET = f"{setups.BUCKET_PREFIX}origin"
@@ -101,7 +102,7 @@ def scan(folder: Path, files: int) -> Iterator[Result]:
 def reads(folder: Path, files: int) -> Iterator[Result]:
     rclone, client = require("rclone"), require("wrk")
     small, large = _write(folder, files, SMALL_BYTES), _write(folder, LARGE_FILES, LARGE_BYTES)
-    write_files(folder / "served" / BUCKET, {f"{setups.DENIED_FOLDER}/key": b"denied"})
+    _write_file(folder, f"{setups.DENIED_FOLDER}/key", 1)
     for key in small:  # the first read writes the access time, which would burden only the server that goes first
         (folder / "served" / BUCKET / key).read_bytes()
 
@@ -182,9 +183,16 @@ def _write(folder: Path, count: int, size_bytes: int) -> list[str]:
     """Fill one folder with files, and return their keys, which have no order."""
     keys = [f"{size_bytes}/{sha256(b'%d' % number).hexdigest()[:16]}.jpg" for number in range(count)]
     for key in keys:
-        write_files(folder / "served" / BUCKET, {key: _content(key, size_bytes)})
+        _write_file(folder, key, size_bytes)
     os.sync()
     return keys
+
+
+def _write_file(folder: Path, key: str, size_bytes: int) -> None:
+    path = folder / "served" / BUCKET / key
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(_content(key, size_bytes))
+    os.utime(path, (time.time() - 3_600,) * 2)  # the server waits before it copies a new file
 
 
 def _content(key: str, size_bytes: int) -> bytes:
@@ -204,7 +212,8 @@ def _expect(holds: bool, otherwise: str) -> None:
 
 @contextmanager
 def _serving(folder: Path) -> Iterator[Operator]:
-    environ = with_origins(files=folder / "served" / BUCKET)
+    origin = {"backend": "directory", "path": str(folder / "served" / BUCKET)}
+    environ = administered(BLEEPSTORE_STORAGE_ORIGINS=json.dumps({"files": origin}))
     with (
         tempfile.TemporaryDirectory(dir=folder) as own,
         peers.bleepstore(Path(own), environ=environ, setup=setups.Setup(tls=True, policy=True)) as server,
