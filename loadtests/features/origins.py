@@ -103,8 +103,6 @@ def reads(folder: Path, files: int) -> Iterator[Result]:
     rclone, client = require("rclone"), require("wrk")
     small, large = _write(folder, files, SMALL_BYTES), _write(folder, LARGE_FILES, LARGE_BYTES)
     _write_file(folder, f"{setups.DENIED_FOLDER}/key", 1)
-    for key in small:  # the first read writes the access time, which would burden only the server that goes first
-        (folder / "served" / BUCKET / key).read_bytes()
 
     def gets(keys: Sequence[str], size_bytes: int, clients: int, server: peers.Server) -> Callable[[], measure.Answers]:
         _check_objects(server, keys, size_bytes)
@@ -114,6 +112,8 @@ def reads(folder: Path, files: int) -> Iterator[Result]:
             """Each round has a new order and new signatures, so that no cache knows its requests."""
             requests = [sdk.get(server.signer, f"/{BUCKET}/{key}") for key in dice.sample(keys, len(keys))]
             job = measure.Job("GET", requests, b"", repeats=True)
+            for key in keys:  # some kernels evict idle pages within a minute
+                (folder / "served" / BUCKET / key).read_bytes()
             if size_bytes == LARGE_BYTES:
                 return measure.run_clients(server.target, job, clients, 2, ROUND_S)
             return wrk.run(client, server.target, job, clients, 2, ROUND_S, size_bytes)
@@ -127,7 +127,11 @@ def reads(folder: Path, files: int) -> Iterator[Result]:
         _expect(len(set(found) & set(small)) == min(files, PAGE_KEYS), f"{server.name} returned a wrong page")
         return partial(measure.run_clients, server.target, measure.Job("LIST", [request], b"", True), 1, 1, ROUND_S)
 
-    with _serving(folder) as ours, peers.rclone(folder / "rclone", rclone, folder / "served") as theirs:
+    with (
+        _serving(folder) as ours,
+        peers.rclone(folder / "usual", rclone, folder / "served", has_etags=True) as usual,
+        peers.rclone(folder / "tuned", rclone, folder / "served", has_etags=False) as tuned,
+    ):
         ours.attach()
         check_deny(ours.server, BUCKET)
         for name, prepare, at_least in (
@@ -135,15 +139,14 @@ def reads(folder: Path, files: int) -> Iterator[Result]:
             ("GET of 64 MiB", partial(gets, large, LARGE_BYTES, 4), 1),
             (f"page of a folder with {files:,} files", pages, 10),
         ):
-            runs = [(server, prepare(server)) for server in (ours.server, theirs)]
+            runs = [(server, prepare(server)) for server in (ours.server, usual, tuned)]
             rounds = [[_measured(*each) for each in runs] for _ in range(ROUNDS + 1)][1:]
-            ratio = median(first.ops_per_s / second.ops_per_s for first, second in rounds)
-            yield Result(f"{name}, relative to rclone", ratio, "times", at_least=at_least)
+            for column, peer in enumerate((usual, tuned), 1):
+                ratio = median(each[0].ops_per_s / each[column].ops_per_s for each in rounds)
+                yield Result(f"{name}, relative to {peer.name}", ratio, "times", at_least=at_least)
             for (server, _), results in zip(runs, zip(*rounds, strict=True), strict=True):
                 found = measure.median_of(results)
-                yield Result(
-                    f"  {server.description}, {found.server_cpu_us:,.0f} µs of CPU time", found.ops_per_s, "/s"
-                )
+                yield Result(f"  {server.name}, {found.server_cpu_us:,.0f} µs of CPU time", found.ops_per_s, "/s")
         yield from _latencies(ours, gets(small, SMALL_BYTES, 4, ours.server))
 
 

@@ -56,6 +56,7 @@ def lose_the_store(server, database):
 def assert_follows_on_request(site, root, before):
     write_files(root, {"later": b"later"})
     site.server.start()
+    assert "--scan none" in site.refusal("take-over")
     assert site.status()["suspended"]
     comparer.assert_holds(site.s3, site.bucket, before)
     assert "read-only" in site.error("put_object", Key="a")

@@ -178,6 +178,7 @@ def test_skipped_objects_are_named_and_hold_back_the_take_over(attach, tmp_path)
 @pytest.mark.ci
 def test_an_object_that_the_origin_loses_after_the_take_over_is_reported_until_it_is_back(attach, tmp_path):
     bucket, root = attach()
+    os.utime(root / "a.txt", (1_000.5, 1_000.5))
     bucket.run("take-over")
     shutil.move(root / "a.txt", tmp_path)
 
@@ -186,9 +187,20 @@ def test_an_object_that_the_origin_loses_after_the_take_over_is_reported_until_i
     assert "1 of the objects could not be copied, such as 'a.txt'" in bucket.refusal("detach")
 
     shutil.move(tmp_path / "a.txt", root)
+    os.utime(root / "a.txt", (1_000, 1_000))  # as tar restores it
     assert not bucket.run("scan")["unreadable"]
-    bucket.run("detach")
+    bucket.run("detach", accept_skipped=True)
     shutil.rmtree(root)
+    bucket.assert_serves(FILES)
+
+
+@pytest.mark.ci
+def test_a_folder_that_becomes_a_link_keeps_its_copies(attach, tmp_path):
+    bucket, root = attach(copy="all")
+    bucket.wait_for(lambda status: status["uncopied"] == 0)
+    (root / "a").symlink_to(shutil.move(root / "a", tmp_path))
+
+    assert bucket.run("scan")["skipped"] == 2
     bucket.assert_serves(FILES)
 
 

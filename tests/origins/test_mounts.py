@@ -10,12 +10,14 @@ from pathlib import Path
 import pytest
 
 from bleepstore.origins.sources.base import OriginUnavailable
-from bleepstore.origins.sources.directory import READ_THREADS
+from bleepstore.origins.sources.directory import source as directory
+from bleepstore.origins.sources.directory.source import READ_THREADS
+from bleepstore.runtime.back_off import every, retry
 from tests.support.components import require, require_path, require_root
 from tests.support.disks import unmount
 from tests.support.origins import Attached, with_origins, write_files
 from tests.support.process_tree import is_stopped
-from tests.support.waiting import wait_until
+from tests.support.waiting import PATIENCE_S, wait_until
 from tests.unit.origins.test_directory import LONG, at_once, listed, raised, read, source_at
 
 pytestmark = pytest.mark.full
@@ -99,7 +101,12 @@ def test_a_hung_mount_blocks_only_its_own_readers(tmp_path, start_server, server
             wait_until(lambda: hung_threads() == READ_THREADS, "every reader to hang")
             nas.s3.put_object(Bucket="other", Key="key", Body=LONG)
             assert nas.keys() == ["below/file"]
+            source = source_at(root)
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr(directory, "PAGE_MAX_S", 0.5)
+                assert "does not respond" in raised(OriginUnavailable, list, source.pages()).reason
             daemon.send_signal(signal.SIGCONT)
+            retry(lambda: list(source.pages()), OriginUnavailable, every(0.05, for_s=PATIENCE_S))
             assert {each.result() for each in reads} == {b"bytes"}
         finally:
             daemon.kill()

@@ -14,7 +14,7 @@ from bleepstore.config.model import Config, Storage
 from bleepstore.config.origins import ORIGINS_MAX, SERVICES, SETTING, Origin, from_flag
 from bleepstore.config.paths import STORAGE_PATHS, SearchDirs, joined
 from bleepstore.config.sources import FILE, FLAG, ORIGIN_FLAGS
-from bleepstore.config.spool_dir import access_log_spool_dir
+from bleepstore.config.spool_dir import SPOOL_NAME, access_log_spool_dir
 from bleepstore.util.mounts import contains
 
 _AT_AWS = re.compile(r" at https?://[^/]+\.amazonaws\.com$")  # all of its endpoints have the same buckets
@@ -88,7 +88,9 @@ def _absolute(origin: Origin, search_dirs: SearchDirs | None) -> Origin:
 
 
 def _check_data(directory: str, config: Config, data_dir: str) -> None:
-    own = [("data directory", data_dir), ("data directory", access_log_spool_dir(config))]
+    # The spool's parent may be any directory that happens to contain `storage.local.root_dir`.
+    spool = access_log_spool_dir(config)
+    own = [("data directory", data_dir), ("data directory", spool and os.path.join(spool, SPOOL_NAME))]
     for what, path in (*own, *data_paths(config)):
         if path and (contains(directory, path) or contains(path, directory)):
             advice = "Keep the store elsewhere with --data-dir" if what == "data directory" else "Move one of them"

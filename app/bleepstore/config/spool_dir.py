@@ -10,6 +10,8 @@ from typing import Final
 
 from bleepstore.config.model import Config
 
+SPOOL_NAME: Final = "access_logs"  # in that directory
+
 # Secrets are left out of the directory's name, because they may change while records are spooled.
 _SECRETS: Final = re.compile(r"(?<=//)[^/@]*@|(?<=password=)[^&\s]*|(?<=AccountKey=)[^;]*")
 

@@ -99,7 +99,10 @@ class Origins:
 
     def _settings(self, name: str) -> Origin:
         if name not in self.configured:
-            raise OriginUnavailable(f"this server's storage.origins has no origin named {name}")
+            raise OriginUnavailable(
+                f"this server's storage.origins has no origin named {name}",
+                "not named in storage.origins or with --origin",
+            )
         return self.configured[name]
 
 

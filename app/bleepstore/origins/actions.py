@@ -5,19 +5,19 @@ from __future__ import annotations
 from contextlib import closing, suppress
 from typing import Final
 
-from bleepstore.core import iterate
+from bleepstore.core import bodies, iterate
 from bleepstore.core.buckets.crud import delete_bucket
 from bleepstore.domain.config.names import READ_ONLY
-from bleepstore.domain.config.origins import Fingerprint, State
+from bleepstore.domain.config.origins import Fingerprint, State, origin_and_token
 from bleepstore.domain.errors import PreconditionFailed, S3Error
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import NULL_VERSION, ListQuery
 from bleepstore.origins import fill
 from bleepstore.origins.access import origins_of
 from bleepstore.origins.rounds import Refused, Round
-from bleepstore.origins.rows import Rows, has_content, is_ahead
+from bleepstore.origins.rows import Rows, is_ahead
 from bleepstore.origins.scan import Scan, including
-from bleepstore.origins.sources.base import OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Source, Unreadable
 from bleepstore.origins.status import Action, Depth, Problem, Request, log
 
 COPY_PASSES_MAX: Final = 3  # a row that changes during its copy needs another
@@ -33,6 +33,8 @@ def scan(round_: Round, request: Request) -> None:
         if round_.attachment.state is State.INDEXING:
             round_.amend(lambda old: old._replace(state=State.FOLLOWING))
     else:
+        if request.accepts_location:
+            _check_location(round_, request)
         fill.count_uncopied(round_)
     solved = [each for each in round_.status.unreadable if _is_solved(round_, each)]
     round_.record(lambda old: old._replace(unreadable=tuple(each for each in old.unreadable if each not in solved)))
@@ -40,8 +42,16 @@ def scan(round_: Round, request: Request) -> None:
 
 def take_over(round_: Round, request: Request) -> None:
     if round_.attachment.is_scanned:
+        if round_.status.is_suspended(round_.attachment) and request.depth is not Depth.NONE:
+            raise Refused(
+                "The bucket was restored or imported, and a scan would undo whatever differs from the origin. To keep "
+                f"it as it is, add --scan none. Otherwise run `bleepstore admin origin scan {round_.bucket.name}` first."
+            )
         round_.amend(lambda old: old)  # no earlier round may commit after the last scan has begun
-        scan(round_, request)
+        try:
+            scan(round_, request)
+        except OriginUnavailable as error:
+            raise Refused(f"{error.reason}. If the origin is gone for good, add --scan none.") from None
         result = round_.status.scan
         if round_.attachment.state is State.INDEXING:
             raise Refused("The first scan has not finished, so the bucket lacks objects.")
@@ -71,8 +81,9 @@ def detach(round_: Round, request: Request) -> None:
             left = fill.count_uncopied(round_)
     if left:
         raise Refused(
-            f"{left:,} of the objects could not be copied, such as {_example(round_.status.unreadable)}. Restore them "
-            "in the origin, or delete their null versions here. The server's log names them all."
+            f"{left:,} of the objects could not be copied, such as {_example(round_.status.unreadable)}. The "
+            "server's log names them all. Is the origin mounted, and is it the right one? If it has lost them for "
+            "good, delete their null versions here."
         )
     if not request.accepts_skipped:
         _check_late_writes(round_)
@@ -143,12 +154,11 @@ def _check_late_writes(round_: Round) -> None:
             "To detach without that check, add --accept-skipped."
         ) from None
     if found.digest != known.digest:
-        change = "Objects were deleted or renamed there, or added with old dates"
-        if late:
-            change = f"{late:,} of its objects are newer, such as {example!r}, and the server's log names them all"
+        newer = f" {late:,} of its objects are newer, such as {example!r}, and the server's log names them all."
         raise Refused(
-            f"Everything is copied, but the origin has changed since the take-over. {change}. Repeat the changes that "
-            "you need here, and then add --accept-skipped."
+            f"Everything is copied, but the origin has changed since the take-over.{newer if late else ''} To find "
+            "objects that were deleted, renamed or added with old dates, compare both sides, for example with "
+            "`rclone check`. Repeat the changes that you need here, and then add --accept-skipped."
         )
 
 
@@ -156,9 +166,9 @@ def _is_solved(round_: Round, problem: Problem) -> bool:
     row = round_.store.metadata.look_up(round_.bucket.name, problem.key, NULL_VERSION).version
     if row is None or not row.content.origin_ref:
         return True
-    with suppress(Unreadable, OriginUnavailable):
-        found = _source(round_).describe(row.key)
-        return found is not None and has_content(row, found.entry)
+    with suppress(ObjectChanged, Unreadable, OriginUnavailable):
+        bodies.close(_source(round_).read(row.key, origin_and_token(row.content.origin_ref)[1], 0, 1).body)
+        return True
     return False
 
 

@@ -33,7 +33,7 @@ SETTLE_S: Final = 2.0  # a file system's clock may tick this rarely, so a younge
 def copy_in(store: Store, version: Version) -> None:
     """Copy and verify a version's bytes, and point its row at the copy, unless the row has changed. Raises: S3Error."""
     store.require_writable()
-    require_unencrypted(store, store.metadata.bucket(version.bucket))
+    require_unencrypted(store, store.metadata.bucket(version.bucket), repr(version.key))
     if abs(runtime.now_ms() - version.modified_ms) < SETTLE_S * 1_000:
         runtime.sleep(SETTLE_S)
     with closing(SourcePayload(store, version, 0, version.size_bytes)) as payload:
@@ -53,11 +53,12 @@ def copy_in(store: Store, version: Version) -> None:
         ingest.discard_blob(store, copy)
 
 
-def require_unencrypted(store: Store, bucket: Bucket) -> None:
+def require_unencrypted(store: Store, bucket: Bucket, subject: str = "an object") -> None:
     if choose_encryption(store, bucket, None) is not None:
         raise InvalidBucketState(
-            "The bucket encrypts by default, but a copy from its origin would not be encrypted. After the take-over, "
-            "copy each object onto itself with CopyObject instead."
+            f"The bucket encrypts by default, but a copy of {subject} from its origin would not be encrypted. After "
+            "the take-over, copy each object onto itself instead, as docs/encryption.md shows. With versioning, "
+            "then delete the null versions."
         )
 
 

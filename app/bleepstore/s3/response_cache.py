@@ -34,6 +34,8 @@ if TYPE_CHECKING:
     from bleepstore.auth.authz.identity import IamIdentity
     from bleepstore.s3.access.rate_limits import RequestLimits
 
+SHORT_FILE_MAX_BYTES = 64 << 10
+
 Authenticate = Callable[[str, Target, Headers, ParsedSignature | None], Authenticated]
 # A plain read, its cache key (`Routed.form`), its object, and the seconds that the lookup took.
 Found = tuple[Routed, str, Lookup, Version, float]
@@ -116,7 +118,7 @@ class ResponseCache:
         facts = new_request_id(), rule.method, rule.operation, bucket, key, principal, remote_address, 200, "", 0, 0
         if body is None or is_sealed:
             opened = open_at_once(self._store, version)
-            if body is None or not isinstance(opened, bytes):
+            if not isinstance(opened, bytes) or (body is None and not _is_short_file(version)):
                 return self._tracked(opened, version, described, HandledOutcome(*facts, started, has_bucket=True))
             body = opened
         seconds = time.perf_counter() - started
@@ -169,10 +171,10 @@ class ResponseCache:
         if self._store.encrypted_at_rest:
             add_encrypted_at_rest(response)
         add_vary(response, found, self._settings.cors_origins)
-        if body is None:
+        if body is None and not _is_short_file(version):
             return _describe(found, form, response, 0)
         is_get = rule.method == "GET"
-        if is_get and not is_intact(body, version):
+        if is_get and body is not None and not is_intact(body, version):
             return None  # the view reports the damage. Intact bytes stay in memory, so one check is enough.
         labels = HandledOutcome(
             "", rule.method, rule.operation, version.bucket, version.key, status=200, has_bucket=True
@@ -195,6 +197,11 @@ class ResponseCache:
         offset = self._counts.cached_offset(outcome, body_bytes)
         self._values = self._counts.values
         return offset
+
+
+def _is_short_file(version: Version) -> bool:
+    """Return whether an origin's object is sent like inline data, which needs no greenlet."""
+    return version.size_bytes <= SHORT_FILE_MAX_BYTES and bool(version.content.origin_ref)
 
 
 def _no_payload() -> NoReturn:

@@ -99,6 +99,7 @@ def test_neighbours_do_not_overlap():
     origins = {"a": NAS, "b": aws(prefix="old/"), "c": aws(endpoint_url="https://s3.example.com")}
     flags = {"data_dir": "photos-index", "storage.backends": json.dumps({"b": aws(prefix="own/")})}
     assert len(load(origins, flags).storage.origins) == 3
+    assert load({"a": NAS}, {"metadata.sqlite.path": "./metadata.db"}).storage.origins
 
 
 @pytest.mark.parametrize(("directory", "message"), [("etc", "the configuration"), ("keys", "secret_key_file")])

@@ -13,9 +13,9 @@ import pytest
 from bleepstore.config import load_config
 from bleepstore.config.origins import Origin
 from bleepstore.core.objects.read import Chunks
-from bleepstore.origins.sources import directory
 from bleepstore.origins.sources.base import Entry, ObjectChanged, OriginUnavailable, Unreadable
-from bleepstore.origins.sources.directory_walk import DEPTH_MAX, FORBIDDEN
+from bleepstore.origins.sources.directory import source as directory
+from bleepstore.origins.sources.directory.walk import DEPTH_MAX, FORBIDDEN
 from bleepstore.util import syscalls
 from tests.support.origins import write_files
 from tests.support.process_tree import open_files
@@ -198,7 +198,7 @@ def test_a_path_that_becomes_a_link_or_fifo_is_not_read(root, source, swapped, e
         moved = moved.rename(place)
         path.symlink_to(os.path.relpath(moved, path.parent))
         assert (root / entry.key).read_bytes() == b"short"
-        raised(error, read, source, entry)
+        raised(Unreadable, read, source, entry)
         path.unlink()
     os.mkfifo(path)
     raised(error, read, source, entry)

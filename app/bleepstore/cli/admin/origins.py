@@ -149,6 +149,8 @@ def _conclude(report: Report, options: Options) -> None:
         print(f"warning: {warning}", file=sys.stderr)
     elif report["objects"] == 0 and report["state"] == "following" and not is_running:
         print("warning: the origin is empty. Is its location right, and is it mounted?", file=sys.stderr)
+    if report["copy"] == "all" and report["uncopied"] and not is_running:
+        print(f"{report['uncopied']:,} objects are not copied yet. {goes_on(options.name)}", file=sys.stderr)
     if report["state"] != "following" and not is_running and re.match("s3://.* at http", report["location"]):
         print(f"warning: {_HIDDEN_KEYS}", file=sys.stderr)
     if not options.as_json:

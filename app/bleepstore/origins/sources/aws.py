@@ -154,7 +154,10 @@ class S3Source(remote.RemoteSource):
             return client.download(*request, is_head=method == "HEAD")
         except Rejected as error:
             if error.remote_code == OriginIsThisStore.code:
-                raise OriginUnavailable(f"the origin {self._origin.name} is this very store") from None
+                raise OriginUnavailable(
+                    f"the origin {self._origin.name} is this very store. Set its endpoint_url to an address that still "
+                    "leads to the other service"
+                ) from None
             if self._uses_chain and error.remote_code in _STALE_KEYS:
                 self._chain.replace()
             self._client = client = client.redirected(error)

@@ -14,8 +14,8 @@ from bleepstore.domain.types import Attributes, Checksum, Tags
 class OriginUnavailable(ServiceUnavailable):
     """The origin as a whole cannot be used. Clients see only the message; `reason` may name paths, but no secrets."""
 
-    def __init__(self, reason: str) -> None:
-        super().__init__("The bucket's origin, which has the object's bytes, is unavailable.")
+    def __init__(self, reason: str, state: str = "unavailable") -> None:
+        super().__init__(f"The bucket's origin, which has the object's bytes, is {state}.")
         self.reason = reason
 
 

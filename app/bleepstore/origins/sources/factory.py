@@ -10,14 +10,19 @@ from bleepstore.config.origins import Origin
 from bleepstore.origins.sources.base import OriginUnavailable, Source
 from bleepstore.util import extras
 
-_CLASSES: Final = {"directory": "DirectorySource", "aws": "S3Source", "gcp": "GcpSource", "azure": "AzureSource"}
+_CLASSES: Final = {
+    "directory": "directory.source:DirectorySource",
+    "aws": "aws:S3Source",
+    "gcp": "gcp:GcpSource",
+    "azure": "azure:AzureSource",
+}
 
 
 def source_for(origin: Origin, config: Config, store_id: str) -> Source:
     """Return a reader, which uses `store_id` to recognise this very store (I12). Raises: OriginUnavailable."""
     try:
-        module = import_module(f"bleepstore.origins.sources.{origin.backend}")
-        source: Source = getattr(module, _CLASSES[origin.backend])(origin, config, store_id)
+        module, _, name = _CLASSES[origin.backend].partition(":")
+        source: Source = getattr(import_module(f"{__package__}.{module}"), name)(origin, config, store_id)
     except ImportError:
         raise OriginUnavailable(extras.needs(f"the origin {origin.name}", origin.backend)) from None
     except ConfigError as error:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
+import re
 import stat
 from collections.abc import Generator, Iterator
 from typing import Final
 
 from bleepstore.origins.sources.base import Entry, OriginUnavailable
-from bleepstore.origins.sources.directory_root import ABSENT, Root
+from bleepstore.origins.sources.directory.root import ABSENT, Root
 
 DEPTH_MAX: Final = 64  # each level holds two descriptors
 FORBIDDEN: Final = "the server has no permission to read it"
@@ -17,6 +18,14 @@ FORBIDDEN: Final = "the server has no permission to read it"
 def token_of(status: os.stat_result) -> str:
     """Rows store this text, so its form must not change."""
     return f"{status.st_size:x}-{status.st_mtime_ns:x}"
+
+
+def has_token(status: os.stat_result, token: str) -> bool:
+    """A file also matches if its time has lost its fraction of a second, as it does in a restore by tar or scp."""
+    if token_of(status) == token:
+        return True
+    found = re.fullmatch(f"{status.st_size:x}-([0-9a-f]+)", token)
+    return found is not None and int(found[1], 16) // 10**9 * 10**9 == status.st_mtime_ns
 
 
 def entry_of(key: str, status: os.stat_result) -> Entry:

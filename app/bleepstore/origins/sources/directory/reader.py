@@ -13,7 +13,7 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable
-from bleepstore.origins.sources.directory_walk import token_of
+from bleepstore.origins.sources.directory.walk import has_token
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 from bleepstore.util import syscalls
 
@@ -23,8 +23,8 @@ AT_ONCE_BYTES: Final = 256 << 10  # the hub's chunks stay in the CPU's cache unt
 def read_short(fd: int, token: str, start: int, length: int) -> bytes | None:
     """Read from a local file and close it. Return None if that might block. Raises: ObjectChanged, OSError."""
     try:
-        before, chunk = _status(fd, token), _cached(fd, start, length)
-        _require_unchanged(before, os.fstat(fd))
+        chunk = _cached(fd, start, length)
+        _status(fd, token)  # a write changes the time before it changes the bytes, so one check afterwards is enough
         return chunk
     finally:
         os.close(fd)
@@ -77,7 +77,7 @@ class FileReader(Iterator[bytes]):
 
 def _status(fd: int, token: str) -> os.stat_result:
     status = os.fstat(fd)
-    if not stat.S_ISREG(status.st_mode) or token_of(status) != token:
+    if not stat.S_ISREG(status.st_mode) or not has_token(status, token):
         raise ObjectChanged
     return status
 

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import errno
 import os
+import stat
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from bleepstore.origins.sources.base import OriginUnavailable
+from bleepstore.origins.sources.base import OriginUnavailable, Unreadable
 from bleepstore.util import syscalls
 from bleepstore.util.mounts import contains, mount_of, mounts
 
@@ -55,12 +56,14 @@ class Root:
 
     @contextmanager
     def parent_of(self, key: str) -> Iterator[tuple[int, bytes]]:
-        """Yield the descriptor of a key's folder, and the file's name."""
+        """Yield the descriptor of a key's folder, and the file's name. Raises: Unreadable."""
         fd = self.open()
         try:
             if not (names := _names(key)):
                 raise FileNotFoundError(errno.ENOENT, "no file can have this key")
             for name in names[:-1]:
+                if stat.S_ISLNK(os.lstat(name, dir_fd=fd).st_mode):  # its files are not deleted, so their copies stay
+                    raise Unreadable("one of its folders is a symbolic link")
                 fd, parent_fd = self.open_folder(fd, name), fd
                 os.close(parent_fd)
             yield fd, names[-1]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import stat
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
 from itertools import islice
 from typing import Final, TypeVar
@@ -18,17 +18,19 @@ from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Attributes
 from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, OriginUnavailable, Source, Unreadable
-from bleepstore.origins.sources.directory_reader import AT_ONCE_BYTES, FileReader, read_short
-from bleepstore.origins.sources.directory_root import ABSENT, Root
-from bleepstore.origins.sources.directory_types import attributes_for
-from bleepstore.origins.sources.directory_walk import FORBIDDEN, entry_of, walk
+from bleepstore.origins.sources.directory.content_types import attributes_for
+from bleepstore.origins.sources.directory.reader import AT_ONCE_BYTES, FileReader, read_short
+from bleepstore.origins.sources.directory.root import ABSENT, Root
+from bleepstore.origins.sources.directory.walk import FORBIDDEN, entry_of, walk
 from bleepstore.runtime.back_off import retry
+from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 
 T = TypeVar("T")
 
 READ_THREADS: Final = 16
 PAGE_ENTRIES: Final = 2_000
+PAGE_MAX_S: Final = 300.0
 PAUSES_S: Final = (0.05, 0.25, 1.0)
 
 _PASSING: Final = frozenset({errno.ESTALE, errno.EAGAIN})  # EAGAIN: a file server such as Samba is giving up a lease
@@ -40,16 +42,17 @@ class DirectorySource(Source):
         self._root = Root(origin.path, [path for _, path in data_paths(config)])
         self._readers = runtime.Threads(READ_THREADS, runtime.QUEUE_WAIT_MAX_S)
         self._lister = runtime.Threads(1)  # so that a walk is never closed during one of its steps
+        self._is_stepping = False  # stays true while a step hangs, so that only one thread does
 
     def pages(self) -> Generator[Sequence[Entry], None, None]:
         steps = walk(self._root)
         try:
-            while page := self._lister.offload(lambda: list(islice(steps, PAGE_ENTRIES))):
+            while page := self._lister.offload(self._next_page, steps):
                 yield list(filter(None, page))
         except OSError as error:
             raise OriginUnavailable(f"the directory {self._root.path} cannot be listed: {error.strerror}") from None
         finally:
-            self._lister.offload(steps.close)
+            self._lister.offload(lambda: self._is_stepping or steps.close())
 
     def describe(self, key: str) -> Description | None:
         entry = self._in_thread(key, self._entry)
@@ -74,6 +77,22 @@ class DirectorySource(Source):
         body = self._open_at_once(key, token, 0, length) if length <= AT_ONCE_BYTES else None
         return body if isinstance(body, bytes) else None
 
+    def _next_page(self, steps: Iterator[Entry | None]) -> list[Entry | None]:
+        def step(count: int) -> list[Entry | None]:
+            try:
+                return list(islice(steps, count))
+            finally:
+                self._is_stepping = False
+
+        if not self._is_stepping:
+            self._is_stepping = True
+            if done := in_parallel(step, [PAGE_ENTRIES], timeout_s=PAGE_MAX_S):
+                return done[PAGE_ENTRIES]
+        raise self._hung()
+
+    def _hung(self) -> OriginUnavailable:
+        return OriginUnavailable(f"the directory {self._root.path} does not respond in time")
+
     def _open_at_once(self, key: str, token: str, start: int, length: int) -> bytes | FileReader | None:
         if (fd := self._root.open_at_once(key)) is None:
             return None
@@ -90,7 +109,7 @@ class DirectorySource(Source):
         try:
             return retry(call, OSError, PAUSES_S, only_if=lambda error: error.errno in _PASSING)
         except SlowDown:
-            raise OriginUnavailable(f"the directory {self._root.path} does not respond in time") from None
+            raise self._hung() from None
         except PermissionError:
             raise Unreadable(FORBIDDEN) from None
         except OSError as error:
