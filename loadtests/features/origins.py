@@ -129,8 +129,7 @@ def reads(folder: Path, files: int) -> Iterator[Result]:
 
     with (
         _serving(folder) as ours,
-        peers.rclone(folder / "usual", rclone, folder / "served", has_etags=True) as usual,
-        peers.rclone(folder / "tuned", rclone, folder / "served", has_etags=False) as tuned,
+        peers.rclone(folder / "rclone", rclone, folder / "served") as theirs,
     ):
         ours.attach()
         check_deny(ours.server, BUCKET)
@@ -139,11 +138,10 @@ def reads(folder: Path, files: int) -> Iterator[Result]:
             ("GET of 64 MiB", partial(gets, large, LARGE_BYTES, 4), 1),
             (f"page of a folder with {files:,} files", pages, 10),
         ):
-            runs = [(server, prepare(server)) for server in (ours.server, usual, tuned)]
+            runs = [(server, prepare(server)) for server in (ours.server, theirs)]
             rounds = [[_measured(*each) for each in runs] for _ in range(ROUNDS + 1)][1:]
-            for column, peer in enumerate((usual, tuned), 1):
-                ratio = median(each[0].ops_per_s / each[column].ops_per_s for each in rounds)
-                yield Result(f"{name}, relative to {peer.name}", ratio, "times", at_least=at_least)
+            ratio = median(first.ops_per_s / second.ops_per_s for first, second in rounds)
+            yield Result(f"{name}, relative to rclone", ratio, "times", at_least=at_least)
             for (server, _), results in zip(runs, zip(*rounds, strict=True), strict=True):
                 found = measure.median_of(results)
                 yield Result(f"  {server.name}, {found.server_cpu_us:,.0f} µs of CPU time", found.ops_per_s, "/s")

@@ -184,18 +184,16 @@ def versitygw(directory: Path, program: str) -> Iterator[Server]:
 
 
 @contextmanager
-def rclone(directory: Path, program: str, served: Path, *, has_etags: bool) -> Iterator[Server]:
-    """Run `rclone serve s3` with TLS. Each folder in `served` is a bucket. By default, it hashes files for their ETags."""
+def rclone(directory: Path, program: str, served: Path) -> Iterator[Server]:
+    """Run `rclone serve s3` with TLS. Each folder in `served` is a bucket. With ETags, it would hash the files."""
     port, secret_key = free_port(), secrets.token_hex(16)
     public, private = setups.certificate(directory)
     command = [
         program, "serve", "s3", str(served), f"--addr=127.0.0.1:{port}", f"--auth-key={ACCESS_KEY},{secret_key}",
-        f"--cert={public}", f"--key={private}", "--read-only", "--dir-cache-time=1h",
-        *(() if has_etags else ("--etag-hash=",)),
+        f"--cert={public}", f"--key={private}", "--read-only", "--etag-hash=", "--dir-cache-time=1h",
     ]  # fmt: skip
     with _process(command, directory, {}, port) as pid:
-        name = "rclone" if has_etags else "rclone without ETags"
-        yield _local(name, _said(program, "--version"), port, pid, ACCESS_KEY, secret_key, setup=Setup(tls=True))
+        yield _local("rclone", _said(program, "--version"), port, pid, ACCESS_KEY, secret_key, setup=Setup(tls=True))
 
 
 @contextmanager

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import tempfile
 from collections.abc import Iterator, Sequence
+from heapq import merge
 from typing import Any, Final
 
 import apsw
@@ -13,13 +14,17 @@ from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.origins.sources.base import Entry
 
-PAGE_ROWS: Final = 1_000
+RUN_ROWS: Final = 20_000  # are sorted together, within the cache. Iterating merges these runs
+MERGED_ROWS: Final = 5_000  # are in memory, shared among the runs
+PAGE_ROWS_MIN: Final = 20
 CACHE_KIB: Final = 2_048
 
 _CREATE: Final = f"""
 PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA locking_mode = EXCLUSIVE; PRAGMA cache_size = -{CACHE_KIB};
-CREATE TABLE entries (key TEXT PRIMARY KEY, size_bytes, modified_ms, token, etag, obstacle) WITHOUT ROWID; BEGIN
+CREATE TABLE entries (key TEXT, size_bytes, modified_ms, token, etag, obstacle, run, PRIMARY KEY (run, key))
+WITHOUT ROWID; BEGIN
 """
+_PAGE: Final = f"SELECT {', '.join(Entry._fields)} FROM entries WHERE run = ? AND key > ? ORDER BY key LIMIT ?"  # noqa: S608
 
 
 class SortedListing:
@@ -28,19 +33,29 @@ class SortedListing:
     def __init__(self, directory: str | None) -> None:
         self._directory = directory or tempfile.gettempdir()
         self._connection: apsw.Connection | None = None
+        self._count = 0
 
     def add(self, entries: Sequence[Entry]) -> None:
-        runtime.offload(self._execute, "INSERT OR REPLACE INTO entries VALUES (?, ?, ?, ?, ?, ?)", entries)
+        rows = [(*each, number // RUN_ROWS) for number, each in enumerate(entries, self._count)]
+        runtime.offload(self._execute, "INSERT OR REPLACE INTO entries VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
+        self._count += len(rows)
 
     def __iter__(self) -> Iterator[Entry]:
-        statement, after = "SELECT * FROM entries WHERE key > ? ORDER BY key LIMIT ?", ""
-        while page := runtime.offload(self._execute, statement, [(after, PAGE_ROWS)]):
-            yield from map(Entry._make, page)
-            after = page[-1][0]
+        runs, last_key = self._count // RUN_ROWS + 1, ""
+        for row in merge(*(self._rows_of(run, max(MERGED_ROWS // runs, PAGE_ROWS_MIN)) for run in range(runs))):
+            if row[0] != last_key:  # a changing origin may list a key twice
+                last_key = row[0]
+                yield Entry._make(row)
 
     def close(self) -> None:
         if self._connection is not None:
             runtime.offload(self._connection.close, True)
+
+    def _rows_of(self, run: int, page_rows: int) -> Iterator[tuple[Any, ...]]:
+        after = ""
+        while page := runtime.offload(self._execute, _PAGE, [(run, after, page_rows)]):
+            yield from page
+            after = page[-1][0]
 
     def _execute(self, statement: str, bindings: Sequence[tuple[Any, ...]]) -> list[Any]:
         try:

@@ -112,14 +112,20 @@ def open_cached(path: str) -> int | None:
     return None if call is None else call(os.fsencode(path))
 
 
-def open_cached_below(root: bytes, identity: tuple[int, int], path: bytes) -> int | None:
-    """Like `open_cached`, for a relative path without NUL that stays below `root` and passes no link or mount point.
+def open_cached_directory(path: bytes, identity: tuple[int, int]) -> int | None:
+    """Like `open_cached`, for the directory that `open_cached_below` needs.
 
-    A network file system can block even on a cached path. So `root` must still have the device and inode `identity`,
-    which the caller knows to be local.
+    A network file system can block even on a cached path. So it must still have the device and inode `identity`, which
+    the caller knows to be local.
     """
-    call = _cached_opener_below()
-    return None if call is None else call(root, identity, path)
+    calls = _cached_opener_below()
+    return None if calls is None else calls[0](path, identity)
+
+
+def open_cached_below(directory_fd: int, path: bytes) -> int | None:
+    """Like `open_cached`, for a relative path without NUL that stays in the directory and passes no link or mount."""
+    calls = _cached_opener_below()
+    return None if calls is None else calls[1](directory_fd, path)
 
 
 def read_cached(fd: int, buffers: Sequence[bytearray | memoryview], offset: int) -> int:
@@ -288,7 +294,7 @@ def _cached_opener() -> Callable[[bytes], int | None] | None:
 
 
 @cache
-def _cached_opener_below() -> Callable[[bytes, tuple[int, int], bytes], int | None] | None:
+def _cached_opener_below() -> tuple[Callable[..., int | None], Callable[..., int | None]] | None:
     if _cached_opener() is None or _libc("statx") is None:
         return None
     import ctypes
@@ -301,16 +307,22 @@ def _cached_opener_below() -> Callable[[bytes, tuple[int, int], bytes], int | No
     number, size = long(_OPENAT2), ctypes.c_size_t(ctypes.sizeof(how))
     new_status, fields = ctypes.c_char * 256, struct.Struct("32xQ96xII").unpack_from  # struct statx
 
-    def open_at_once(root: bytes, identity: tuple[int, int], path: bytes) -> int | None:
-        if (root_fd := syscall(number, _AT_FDCWD, root, as_root, size)) < 0:
+    def open_directory(path: bytes, identity: tuple[int, int]) -> int | None:
+        fd: int = syscall(number, _AT_FDCWD, path, as_root, size)
+        if fd < 0:
             return None
-        statx(root_fd, b"", _STATX_FLAGS, _STATX_INO, status := new_status())  # a failure leaves zeros
+        statx(fd, b"", _STATX_FLAGS, _STATX_INO, status := new_status())  # a failure leaves zeros
         inode, major, minor = fields(status)
-        fd: int = syscall(number, root_fd, path, as_file, size) if (os.makedev(major, minor), inode) == identity else -1
-        close(root_fd)
+        if (os.makedev(major, minor), inode) == identity:
+            return fd
+        close(fd)
+        return None
+
+    def open_below(directory_fd: int, path: bytes) -> int | None:
+        fd: int = syscall(number, directory_fd, path, as_file, size)
         return fd if fd >= 0 else None
 
-    return open_at_once
+    return open_directory, open_below
 
 
 def _sysctl_text(name: bytes) -> str | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import enum
 import json
 import secrets
+import time
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -61,7 +62,8 @@ def attachment_of(bucket: Bucket) -> Attachment | None:
 
 def new_reference(origin: str, token: str) -> BlobRef:
     """Return "@ORIGIN:NONCE.TOKEN". The nonce keeps a reference that the sweep has condemned from recurring."""
-    return BlobRef(f"{ORIGIN_MARK}{origin}:{secrets.token_urlsafe(12)}.{token}")
+    nonce = f"{time.time_ns() // 1_000:x}{secrets.token_urlsafe(6)}"  # ascending, so a scan appends to the blob index
+    return BlobRef(f"{ORIGIN_MARK}{origin}:{nonce}.{token}")
 
 
 def origin_and_token(ref: BlobRef) -> tuple[str, str]:

@@ -1,7 +1,7 @@
 """Opens paths below an origin's directory, without leaving it or entering the store's own data.
 
 Each name is opened relative to its parent's descriptor, and never through a link. Swapping a part of the path at any
-moment therefore leads nowhere else. Nothing stays open between calls, so the directory can be unmounted.
+moment therefore leads nowhere else. Nothing stays open in an idle server, so the directory can be unmounted.
 """
 
 from __future__ import annotations
@@ -12,8 +12,10 @@ import stat
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from threading import get_ident
 from typing import Final
 
+from bleepstore import runtime
 from bleepstore.origins.sources.base import OriginUnavailable, Unreadable
 from bleepstore.util import syscalls
 from bleepstore.util.mounts import contains, mount_of, mounts
@@ -37,6 +39,7 @@ class Root:
         self._own: dict[Identity, str] = {}
         self._checked: Identity | None = None
         self._local: Identity | None = None
+        self._held: dict[int, int] = {}  # by thread, the descriptor that the reads of one loop iteration share
 
     def open(self, *, checks_again: bool = False) -> int:
         try:
@@ -75,7 +78,14 @@ class Root:
         local = self._local
         if local is None or not (names := _names(key)):
             return None
-        return syscalls.open_cached_below(self._encoded, local, b"/".join(names))
+        path, thread = b"/".join(names), get_ident()
+        if (root_fd := self._held.get(thread)) is not None:
+            return syscalls.open_cached_below(root_fd, path)
+        if (root_fd := syscalls.open_cached_directory(self._encoded, local)) is None:
+            return None
+        fd, self._held[thread] = syscalls.open_cached_below(root_fd, path), root_fd
+        runtime.after_turn(lambda: os.close(self._held.pop(thread)))
+        return fd
 
     def require_foreign(self, status: os.stat_result) -> None:
         if own := self._own.get(_identity(status)):
