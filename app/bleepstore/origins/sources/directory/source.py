@@ -52,7 +52,7 @@ class DirectorySource(Source):
         except OSError as error:
             raise OriginUnavailable(f"the directory {self._root.path} cannot be listed: {error.strerror}") from None
         finally:
-            self._lister.offload(lambda: self._is_stepping or steps.close())
+            self._lister.offload(lambda: None if self._is_stepping else steps.close())
 
     def describe(self, key: str) -> Description | None:
         entry = self._in_thread(key, self._entry)
