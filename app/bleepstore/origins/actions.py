@@ -18,7 +18,7 @@ from bleepstore.origins.rounds import Refused, Round
 from bleepstore.origins.rows import Rows, is_ahead
 from bleepstore.origins.scan import Scan, including
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Source, Unreadable
-from bleepstore.origins.status import Action, Depth, Problem, Request, log
+from bleepstore.origins.status import Action, Depth, Problem, Request, ScanResult, log_skipped
 
 COPY_PASSES_MAX: Final = 3  # a row that changes during its copy needs another
 
@@ -56,13 +56,7 @@ def take_over(round_: Round, request: Request) -> None:
         if round_.attachment.state is State.INDEXING:
             raise Refused("The first scan has not finished, so the bucket lacks objects.")
         if result is not None and not request.accepts_skipped:
-            if result.skipped:
-                raise Refused(
-                    f"The scan skipped {result.skipped:,} of the origin's objects, such as "
-                    f"{_example(result.skipped_examples)}. To go on without them, add --accept-skipped."
-                )
-            if not result.objects:
-                raise Refused("The origin is empty. Is it mounted? To take over nothing, add --accept-skipped.")
+            _check_complete(result)
         fingerprint = None if result is None else result.fingerprint
         round_.amend(lambda old: old._replace(state=State.TAKEN_OVER, taken_over=fingerprint))
     round_.record(lambda old: old._replace(scan_error=""))
@@ -132,6 +126,16 @@ def _check_location(round_: Round, request: Request) -> None:
     round_.amend(lambda old: old._replace(location=location))
 
 
+def _check_complete(result: ScanResult) -> None:
+    if result.skipped:
+        raise Refused(
+            f"The scan skipped {result.skipped:,} of the origin's objects, such as "
+            f"{_example(result.skipped_examples)}. To go on without them, add --accept-skipped."
+        )
+    if not result.objects:
+        raise Refused("The origin is empty. Is it mounted? To take over nothing, add --accept-skipped.")
+
+
 def _check_late_writes(round_: Round) -> None:
     """Refuse to detach if a client has gone on writing to the origin, which is likely to be deleted next (I18)."""
     known, now_ms = round_.attachment.taken_over, round_.store.now_ms()
@@ -146,7 +150,7 @@ def _check_late_writes(round_: Round) -> None:
                 for entry in page:
                     if entry.modified_ms > known.newest_ms and not is_ahead(entry, now_ms):
                         problem = Problem.of(entry.key, "it was written after the take-over")
-                        log.warning("origin.skipped", extra={"bucket": round_.bucket.name, **problem._asdict()})
+                        log_skipped(round_.bucket, problem)
                         late, example = late + 1, example or problem.key
     except OriginUnavailable as error:
         raise Refused(

@@ -24,7 +24,7 @@ from bleepstore.origins.listing import SortedListing
 from bleepstore.origins.rounds import Refused, Round
 from bleepstore.origins.rows import Rows, has_content, is_ahead
 from bleepstore.origins.sources.base import Description, Entry, Source, Unreadable
-from bleepstore.origins.status import EXAMPLES_MAX, Depth, Problem, Request, ScanResult, log
+from bleepstore.origins.status import EXAMPLES_MAX, Depth, Problem, Request, ScanResult, log, log_skipped
 
 BATCH_KEYS: Final = 500
 REQUESTS_AT_ONCE: Final = 16
@@ -192,7 +192,7 @@ class Scan:
         self._counts["skipped"] += 1
         self._skipped = sorted([*self._skipped, problem])[:EXAMPLES_MAX]
         if round_.status.request or round_.attachment.state is State.INDEXING:  # periodic scans would repeat it
-            log.warning("origin.skipped", extra={"bucket": round_.bucket.name, **problem._asdict()})
+            log_skipped(round_.bucket, problem)
 
     def _rows(self) -> Rows:
         return Rows(self._store, self._round.confirm(), self._round.attachment)

@@ -110,6 +110,10 @@ def report_unreadable(store: Store, bucket: Bucket, key: str, error: S3Error) ->
         change(store, bucket, edit)
 
 
+def log_skipped(bucket: Bucket, problem: Problem) -> None:
+    log.warning("origin.skipped", extra={"bucket": bucket.name, **problem._asdict()})
+
+
 def reason_of(error: Exception) -> str:
     """Describe a failure for the operator."""
     if isinstance(error, OriginUnavailable | Unreadable):
