@@ -21,7 +21,7 @@ _NODE_ID = re.compile(r"[A-Za-z0-9_.-]{0,63}", re.ASCII)
 
 
 def node_id(text: str) -> str | None:
-    """Return an error message unless `text` is a valid node id or empty."""
+    """Return an error message unless `text` is a valid name of a node or a zone, or empty."""
     return None if _NODE_ID.fullmatch(text) else f"expected up to 63 letters, digits and any of _.-, not {text!r}"
 
 
@@ -55,6 +55,7 @@ class Cluster:
         Choice(("eventual", "bounded", "session", "leader", "linearizable", "strong")),
         "consistency level of reads with the raft engine; other engines always see every acknowledged write",
     )
+    zone: str = setting("", Text(node_id), "name of this node's rack or availability zone; empty: no zones")
 
 
 @frozen_dataclass
@@ -70,3 +71,4 @@ class Erasure:
     )
     scrub_every_days: int = setting(30, Integer(0, 3_650), "days between automatic scrubs of each disk; 0: disabled")
     scrub_bytes_per_s: int = setting(32 << 20, Size(1, 1 << 40), "read rate of an automatic scrub, per disk")
+    heal_bytes_per_s: int = setting(0, Size(0, 1 << 40), "rate at which a node heals and moves blobs; 0: no limit")
