@@ -142,7 +142,7 @@ cluster:                   # see docs/cluster.md
   tls: true                # encrypt object data between nodes; metadata is always encrypted
   rqlited: rqlited         # the rqlited program, as a path or a name to find on PATH
   read_consistency: linearizable # the raft engine also supports eventual, bounded, session, leader and strong
-  zone: "" # name of this node's rack or availability zone; empty: no zones
+  zone: ""                 # name of this node's rack or availability zone; empty: no zones
 
 storage:
   backend: local           # local, erasure, tiered, memory, sqlite, aws, gcp, azure
@@ -176,7 +176,7 @@ storage:
     parity: auto           # parity fragments per blob, which is how many disks may be lost
     scrub_every_days: 30   # days between automatic scrubs of each disk; 0: disabled
     scrub_bytes_per_s: 33554432 # read rate of an automatic scrub, per disk
-    heal_bytes_per_s: 0 # rate at which a node heals and moves blobs; 0: no limit
+    heal_bytes_per_s: 0    # rate at which a node heals and moves blobs; 0: no limit
   tiered:                  # see docs/tiered.md
     cold: aws              # backend of the cold tier: aws, gcp or azure, with its settings below
     ack: hot               # cold: acknowledge a write only when the cold tier has it

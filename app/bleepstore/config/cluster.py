@@ -25,9 +25,12 @@ def node_id(text: str) -> str | None:
     return None if _NODE_ID.fullmatch(text) else f"expected up to 63 letters, digits and any of _.-, not {text!r}"
 
 
+_NAME = Text(node_id)
+
+
 @frozen_dataclass
 class Cluster:
-    node_id: str = setting("", Text(node_id), "name of this node, unique in the cluster; empty: the host name")
+    node_id: str = setting("", _NAME, "name of this node, unique in the cluster; empty: the host name")
     peers: tuple[str, ...] = setting(
         (),
         TextList(Text(bind)),
@@ -55,7 +58,7 @@ class Cluster:
         Choice(("eventual", "bounded", "session", "leader", "linearizable", "strong")),
         "consistency level of reads with the raft engine; other engines always see every acknowledged write",
     )
-    zone: str = setting("", Text(node_id), "name of this node's rack or availability zone; empty: no zones")
+    zone: str = setting("", _NAME, "name of this node's rack or availability zone; empty: no zones")
 
 
 @frozen_dataclass
