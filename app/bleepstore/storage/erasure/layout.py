@@ -8,14 +8,18 @@ copy with the highest version applies. It is stored as a sealed document (sealed
      "nodes": [{"id": "a", "address": "10.0.0.1:9300", "incarnation": "77d0…"}, …],
      "disks": [{"id": "5be2…", "node": "a", "path": "/disk1", "size_bytes": 4000787030016}, …],
      "sets": ["000305010402", …]}
+
+If the nodes have zones, each also has the member "zone", and the format is 2. Releases before 0.19 refuse that format,
+whereas they would take an unknown member in format 1 for damage, and overwrite the layout.
 """
 
 from __future__ import annotations
 
 import functools
 from collections import Counter
-from dataclasses import asdict, astuple, dataclass, replace
-from typing import Final
+from collections.abc import Callable, Iterable
+from dataclasses import asdict, dataclass, replace
+from typing import Final, TypeVar
 
 from bleepstore.config.cluster import DATA_MAX, PARITY_MAX
 from bleepstore.domain.types import BlobRef
@@ -24,10 +28,13 @@ from bleepstore.storage.erasure.code import Code
 
 LAYOUT_FILE: Final = "layout.json"  # in the data directory of a node, whose supervisor writes it
 FORMAT: Final = 1
+FORMAT_WITH_ZONES: Final = 2
 SETS: Final = 256
 DISKS_MAX: Final = 256  # a set stores each index in one byte
 NODES_MAX: Final = 64
 _INTEGER_MAX: Final = (1 << 63) - 1
+
+T = TypeVar("T")
 
 
 class UnreadableLayout(ValueError):
@@ -45,6 +52,10 @@ class Node:
     id: str  # the setting `cluster.node_id`
     address: str  # HOST:PORT of the node's peer listener
     incarnation: str  # a random id of the node's data directory; a wiped node has a new one
+    zone: str = ""  # the setting `cluster.zone` as of the node's arrival or the last rebalance
+
+    def to_json(self) -> dict[str, str]:
+        return {name: value for name, value in asdict(self).items() if value or name != "zone"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +65,7 @@ class Member:
     id: str  # a random id, which is also stored on the disk
     node: str  # the id of the disk's node, or "" if the pool is on one machine and has no nodes
     path: str  # for operators: where the disk was mounted when it was added
-    size_bytes: int = 0  # the capacity when the disk was added; a larger disk belongs to more sets
+    size_bytes: int = 0  # the capacity when the disk was added or rebalanced; a larger disk belongs to more sets
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +100,15 @@ class Layout:
         """How many disks record that a blob needs healing. While all of them are away, no tolerance is promised."""
         return max(2, self.code.parity)
 
+    @property
+    def has_zones(self) -> bool:
+        return bool(self.nodes and self.nodes[0].zone)  # either all nodes have a zone, or none has
+
+    @property
+    def zones(self) -> dict[str, str]:
+        """The zone of each node, by the node's id."""
+        return {node.id: node.zone for node in self.nodes}
+
     def disks_of(self, set_number: int) -> tuple[Member, ...]:
         """Return the disks of a set, in the order of their fragments."""
         return tuple(self.disks[index] for index in self.sets[set_number])
@@ -97,10 +117,16 @@ class Layout:
         """Return a disk's failure domain: its node if the pool has several nodes, otherwise the disk itself."""
         return disk.node if len(self.nodes) > 1 else disk.id
 
+    def spread(self, disks: Iterable[Member]) -> list[Member]:
+        """Order disks so that the first few are in as many zones as possible, and then in as many failure domains."""
+        zones = self.zones
+        return in_turns(in_turns(disks, self.domain), lambda disk: zones.get(disk.node, ""))
+
     def dump(self) -> bytes:
         """Return the layout as JSON. Each set is written as a string, with two hexadecimal digits for each disk."""
         fields = asdict(replace(self, sets=()))  # copying the sets number by number would take milliseconds
-        return sealed.dump(fields | {"sets": [bytes(each).hex() for each in self.sets]}, FORMAT)
+        fields |= {"sets": [bytes(each).hex() for each in self.sets], "nodes": [each.to_json() for each in self.nodes]}
+        return sealed.dump(fields, FORMAT_WITH_ZONES if self.has_zones else FORMAT)
 
     @classmethod
     def load(cls, text: bytes) -> Layout:
@@ -111,7 +137,7 @@ class Layout:
     @functools.lru_cache(maxsize=4)  # every commit and every refresh reads the layout, which seldom changes
     def _parse(cls, text: bytes) -> Layout:
         try:
-            found = sealed.load(text, FORMAT)
+            found = sealed.load(text, FORMAT_WITH_ZONES)
             layout = cls(
                 found["pool"],
                 found["version"],
@@ -133,10 +159,13 @@ class Layout:
         return self._fault_in_fields() or self._fault_in_members() or self._fault_in_sets()
 
     def _fault_in_fields(self) -> str | None:
-        names = [self.pool, *(disk.id for disk in self.disks), *(text for node in self.nodes for text in astuple(node))]
-        texts = [text for disk in self.disks for text in (disk.node, disk.path)]
+        names = [self.pool, *(disk.id for disk in self.disks)]
+        names += [text for node in self.nodes for text in (node.id, node.address, node.incarnation)]
+        texts = [text for disk in self.disks for text in (disk.node, disk.path)] + [node.zone for node in self.nodes]
         if not all(isinstance(each, str) for each in names + texts) or not all(names):
             return "an id, an address or a path is missing or is not text"
+        if any(bool(node.zone) != self.has_zones for node in self.nodes):
+            return "some nodes have a zone, and others have none"
         if not _is_between(self.version, 1, _INTEGER_MAX):
             return "the version is not a positive integer"
         if not all(_is_between(disk.size_bytes, 0, _INTEGER_MAX) for disk in self.disks):
@@ -177,6 +206,15 @@ class Layout:
 def set_of(ref: BlobRef) -> int:
     """Return the number of the set that stores a blob."""
     return int(ref[:2], 16)
+
+
+def in_turns(items: Iterable[T], group: Callable[[T], str]) -> list[T]:
+    """Return the first item of each group, then the second of each, and so on. Otherwise the order is kept."""
+    seen, turns = Counter[str](), {}
+    for item in items:
+        turns[item] = seen[group(item)]
+        seen[group(item)] += 1
+    return sorted(turns, key=turns.__getitem__)
 
 
 def _is_between(value: object, least: int, most: int) -> bool:

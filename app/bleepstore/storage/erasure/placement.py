@@ -2,7 +2,8 @@
 
 In order of priority:
 
-1. The disks of a set differ, and are spread over the nodes so that no node has more of them than necessary.
+1. The disks of a set differ, and are spread as evenly as possible over the zones, and then over the nodes. The zones
+   never give a node more fragments than a blob can spare.
 2. Each disk is in a number of sets that is proportional to its capacity.
 3. A new version moves few positions, and a disk that stays in a set keeps its position.
 """
@@ -13,7 +14,7 @@ import random
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import DOCUMENT_MAX_BYTES, PoolRefused
@@ -80,6 +81,32 @@ def survives_loss(layout: Layout, code: Code, positions: Mapping[Member, int]) -
     return all(len({position for domain, position in held if domain != lost}) >= code.data for lost in losses)
 
 
+def survives_zone_loss(layout: Layout, code: Code, disks: Collection[Member]) -> bool:
+    """Return whether a blob with a different fragment, or a copy, on each of these disks survives any zone's loss."""
+    if not layout.has_zones:
+        return False
+    zones = layout.zones
+    return len(disks) - max(Counter(zones[disk.node] for disk in disks).values(), default=0) >= code.data
+
+
+def zone_shortfall(layout: Layout) -> str | None:
+    """Return why the sets could not serve all reads and writes after the loss of a zone, or None if they could."""
+    if not layout.has_zones:
+        return "the nodes have no zones"
+    code, zones, found = layout.target, layout.zones, None
+    for number in range(SETS):
+        nodes = [disk.node for disk in layout.disks_of(number)]
+        for zone, count in Counter(map(zones.get, nodes)).items():
+            if count > code.parity:
+                return (
+                    f"the zone {zone} holds {count} of a blob's {code.width} fragments, but the code {code} survives "
+                    f"the loss of only {code.parity}"
+                )
+            if len({node for node in nodes if zones[node] != zone}) < 2:
+                found = f"without the zone {zone}, some new blobs would reach only one node, and a write needs two"
+    return found
+
+
 def shortfall(layout: Layout) -> str | None:
     """Return why a layout does not store blobs in its code, or None if it does."""
     code, draining = layout.code, layout.draining
@@ -104,7 +131,7 @@ def _arranged(draft: Layout, active: Collection[int], before: Sequence[Sequence[
     fits = len(disks) >= code.width and (is_one_node or _node_share(members, code.width) <= code.parity)
     width = code.width if fits else min(code.parity + 1, len(disks))
     chance = random.Random(f"{draft.pool} {draft.version}")
-    sets = _Sets(disks, _node_share(members, width), chance)
+    sets = _Sets(disks, draft.zones, _limits(members, draft.zones, width, code.parity), chance)
     sets.fill(before, width)
     sets.balance()
     ordered = (_positioned(chosen, old, chance) for chosen, old in zip(sets.chosen, before, strict=True))
@@ -113,22 +140,57 @@ def _arranged(draft: Layout, active: Collection[int], before: Sequence[Sequence[
 
 def _node_share(disks: Sequence[Member], width: int) -> int:
     """Return the smallest limit on disks per node with which a set of `width` disks can still be filled."""
-    counts = Counter(disk.node for disk in disks).values()
-    return next(share for share in range(1, width + 1) if sum(min(share, count) for count in counts) >= width)
+    return _share(Counter(disk.node for disk in disks).values(), width)
+
+
+def _share(counts: Collection[int], width: int) -> int:
+    """Return the smallest limit per group with which groups of these sizes can supply `width` disks."""
+    return next(share for share in range(1, width + 1) if _supply(counts, share) >= width)
+
+
+def _supply(counts: Collection[int], share: int) -> int:
+    return sum(min(share, count) for count in counts)
+
+
+class _Limits(NamedTuple):
+    """How many disks of one set may be in one place. A pool without zones counts as the single zone ""."""
+
+    per_zone: int
+    full_zones: int  # how many zones may reach `per_zone`; this makes four disks 2+1+1 rather than 2+2+0
+    per_node: Mapping[str, int]  # by the node's zone
+
+
+def _limits(disks: Sequence[Member], zones: Mapping[str, str], width: int, parity: int) -> _Limits:
+    counts: dict[str, list[int]] = {}  # by zone: the number of disks of each node
+    for node, count in Counter(disk.node for disk in disks).items():
+        counts.setdefault(zones.get(node, ""), []).append(count)
+
+    def supplies(per_node: int) -> list[int]:
+        return [_supply(each, per_node) for each in counts.values()]
+
+    per_zone = _share(supplies(max(parity, _node_share(disks, width))), width)
+    per_node = next(share for share in range(1, width + 1) if _supply(supplies(share), per_zone) >= width)
+    # A zone with many nodes spreads its disks further than the zone that has the fewest.
+    by_zone = {zone: _share(each, min(per_zone, _supply(each, per_node))) for zone, each in counts.items()}
+    return _Limits(per_zone, width - _supply(supplies(per_node), per_zone - 1), by_zone)
 
 
 class _Sets:
     """Chooses the disks of each set, without their positions. Disks are named by their indexes in the layout."""
 
-    def __init__(self, disks: Mapping[int, Member], node_share: int, chance: random.Random) -> None:
+    def __init__(
+        self, disks: Mapping[int, Member], zones: Mapping[str, str], limits: _Limits, chance: random.Random
+    ) -> None:
         self.chosen: list[set[int]] = [set() for _ in range(SETS)]
         self._node = {index: disk.node for index, disk in disks.items()}
+        self._zone = {index: zones.get(disk.node, "") for index, disk in disks.items()}
         are_sizes_known = all(disk.size_bytes for disk in disks.values())
         self._weight = {index: disk.size_bytes if are_sizes_known else 1 for index, disk in disks.items()}
-        self._node_share = node_share
+        self._limits = limits
         self._chance = chance
         self._sets_of: dict[int, set[int]] = {index: set() for index in disks}
         self._on_node: list[Counter[str]] = [Counter() for _ in range(SETS)]
+        self._in_zone: list[Counter[str]] = [Counter() for _ in range(SETS)]
         self._before: Sequence[Sequence[int | None]] = ()
 
     def fill(self, before: Sequence[Sequence[int | None]], width: int) -> None:
@@ -168,19 +230,31 @@ class _Sets:
         return (len(self._sets_of[disk]) - less) / self._weight[disk]
 
     def _admits(self, number: int, disk: int, instead_of: int | None = None) -> bool:
-        node = self._node[disk]
-        is_same_node = instead_of is not None and self._node[instead_of] == node
-        return disk not in self.chosen[number] and (is_same_node or self._on_node[number][node] < self._node_share)
+        node, zone, limits = self._node[disk], self._zone[disk], self._limits
+        if disk in self.chosen[number]:
+            return False
+        if instead_of is not None and self._node[instead_of] == node:
+            return True
+        if self._on_node[number][node] >= limits.per_node[zone]:
+            return False
+        in_zone, left = self._in_zone[number], None if instead_of is None else self._zone[instead_of]
+        if zone == left or in_zone[zone] < limits.per_zone - 1:
+            return True
+        return in_zone[zone] < limits.per_zone and limits.full_zones > sum(
+            count == limits.per_zone for each, count in in_zone.items() if each != left
+        )
 
     def _add(self, number: int, disk: int) -> None:
         self.chosen[number].add(disk)
         self._sets_of[disk].add(number)
         self._on_node[number][self._node[disk]] += 1
+        self._in_zone[number][self._zone[disk]] += 1
 
     def _remove(self, number: int, disk: int) -> None:
         self.chosen[number].remove(disk)
         self._sets_of[disk].remove(number)
         self._on_node[number][self._node[disk]] -= 1
+        self._in_zone[number][self._zone[disk]] -= 1
 
 
 def _positioned(chosen: set[int], before: Sequence[int | None], chance: random.Random) -> tuple[int, ...]:

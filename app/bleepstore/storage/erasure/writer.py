@@ -1,9 +1,8 @@
-"""Writes a new blob to a pool, so that it survives the loss of one more disk or node when it is acknowledged."""
+"""Writes a new blob to a pool, so that it survives the loss of one more disk, node or zone when it is acknowledged."""
 
 from __future__ import annotations
 
 import secrets
-from collections import Counter
 from collections.abc import Callable, Collection
 from functools import partial
 from typing import Final, NamedTuple, TypeVar
@@ -13,10 +12,10 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import RoomWriter
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
 from bleepstore.storage.erasure.calls import DiskCalls, successes
-from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
+from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
 from bleepstore.storage.erasure.fan_out import FanOut, Targets, too_few_disks
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
-from bleepstore.storage.erasure.placement import survives_loss
+from bleepstore.storage.erasure.placement import survives_loss, survives_zone_loss
 
 ATTEMPTS_MAX: Final = 3  # each attempt to begin a blob leaves out the disks that failed in the earlier ones
 PENDING_COPIES_MIN: Final = 2
@@ -35,19 +34,15 @@ class Plan(NamedTuple):
 def plan_for(layout: Layout, set_number: int, usable: Collection[Member]) -> Plan | None:
     """Return the plan for a blob of a set, or None if the `usable` disks cannot store it safely.
 
-    The plan has the layout's code if the blob then survives one more loss. Otherwise it has copies.
+    The plan has the layout's code if the blob then survives one more loss. Otherwise it has copies. That loss is a
+    whole zone if the complete set survives one, unless only one zone is left.
     """
-    targets = {member: position for position, member in enumerate(layout.disks_of(set_number)) if member in usable}
-    if survives_loss(layout, layout.target, targets):
+    disks, code = layout.disks_of(set_number), Code(1, layout.target.parity)
+    targets = {member: position for position, member in enumerate(disks) if member in usable}
+    needs_zones = survives_zone_loss(layout, layout.target, disks) and survives_zone_loss(layout, code, targets)
+    if (survives_zone_loss if needs_zones else survives_loss)(layout, layout.target, targets):
         return Plan(layout.target, targets)
-    seen = Counter[str]()
-    rounds = {}
-    for member in targets:
-        rounds[member] = seen[layout.domain(member)]
-        seen[layout.domain(member)] += 1
-    # Every failure domain gets one copy before any gets a second.
-    copies = dict.fromkeys(sorted(targets, key=rounds.__getitem__)[: layout.target.parity + 1], 0)
-    code = Code(1, layout.target.parity)
+    copies = dict.fromkeys(layout.spread(targets)[: code.width], 0)
     return Plan(code, copies) if survives_loss(layout, code, copies) else None
 
 
@@ -164,7 +159,8 @@ class ErasureWriter(RoomWriter):
                 ref, plan = self._choose()
             if plan is None:
                 break
-            is_enough = partial(survives_loss, self._layout, plan.code)
+            survives = survives_zone_loss if survives_zone_loss(self._layout, *plan) else survives_loss
+            is_enough = partial(survives, self._layout, plan.code)
             fan_out = self._fan_out = FanOut(self._calls, ref, *plan, self._size_hint, is_enough)
             try:
                 return step(fan_out)
@@ -197,13 +193,18 @@ class ErasureWriter(RoomWriter):
             if is_outdated:
                 self._require_current(fan_out)
             if is_outdated or fan_out.code != self._layout.target or len(versions) < fan_out.code.width:
-                noted = successes(self._calls.each(versions, lambda disk: disk.add_pending(ref)))
-                if len(noted) < min(PENDING_COPIES_MIN, len(versions)):
-                    raise too_few_disks()
+                self._add_pending(ref, versions)
         except (SlowDown, ServiceUnavailable):
             self._calls.each(fan_out.targets, lambda disk: disk.delete(ref, fan_out.code.stored))
             raise
         return ref
+
+    def _add_pending(self, ref: BlobRef, holders: Collection[Member]) -> None:
+        """Record that the blob needs healing: on two disks at least, and in two zones if it has reached two."""
+        noted = successes(self._calls.each(holders, lambda disk: disk.add_pending(ref)))
+        spans_zones = partial(survives_zone_loss, self._layout, COPY)
+        if len(noted) < min(PENDING_COPIES_MIN, len(holders)) or spans_zones(noted) != spans_zones(holders):
+            raise too_few_disks()
 
     def _require_current(self, fan_out: FanOut) -> None:
         """Check that the fragments are safe in the newest layout, which may have lost a disk during the upload."""

@@ -39,8 +39,8 @@ def test_a_flipped_bit_never_gives_another_layout_or_a_newer_format() -> None:
 
 
 def test_a_newer_format_is_refused_by_name() -> None:
-    with pytest.raises(NewerLayout, match="format 2 and was written by a newer version"):
-        Layout.load(sealed.dump({"something": "else"}, 2))
+    with pytest.raises(NewerLayout, match="format 3 and was written by a newer version"):
+        Layout.load(sealed.dump({"something": "else"}, 3))
 
 
 @pytest.mark.parametrize("stored", [b"", b"[]", b"{}", b"\xff", b"[" * 60_000, sealed.dump({}, 1)], ids=len)

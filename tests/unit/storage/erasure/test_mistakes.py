@@ -185,7 +185,7 @@ def test_used_disks_do_not_form_a_new_pool_when_their_layouts_are_lost(disks: Di
 @pytest.mark.parametrize("name", ["disk.json", "documents/layout"])
 def test_a_disk_of_a_newer_release_is_refused(disks: Disks, name: str) -> None:
     disk = disks.disk(0)
-    (disks.path(0) / name).write_bytes(sealed.dump({}, 2))
+    (disks.path(0) / name).write_bytes(sealed.dump({}, 3))
     assert_refused(disks, disks.another_pool().open, "newer version of BleepStore")
     with pytest.raises(DiskUnavailable):
         disk.write_document("layout", disks.pool.layout.dump())
