@@ -11,6 +11,7 @@ import gc
 import os
 import sys
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -24,6 +25,7 @@ from bleepstore.version import __version__
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
+    from bleepstore.config.loading import Implied
 
 VERSION_LINE = f"bleepstore {__version__}"
 # argparse imports shutil, which loads these two libraries only to learn that they exist.
@@ -64,6 +66,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         defaults = options.defaults if "defaults" in options else {}
         overrides, uses_data = _overrides(options), "needs_no_data" not in options
         read = partial(load_with_sources, overrides, path=options.config, defaults=defaults, reads_data=uses_data)
+        read = partial(read, implied=_node_settings(options, data_dir(overrides, os.environ), uses_data=uses_data))
         if "certs_dir" in options and options.certs_dir is None and (warning := minio_data.certificate_warning()):
             print(f"bleepstore: {warning}", file=sys.stderr)  # before dropping privileges: only root can read /root
         if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
@@ -96,6 +99,7 @@ def serve(invocation: Invocation) -> int:
     from bleepstore.server.run import serve as run
 
     _check_for_minio_data(invocation.config)
+    _record_node(invocation)
     return run(invocation.config, invocation.reread)
 
 
@@ -107,6 +111,7 @@ def server(invocation: Invocation) -> int:
     _check_for_minio_data(invocation.config)
     for line in minio_data.skipped_directory_warnings(invocation.config):
         print(f"bleepstore: {line}", file=sys.stderr)
+    _record_node(invocation)
     return run(with_directory_buckets(invocation.config), lambda: with_directory_buckets(reread()))
 
 
@@ -210,7 +215,8 @@ def _add_tools(commands: Commands, groups: Collection[str]) -> None:
 
 def _add_server(parser: _Parser) -> None:
     parser.usage = "bleepstore server DIR [--address [HOST]:PORT] [OPTION …]"
-    parser.add_argument("directories", nargs="*", metavar="DIR", help="data directory; default: MINIO_VOLUMES")
+    text = "data directory, drives, or a cluster's drives as http://node{1...4}/data{1...2}; default: MINIO_VOLUMES"
+    parser.add_argument("directories", nargs="*", metavar="DIR", help=text)
     parser.add_argument("--address", metavar="[HOST]:PORT", help="address to listen on; default: :9000 (all addresses)")
     parser.add_argument(
         "--console-address",
@@ -290,6 +296,39 @@ def _overrides(options: argparse.Namespace) -> dict[str, str]:
 
 
 # -- Helpers -----------------------------------------------------------------------------------------------------
+
+
+def _has_urls(options: argparse.Namespace) -> bool:
+    return options.command is server and minio.has_urls(options.directories)
+
+
+def _node_settings(options: argparse.Namespace, directory: str, *, uses_data: bool) -> Implied | None:
+    """Return the supplier of a node's settings, for `server URL…` and for commands in that server's data directory."""
+    if _has_urls(options):
+        from bleepstore.cli.distributed.settings import FromUrls
+
+        return FromUrls(minio.volumes(options.directories), minio.ARGUMENTS if options.directories else minio.VOLUMES)
+    path = os.path.join(directory, minio.NODE_RECORD)
+    if directory and options.command not in (serve, server) and os.path.exists(path):
+        from bleepstore.cli.distributed.settings import from_record
+
+        return partial(from_record, path, uses_data=uses_data)
+    return None
+
+
+def _record_node(invocation: Invocation) -> None:
+    """Record the settings of `server URL…`. Any other server removes the record, which would mislead its commands."""
+    directory = data_dir(_overrides(invocation.options), os.environ)
+    if _has_urls(invocation.options):
+        from bleepstore.cli.distributed.settings import record
+        from bleepstore.cluster import derived_secret
+
+        record(invocation.config, directory)
+        if invocation.sources["cluster.secret"] == derived_secret.DERIVED:
+            print(f"bleepstore: {derived_secret.ADVICE}", file=sys.stderr)
+    elif directory and os.path.exists(path := os.path.join(directory, minio.NODE_RECORD)):
+        with suppress(OSError):
+            os.unlink(path)
 
 
 def _check_for_minio_data(config: Config) -> None:

@@ -20,6 +20,7 @@ from typing import Final
 
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.kinds import fill, walk
+from bleepstore.config.minio import ARGUMENTS, VOLUMES
 from bleepstore.config.minio_data import check_minio_data, has_only_minio_data
 from bleepstore.config.paths import STORAGE_PATHS
 from bleepstore.server.locks import CONTENT_MAX_BYTES, LOCK_NAME
@@ -139,7 +140,7 @@ def _erasure_volumes(config: Config, sources: dict[str, str]) -> list[str]:
     if config.storage.backend != "erasure":
         return []
     settings = {"cluster.data_dir": [config.cluster.data_dir], "storage.erasure.disks": [*config.storage.erasure.disks]}
-    names = (name for name in settings if sources.get(name, "").startswith(("--", "BLEEPSTORE_")))
+    names = (name for name in settings if sources.get(name, "").startswith(("--", "BLEEPSTORE_", ARGUMENTS, VOLUMES)))
     paths = (os.path.abspath(path) for name in names for path in settings[name])
     return [path for path in paths if os.path.isdir(path) and os.path.realpath(path) == path]
 

@@ -13,7 +13,7 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import admission, hello, links, neighbours, record_format, state, takeover
+from bleepstore.cluster import admission, derived_secret, hello, links, neighbours, record_format, state, takeover
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Answers, Neighbours, greetings
 from bleepstore.cluster.state import Refusal, StateFile, Waiting
@@ -68,6 +68,7 @@ class ClusterNode:
         self._seen = dict(self._file.state.seen)
         self._is_admitted = self._is_replaceable = False
         self._is_checked = False  # whether the nodes that answer have nothing against this data directory
+        self._is_secret_proven = False  # whether another member has accepted it
         self._tick_due_s = 0.0
         self._lock = threading.Lock()  # held by `step`, and to change the node's incarnation
         self.server = PeerServer(config, self._identity)
@@ -278,6 +279,9 @@ class ClusterNode:
                 self._voter.stamp()
 
     def _take_part(self, layout: Layout, peers: Sequence[Hello]) -> None:
+        if peers and not self._is_secret_proven:
+            self._is_secret_proven = True
+            derived_secret.store(self._config)
         if self._voter is not None:
             self._voter.step(layout, peers)
         for known in self._formats:

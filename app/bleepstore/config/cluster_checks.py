@@ -29,7 +29,7 @@ UNUSED: Final = (
 )
 
 _RANGE: Final = re.compile(r"\{(\d{1,9})\.\.\.(\d{1,9})\}", re.ASCII)
-_WILDCARDS: Final = ("", "0.0.0.0", "::")  # noqa: S104
+WILDCARDS: Final = ("", "0.0.0.0", "::")  # noqa: S104
 
 
 def completed(config: Config, given: Mapping[str, Given], search_dirs: SearchDirs | None) -> Config:
@@ -60,7 +60,7 @@ def expand_disks(paths: Iterable[str], source: str) -> list[str]:
     """Expand each range such as {1...4} or {01...12} in `paths`. Raises: ConfigError, which quotes `source`."""
     disks: list[str] = []
     for path in paths:
-        for disk in _expanded(path, source):
+        for disk in expand_ranges(path, source):
             disks.append(disk)
             if len(disks) > DISKS_MAX:
                 raise ConfigError(f"{source}: a machine can have at most {DISKS_MAX} disks")
@@ -81,7 +81,7 @@ def _is_cluster_unused(config: Config, given: Mapping[str, Given]) -> bool:
     )
 
 
-def _expanded(path: str, source: str) -> Iterator[str]:
+def expand_ranges(path: str, source: str) -> Iterator[str]:
     found = _RANGE.search(path)
     if found is None:
         if re.search(r"\{\d+\.\.\d+\}", path):
@@ -92,7 +92,7 @@ def _expanded(path: str, source: str) -> Iterator[str]:
     if int(first) > int(last):
         raise ConfigError(f"{source}: the range {found.group()} is empty")
     for number in range(int(first), int(last) + 1):
-        yield from _expanded(f"{path[: found.start()]}{number:0{len(first)}}{path[found.end() :]}", source)
+        yield from expand_ranges(f"{path[: found.start()]}{number:0{len(first)}}{path[found.end() :]}", source)
 
 
 def _with_identity(config: Config) -> Config:
@@ -103,7 +103,7 @@ def _with_identity(config: Config) -> Config:
     if not cluster.node_id and node_id(name):
         raise ConfigError(f"cluster.node_id: is needed, because the host name {name} cannot be a node's id")
     host, port = host_and_port(cluster.bind_addr)
-    address = f"{name}:{port}" if host in _WILDCARDS else cluster.bind_addr
+    address = f"{name}:{port}" if host in WILDCARDS else cluster.bind_addr
     values = {"cluster.node_id": cluster.node_id or name, "cluster.advertise_addr": cluster.advertise_addr or address}
     return fill(config, values)
 
@@ -144,7 +144,7 @@ def _check_node(config: Config, given: Mapping[str, Given]) -> None:
         )
     for path, addresses in (("cluster.advertise_addr", [cluster.advertise_addr]), ("cluster.peers", cluster.peers)):
         for address in addresses:
-            if host_and_port(address)[0] in _WILDCARDS:
+            if host_and_port(address)[0] in WILDCARDS:
                 raise ConfigError(f"{source_of(given, path)}: {address} is not an address that other nodes can reach")
     for path, address in (("cluster.bind_addr", cluster.bind_addr), ("cluster.advertise_addr", cluster.advertise_addr)):
         if host_and_port(address)[1] + 2 > PORT_MAX:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from bleepstore.config import minio, origins
@@ -17,6 +17,8 @@ from bleepstore.config.new_store import check_new
 from bleepstore.config.paths import SearchDirs
 from bleepstore.config.sources import ORIGIN_FLAGS, config_file, data_dir, gather, resolve
 from bleepstore.config.users import read_users
+
+Implied = Callable[[Config, Mapping[str, Given]], dict[str, Given]]
 
 
 def load_config(
@@ -43,13 +45,15 @@ def load_with_sources(
     *,
     reads_data: bool = True,
     current: str | None = None,
+    implied: Implied | None = None,
 ) -> tuple[Config, dict[str, str]]:
     """Load the configuration as `load_config` does, and also return the source of each setting.
 
     The returned dictionary maps dotted setting names to their sources. It has an entry for every setting that was set
     explicitly. The data paths (DATA_PATHS), which say where metadata and blobs are stored, always have an entry.
 
-    A command can supply its own default values in `defaults`.
+    A command can supply its own default values in `defaults`. `implied` receives the settings before they are checked,
+    and returns further ones that depend on them.
 
     A relative data path is looked up in several directories. If more than one of them contains data at that path,
     loading fails because the path is ambiguous. A command that does not read the data can pass `reads_data=False` to
@@ -68,6 +72,9 @@ def load_with_sources(
     if config.auth.users_file:
         config = _with_listed_users(config, given, environ)
     config = with_data_paths(config, given, search_dirs, directory, reads_data=reads_data)
+    if implied is not None:
+        more = implied(config, given)
+        config, given = fill(config, resolve(all_settings(), more)), given | more
     if config.is_cluster or config.storage.backend == "erasure" or config.storage.erasure.disks:
         from bleepstore.config import cluster_checks
 

@@ -51,6 +51,11 @@ VARIABLES = {
 ENV_FILE = "MINIO_CONFIG_ENV_FILE"
 SECRETS_DIR = "/run/secrets"  # the base directory of relative secret file names
 
+# For `server URL…`; see cli/distributed.
+NODE_DIRECTORY = ".bleepstore"  # on each drive; the first drive's is `cluster.data_dir`
+NODE_RECORD = f"{NODE_DIRECTORY}/server.json"
+VOLUMES, ARGUMENTS = "MINIO_VOLUMES", "the server's arguments"  # the sources of the URLs
+
 _RANGE = re.compile(r"\{\d+\.\.\.\d+\}")
 _ASSIGNMENT = re.compile(r"(?:export\s+)?([\w.-]+)\s*=\s*(.*)")
 _BETWEEN_BUCKETS = re.compile(r"[;\s]+")  # Bitnami's image accepts these separators as well as commas
@@ -130,19 +135,29 @@ def _address(source: str, text: str) -> dict[str, str]:
     return {"server.port": port} | ({"server.host": host.strip("[]")} if host else {})
 
 
+def volumes(arguments: list[str]) -> list[str]:
+    """Return the directories or URLs of `server`, which default to MINIO_VOLUMES. Raises: ConfigError."""
+    return arguments or with_env_file(os.environ).get(VOLUMES, "").split()
+
+
+def has_urls(arguments: list[str]) -> bool:
+    """Return whether `server` is to run a node of a cluster. Raises: ConfigError."""
+    return any(each.startswith(("http://", "https://")) for each in volumes(arguments))
+
+
 def overrides(
     directories: list[str], address: str | None, console_address: str | None, certs_dir: str | None
 ) -> dict[str, str]:
     """Convert the arguments of `server DIRECTORY --address … --certs-dir …` to settings. Raises: ConfigError.
 
-    The directory defaults to MINIO_VOLUMES.
+    URLs are left to cli/distributed, because their meaning depends on other settings.
     """
-    directories = directories or with_env_file(os.environ).get("MINIO_VOLUMES", "").split()
+    directories = volumes(directories)
     if not directories:
         raise ConfigError("server: give a directory for the data, or one directory on each of several drives")
-    if any(directory.startswith(("http://", "https://")) for directory in directories):
-        raise ConfigError("server: give this machine's directories, and list the other machines in cluster.peers")
-    if len(directories) == 1 and not _RANGE.search(directories[0]):
+    if has_urls(directories):
+        flags = {}
+    elif len(directories) == 1 and not _RANGE.search(directories[0]):
         flags = {"data_dir": directories[0]}
     else:
         flags = {"storage.erasure.disks": ",".join(directories)}
@@ -185,8 +200,8 @@ def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, 
         used.add("MINIO_BROWSER")
     if os.path.exists(environ.get(ENV_FILE, "")):
         used.add(ENV_FILE)
-    if config.data_dir and os.path.abspath(environ.get("MINIO_VOLUMES", "")) == os.path.abspath(config.data_dir):
-        used.add("MINIO_VOLUMES")
+    if config.data_dir and os.path.abspath(environ.get(VOLUMES, "")) == os.path.abspath(config.data_dir):
+        used.add(VOLUMES)
     names = {name for name, value in environ.items() if name.startswith("MINIO_") and value}
     return replace(config, ignored_variables=tuple(sorted(names - used)))
 

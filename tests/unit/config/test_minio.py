@@ -97,8 +97,7 @@ def test_the_address_and_the_data_directory_may_come_from_variables(monkeypatch:
     monkeypatch.setenv("MINIO_VOLUMES", "/mnt/disk{1...4}")
     assert minio.overrides([], None, None, None) == {"storage.erasure.disks": "/mnt/disk{1...4}"}
     assert minio.overrides(["/a", "/b", "/c"], None, None, None) == {"storage.erasure.disks": "/a,/b,/c"}
-    with pytest.raises(ConfigError, match=r"list the other machines in cluster\.peers"):
-        minio.overrides(["http://node{1...4}/data"], None, None, None)
+    assert minio.overrides(["http://node{1...4}/data"], None, None, None) == {}
 
 
 @pytest.mark.parametrize("text", ["one,two:public", "one;two:public", " one  two:public\n", "one, ;two:public;"])

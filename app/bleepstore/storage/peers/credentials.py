@@ -57,7 +57,7 @@ def ensure_files(secret: str, directory: str | os.PathLike[str]) -> CertificateF
     if not all(map(files.exists, paths)):
         file_modes.make_directories(directory)
         for path, content in zip(paths, _derive_certificates(secret), strict=True):
-            _write(path, content)
+            write_private(path, content)
     return paths
 
 
@@ -115,7 +115,7 @@ def _derive_certificates(secret: str) -> list[str]:
         raise OSError(f"cannot create the cluster's certificates: {cause}") from error
 
 
-def _write(path: str, content: str) -> None:
+def write_private(path: str, content: str) -> None:
     """Create or replace a file atomically, with mode 0600."""
     directory, name = os.path.split(path)
     fd, temporary = tempfile.mkstemp(prefix=f"{name}.", dir=directory)

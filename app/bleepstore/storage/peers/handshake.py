@@ -21,7 +21,10 @@ from bleepstore.storage.peers.wire import BadMessage, Fields, Wire
 
 VERSIONS: Final = (1,)  # the protocol versions that this release speaks; a new route or field needs no new version
 
-WRONG_SECRET: Final = "the nodes have different secrets: give all nodes the same cluster.secret"
+WRONG_SECRET: Final = (
+    "the nodes have different secrets: give all nodes the same cluster.secret, or the same root user and password if "
+    "they derive it from those"
+)
 TLS_ON_ONE_SIDE: Final = "only one of the nodes uses TLS: give all nodes the same cluster.tls"
 
 

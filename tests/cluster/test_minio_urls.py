@@ -1,0 +1,115 @@
+"""Nodes that are started with MinIO's distributed command line, on consecutive ports of one host."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import boto3
+import pytest
+
+from bleepstore.cluster.derived_secret import FILE
+from tests.cluster.operating import assert_serves, fill, healthy, succeeds
+from tests.support.advice import advised
+from tests.support.cluster import Cluster, RunningNode, free_range
+from tests.support.components import require_database
+from tests.support.jobs import allow, policy
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import wait_until
+
+
+class UrlNode(RunningNode):
+    """A node whose `peers` are URLs. Its commands get none of the server's arguments, as under `docker exec`."""
+
+    def command(self) -> list[str]:
+        return [
+            sys.executable, "-m", self.module, "server", "--address", f":{self.port}", "--workers", "1",
+            "--data-dir", str(self.data_dir), "--cluster.bind_addr", self.address, *self.peers,
+        ]  # fmt: skip
+
+    def environment(self) -> dict[str, str]:
+        return RunningServer.environment(self) | {"BLEEPSTORE_CLUSTER_RQLITED": require_database("rqlited")}
+
+    @property
+    def url(self) -> str:
+        return f"{self.endpoint}{self.data_dir}/d{{1...2}}"
+
+    def start_until(self, text: str) -> str:
+        """Start the node, wait until it logs this text, and return what it has logged."""
+        before = len(self.log())
+        self.start(wait=False)
+        wait_until(lambda: text in self.log()[before:], f"{self.log_path} to say {text!r}")
+        return self.log()[before:]
+
+
+@pytest.fixture
+def nodes(tmp_path: Path) -> Iterator[list[UrlNode]]:
+    """Provide four nodes that have not been started. The URLs name the first three."""
+    while (first := free_range(16)) % 100 > 96:  # the peer ports are consecutive only within a hundred
+        pass
+    made = [UrlNode(tmp_path / f"n{n}", port=first + n, address=f"127.0.0.1:{first + 4 + 3 * n}") for n in range(4)]
+    for node in made:
+        node.peers = [each.url for each in made[:3]]
+    yield made
+    for node in made:
+        node.kill9()
+
+
+def test_a_mistyped_password_can_be_corrected_and_a_new_one_splits_nothing(nodes, tmp_path):
+    cluster, (first, second, third, fourth) = Cluster(tmp_path, 0), nodes
+    third.secret_key += "-typo"
+    first.start(wait=False)
+    second.start(wait=False)
+    third.start_until("the same root user and password")
+    assert not list(tmp_path.glob(f"*/*/{FILE}"))
+    third.kill9()
+    third.secret_key = first.secret_key
+    cluster.start(third)
+    healthy(first)
+    objects = fill(first, "kept")
+    keys = {"aws_access_key_id": first.access_key, "aws_secret_access_key": first.secret_key}
+    iam = boto3.client("iam", "us-east-1", endpoint_url=first.endpoint, **keys)
+    iam.create_user(UserName="ann")
+    iam.put_user_policy(UserName="ann", PolicyName="all", PolicyDocument=policy(allow("s3:*")))
+    key = iam.create_access_key(UserName="ann")["AccessKey"]
+
+    for node in (first, second, third):
+        node.terminate()
+        node.secret_key = fourth.secret_key = "a-new-password-0123456789"
+        cluster.start(node)
+        assert_serves(node, objects)
+        boto_client(node.endpoint, key["AccessKeyId"], key["SecretAccessKey"]).head_bucket(Bucket="kept")
+
+    # The second drive still has the secret.
+    third.kill9()
+    shutil.rmtree(third.data_dir / "d1")
+    succeeds(first, *advised(third.start_until("cluster replace"), "cluster replace"))
+
+    # A node of a further pool cannot derive it any more.
+    fourth.peers, fourth.environ = [], {"MINIO_VOLUMES": " ".join(each.url for each in nodes)}
+    assert f"BLEEPSTORE_CLUSTER_SECRET to the content of {FILE}" in fourth.start_until("different secrets")
+    fourth.kill9()
+    fourth.environ["BLEEPSTORE_CLUSTER_SECRET"] = (third.data_dir / "d1" / FILE).read_text().strip()
+    succeeds(first, *advised(fourth.start_until("cluster join"), "cluster join"))
+    healthy(fourth)
+    first.terminate()
+    assert_serves(fourth, objects)
+
+
+def test_a_second_drive_is_replaced_and_commands_need_only_the_first(nodes, tmp_path):
+    cluster, (first, second, third, _) = Cluster(tmp_path, 0), nodes
+    cluster.start(first, second, third)
+    objects = fill(first, "kept")
+    third.terminate()
+    shutil.rmtree(lost := third.data_dir / "d2")
+    lost.mkdir()
+    cluster.start(third)
+    assert not list(lost.iterdir())
+    succeeds(third, "disk", "replace", str(lost), "--data-dir", str(third.data_dir / "d1"))
+    healthy(third)
+    first.terminate()
+    for drive in ("d1", "d2"):
+        (second.data_dir / drive / "fragments").rename(tmp_path / drive)
+    assert_serves(third, objects)
