@@ -53,6 +53,7 @@ class Array(Disks):
 
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(disk, "read_at_once", lambda *args: None)
+            patch.setattr(disk, "read_at_once_into", lambda *args: False)
             for name in methods:
                 patch.setattr(disk, name, blocked(getattr(disk, name)))
             try:

@@ -13,15 +13,13 @@ from typing import Final
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure import codec
 from bleepstore.storage.erasure.calls import DiskCalls, successes
-from bleepstore.storage.erasure.code import Code
+from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
 from bleepstore.storage.erasure.disk import READ_BLOCKS_MAX
 from bleepstore.storage.erasure.fan_out import FanOut
 from bleepstore.storage.erasure.layout import Member
 from bleepstore.storage.erasure.locate import Located, read_blocks
 
-# Blocks that are read at once, from all sources together. With more, the allocator returns the buffers to the kernel
-# after each window, and the page faults cost more than the arithmetic.
-WINDOW_BLOCKS: Final = 32
+WINDOW_BLOCKS: Final = 64  # read at once, from all sources together
 
 
 def rebuild(
@@ -41,16 +39,25 @@ def rebuild(
     chosen = _choose(calls.pool.node, code, sources, wanted)
     if len(chosen) < code.data:
         return None
+    moving = [each for each in chosen if each.fragment.position in wanted.values()]
+    if len(moving) == len(wanted):
+        chosen = moving  # nothing has to be computed
     blob_bytes = chosen[0].fragment.blob_bytes
-    count = min(READ_BLOCKS_MAX, max(WINDOW_BLOCKS // code.data, 1))
+    size_bytes = code.fragment_bytes(blob_bytes)
+    count = min(READ_BLOCKS_MAX, WINDOW_BLOCKS // len(chosen))
+    window = memoryview(bytearray(len(chosen) * min(count * BLOCK_BYTES, size_bytes)))
     starts = range(0, code.blocks(blob_bytes) or 1, count)
     fan_out = FanOut(calls, ref, code, wanted, blob_bytes)
     try:
         for first in starts:
-            blocks = _read(calls, ref, chosen, first, count)
+            piece_bytes = min(count * BLOCK_BYTES, size_bytes - first * BLOCK_BYTES)
+            blocks = _read(calls, ref, chosen, first, piece_bytes, window)
             if blocks is None:
                 return None
-            pieces = {at: blocks[at] if at in blocks else codec.rebuild(code, blocks, at) for at in wanted.values()}
+            # A piece must not refer to the window, which is filled again while the disks write.
+            pieces = {
+                at: bytes(blocks[at]) if at in blocks else codec.rebuild(code, blocks, at) for at in wanted.values()
+            }
             if first == starts[-1]:
                 before_commit()
             fan_out.send_pieces(pieces, blob_bytes if first == starts[-1] else None)
@@ -72,16 +79,24 @@ def _choose(node: str, code: Code, sources: Sequence[Located], wanted: Mapping[M
 
 
 def _read(
-    calls: DiskCalls, ref: BlobRef, sources: Sequence[Located], first: int, count: int
-) -> dict[int, bytes] | None:
-    """Return the next blocks by position, or None if a source has failed or changed."""
-    arguments = ref, sources[0].fragment.code, first, count
-    cached = {each.member: calls.pool.disk(each.member).read_at_once(*arguments) for each in sources}
-    others = [member for member, found in cached.items() if found is None]
-    answers = cached | successes(calls.each(others, partial(read_blocks, *arguments)))
-    blocks = {}
-    for member, fragment in sources:
-        found = answers[member]
+    calls: DiskCalls, ref: BlobRef, sources: Sequence[Located], first: int, size_bytes: int, window: memoryview
+) -> dict[int, bytes | memoryview] | None:
+    """Return `size_bytes` from the block `first` on, by position, or None if a source has failed or changed.
+
+    Only this thread writes to `window`. A disk's thread could still do so after its call was given up.
+    """
+    blocks: dict[int, bytes | memoryview] = {}
+    others = {}
+    for index, (member, fragment) in enumerate(sources):
+        buffer = window[index * size_bytes : (index + 1) * size_bytes]
+        if calls.pool.disk(member).read_at_once_into(ref, fragment, first, buffer):
+            blocks[fragment.position] = buffer
+        else:
+            others[member] = fragment
+    read = partial(read_blocks, ref, sources[0].fragment.code, first, -(-size_bytes // BLOCK_BYTES))
+    answers = successes(calls.each(others, read)) if others else {}
+    for member, fragment in others.items():
+        found = answers.get(member)
         if found is None or found[0] != fragment:
             return None
         blocks[fragment.position] = found[1]

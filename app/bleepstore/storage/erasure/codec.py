@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 ALGORITHM: Final = "isa_l_rs_cauchy"  # part of the stored format
 RETAINED_BYTES: Final = 6 << 20
 HEADERS_CACHED: Final = 16  # combinations of code and block length
+FACTORS_CACHED: Final = 1_024  # combinations of sources and a rebuilt position
 
 
 def require(code: Code) -> None:
@@ -61,11 +62,29 @@ def decode(code: Code, blocks: Mapping[int, bytes], size_bytes: int) -> bytes:
     return b"".join(stripes)[:size_bytes]
 
 
-def rebuild(code: Code, blocks: Mapping[int, bytes], position: int) -> bytes:
+def rebuild(code: Code, blocks: Mapping[int, bytes | memoryview], position: int) -> bytes:
     """Return one position's blocks of consecutive stripes, which is faster than to decode and encode them.
 
     `blocks` maps at least `code.data` other positions to their blocks of these stripes. `code` must not be copies.
     """
+    from bleepstore.storage.erasure import isa_l  # ctypes costs half a megabyte
+
+    chosen = tuple(_choose(code, blocks))
+    rebuilt = isa_l.combine(_factors(code, chosen, position), [blocks[each] for each in chosen])
+    return _reconstruct(code, blocks, position) if rebuilt is None else rebuilt
+
+
+@functools.lru_cache(FACTORS_CACHED)
+def _factors(code: Code, sources: tuple[int, ...], position: int) -> bytes:
+    """Return the factor with which each source contributes to `position`.
+
+    The code is linear, and treats each offset of a stripe's blocks separately. At an offset where one source has a 1 and
+    the others have a 0, PyECLib therefore rebuilds that source's factor.
+    """
+    return _reconstruct(code, {each: bytes(each == other for other in sources) for each in sources}, position)
+
+
+def _reconstruct(code: Code, blocks: Mapping[int, bytes | memoryview], position: int) -> bytes:
     driver, chosen = _driver(code), _choose(code, blocks)
     pieces = []
     for start in _block_starts(chosen):
@@ -74,7 +93,7 @@ def rebuild(code: Code, blocks: Mapping[int, bytes], position: int) -> bytes:
     return b"".join(pieces)
 
 
-def _choose(code: Code, blocks: Mapping[int, bytes]) -> dict[int, memoryview]:
+def _choose(code: Code, blocks: Mapping[int, bytes | memoryview]) -> dict[int, memoryview]:
     """Return the blocks of `code.data` positions. Data positions are preferred, because they need no arithmetic."""
     chosen = {position: memoryview(blocks[position]) for position in sorted(blocks)[: code.data]}
     if len(chosen) < code.data or len(set(map(len, chosen.values()))) != 1:

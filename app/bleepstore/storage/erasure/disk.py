@@ -127,6 +127,13 @@ class Disk(ABC):
         """Read like `read`, but return None if the read would block or fail. The caller then uses `read`."""
         return None
 
+    def read_at_once_into(self, ref: BlobRef, expected: Fragment, first_block: int, buffer: memoryview) -> bool:
+        """Like `read_at_once`, but fill `buffer`, which must end with a block. Return whether that succeeded.
+
+        `expected` comes from `find` or `read`. The blocks of any other fragment fail their verification.
+        """
+        return False
+
     @abstractmethod
     def find(self, ref: BlobRef) -> Sequence[Fragment]:
         """Return the disk's fragments of a blob, in any code, without verifying their blocks.

@@ -92,11 +92,25 @@ def read(
     table = fetch(table_start + first_block * _CRC_BYTES, count * _CRC_BYTES)
     start = first_block * BLOCK_BYTES
     blocks = fetch(start, min(count * BLOCK_BYTES, table_start - start))
-    view, seed, crc32c = memoryview(blocks), _seed(ref, code, fragment.position), crc_function("CRC32C")
-    for index, expected in enumerate(struct.unpack(f">{count}I", table)):
-        if crc32c(view[index * BLOCK_BYTES : (index + 1) * BLOCK_BYTES], seed ^ (first_block + index)) != expected:
-            raise FragmentDamaged(f"block {first_block + index} does not match its checksum")
+    _verify(memoryview(blocks), table, _seed(ref, code, fragment.position), first_block)
     return fragment, blocks
+
+
+def read_into(fd: int, ref: BlobRef, fragment: Fragment, first_block: int, buffer: memoryview) -> bool:
+    """Fill `buffer` with verified blocks of a known fragment. Return False if the page cache lacks some of them.
+
+    The footer is not read again, because the checksums hold only for this reference, code and position.
+
+    Raises: FragmentDamaged, OSError.
+    """
+    table = bytearray(-(-len(buffer) // BLOCK_BYTES) * _CRC_BYTES)
+    table_start = fragment.code.fragment_bytes(fragment.blob_bytes) + first_block * _CRC_BYTES
+    if syscalls.read_cached(fd, [table], table_start) != len(table):
+        return False
+    if syscalls.read_cached(fd, [buffer], first_block * BLOCK_BYTES) != len(buffer):
+        return False
+    _verify(buffer, table, _seed(ref, fragment.code, fragment.position), first_block)
+    return True
 
 
 def read_legacy(fd: int, first_block: int, count: int) -> tuple[Fragment, bytes]:
@@ -131,6 +145,13 @@ def _parse_footer(footer: bytes, ref: BlobRef, code: Code) -> Fragment:
     if (number, raw_ref.hex(), (data, parity)) != (FORMAT, ref, code) or position >= code.width:
         raise FragmentDamaged(f"the file holds fragment {position} of blob {raw_ref.hex()} in {data}+{parity}")
     return Fragment(code, position, blob_bytes)
+
+
+def _verify(blocks: memoryview, table: bytes | bytearray, seed: int, first_block: int) -> None:
+    crc32c = crc_function("CRC32C")
+    for index, (expected,) in enumerate(struct.iter_unpack(">I", table)):
+        if crc32c(blocks[index * BLOCK_BYTES : (index + 1) * BLOCK_BYTES], seed ^ (first_block + index)) != expected:
+            raise FragmentDamaged(f"block {first_block + index} does not match its checksum")
 
 
 def _seed(ref: BlobRef, code: Code, position: int) -> int:

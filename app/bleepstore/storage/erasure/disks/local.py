@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypeVar
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
@@ -42,6 +42,8 @@ from bleepstore.storage.local import files
 from bleepstore.storage.local.temp_dir import remove_dead
 from bleepstore.storage.local.writer import LocalWriter
 from bleepstore.util.syscalls import open_cached
+
+R = TypeVar("R")
 
 HUNG_S: Final = 10.0  # a disk on which a call has taken this long counts as hung
 
@@ -132,15 +134,12 @@ class LocalDisk(Disk):
             return found
 
     def read_at_once(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
-        fd = open_cached(self._files.fragment_path(ref, code))
-        if fd is None:
-            return None
-        try:
-            return fragment.read(fd, ref, code, first_block, count, may_block=False)
-        except (OSError, FragmentDamaged, DiskUnavailable):
-            return None
-        finally:
-            os.close(fd)
+        return self._if_cached(ref, code, lambda fd: fragment.read(fd, ref, code, first_block, count, may_block=False))
+
+    def read_at_once_into(self, ref: BlobRef, expected: Fragment, first_block: int, buffer: memoryview) -> bool:
+        return bool(
+            self._if_cached(ref, expected.code, lambda fd: fragment.read_into(fd, ref, expected, first_block, buffer))
+        )
 
     def find(self, ref: BlobRef) -> Sequence[Fragment]:
         found, damage = [], None
@@ -250,6 +249,17 @@ class LocalDisk(Disk):
         return not own or offered.version > own.version
 
     # -- files ---------------------------------------------------------------------------------------------------
+
+    def _if_cached(self, ref: BlobRef, code: Code, read: Callable[[int], R]) -> R | None:
+        fd = open_cached(self._files.fragment_path(ref, code))
+        if fd is None:
+            return None
+        try:
+            return read(fd)
+        except (OSError, FragmentDamaged, DiskUnavailable):
+            return None
+        finally:
+            os.close(fd)
 
     def _read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
         path = self._files.fragment_path(ref, code)

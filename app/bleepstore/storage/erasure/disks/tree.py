@@ -90,8 +90,10 @@ class DiskFiles(LocalDirectories):
         token = object()
         self._calls[token] = self._monotonic()
         try:
-            with self.errors(is_write=is_write):
-                yield
+            yield
+        except (OSError, ServiceUnavailable):
+            with self.errors(is_write=is_write):  # entered only now, because that costs as much as a system call
+                raise
         finally:
             del self._calls[token]
 
