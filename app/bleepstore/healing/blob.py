@@ -136,7 +136,7 @@ class _Healing:
 
     def _store_copies(self) -> bool:
         """Protect the blob by whole copies while its fragments change places. Return whether all were written."""
-        keepers = [each for each in self._positions if each in self._answered][: self._target.parity + 1]
+        keepers = self._disks.layout.spread(self._at(self._answered))[: self._target.parity + 1]
         written = self._write(Code(1, self._target.parity), dict.fromkeys(keepers, 0))
         self._surplus |= {(each, COPY) for each in written}
         copy = Fragment(COPY, 0, self._sources[0].fragment.blob_bytes)

@@ -74,7 +74,7 @@ class FencedDisks:
         """Put a blob on the pending lists of some disks. Raises: ServiceUnavailable if no disk accepts it."""
         places = self.layout.disks_of(set_of(ref))
         added = 0
-        for member in sorted(self.ready, key=lambda each: each not in places):
+        for member in self.layout.spread(sorted(self.ready, key=lambda each: each not in places)):
             added += len(self.ask([member], lambda disk: disk.add_pending(ref)))
             if added == self.layout.pending_copies:
                 break

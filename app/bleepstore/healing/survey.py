@@ -110,8 +110,9 @@ def _looks_deleted(disks: FencedDisks, layouts: Sequence[Layout], ref: BlobRef, 
 
     A disk that has only just joined the set is no evidence of a deletion.
     """
-    holders = {member for member, _ in entries}
-    lacking = {*disks.ready}.intersection(*(each.disks_of(set_of(ref)) for each in layouts)) - holders
+    holders = {member.id for member, _ in entries}
+    places = ({member.id for member in each.disks_of(set_of(ref))} for each in layouts)
+    lacking = {member.id for member in disks.ready}.intersection(*places) - holders
     return bool(lacking) and len(holders) <= min(each.code for _, each in entries).data
 
 

@@ -252,7 +252,7 @@ class BlobReader(Iterator[bytes]):
         """Add the blob to the pending lists of some disks that have a fragment, without waiting for them."""
         if not self._is_reported:
             self._is_reported, ref, pool = True, self._ref, self._calls.pool
-            for member in list(filter(pool.is_up, holders))[: pool.layout.pending_copies]:
+            for member in pool.layout.spread(filter(pool.is_up, holders))[: pool.layout.pending_copies]:
                 self._calls.post(member, lambda disk: disk.add_pending(ref))
 
     def _failure(self) -> Exception:
