@@ -1563,11 +1563,13 @@ components:
     ClusterStatus:
       type: object
       additionalProperties: false
-      required: [health, can_lose_node, obstacles, warnings, leader, spare_voters, nodes, storage]
+      required: [health, can_lose_node, obstacles, can_lose_zone, zone_obstacles, warnings, leader, spare_voters, nodes, storage]
       properties:
         health: {enum: [healthy, degraded, unavailable]}
         can_lose_node: {type: boolean, description: "Whether any one node can be stopped now."}
         obstacles: {type: array, items: {type: string}, description: "The reasons why no node should be stopped."}
+        can_lose_zone: {type: boolean, description: "Whether reads and writes would continue without any one zone."}
+        zone_obstacles: {type: array, items: {type: string}, description: "The reasons why they might not."}
         warnings: {type: array, items: {type: string}}
         leader: {type: [string, 'null']}
         spare_voters: {type: [integer, 'null'], description: "How many more voters can fail. Negative without a quorum, and null without Raft."}
@@ -1585,10 +1587,12 @@ components:
       type: object
       description: A member of the cluster. What is unknown is null.
       additionalProperties: false
-      required: [id, address, state, reason, release, uptime_s, raft_role, is_voter, lag_entries, clock_offset_ms]
+      required: [id, address, zone, configured_zone, state, reason, release, uptime_s, raft_role, is_voter, lag_entries, clock_offset_ms]
       properties:
         id: {type: string}
         address: {type: string}
+        zone: {type: [string, 'null'], description: "The node's zone in the layout."}
+        configured_zone: {type: [string, 'null'], description: "The node's cluster.zone, which a rebalance puts into the layout."}
         state: {type: string, examples: [serving, down, waiting, refused, starting, paused, stopping]}
         reason: {type: [string, 'null'], description: "Why the node is not serving."}
         release: {type: [string, 'null']}
@@ -1602,7 +1606,7 @@ components:
       type: object
       description: The disks of all nodes. What is unknown without the metadata is null.
       additionalProperties: false
-      required: [pool, layout_version, code, healthy, spare_disks, spare_nodes, problems, tolerated_disks, tolerated_nodes, has_unreadable_blobs, blobs_waiting, lost_blobs, survey_sets_left, disks]
+      required: [pool, layout_version, code, healthy, spare_disks, spare_nodes, problems, rebalance_due, tolerated_disks, tolerated_nodes, has_unreadable_blobs, blobs_waiting, lost_blobs, survey_sets_left, disks]
       properties:
         pool: {type: string, description: "The id of the cluster."}
         layout_version: {type: integer}
@@ -1611,6 +1615,7 @@ components:
         spare_disks: {type: [integer, 'null'], description: "How many more disks can be lost while every object stays readable."}
         spare_nodes: {type: [integer, 'null'], description: "The same for nodes. Null on a single machine."}
         problems: {type: array, items: {type: string}, description: "What is wrong with the voters and the links between nodes."}
+        rebalance_due: {type: boolean, description: "Whether a rebalance is possible now, and would change zones or move data."}
         tolerated_disks: {type: [integer, 'null'], description: "Like spare_disks, but for the blobs alone."}
         tolerated_nodes: {type: [integer, 'null'], description: "Like spare_nodes, but for the blobs alone."}
         has_unreadable_blobs: {type: boolean}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import random
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any
 
@@ -51,6 +51,16 @@ def wait_for_storage(node: RunningNode, condition: Callable[[dict[str, Any]], ob
     """Wait until the status of the storage meets a condition. This polls slowly, because each poll starts a process."""
     polls = attempts(5 * PATIENCE_S, pause_s=3)
     assert any(condition(status(node)["storage"]) for _ in polls), f"gave up waiting for {what}"
+
+
+def set_zones(nodes: Iterable[RunningNode], zones: Iterable[str]) -> None:
+    """Give each node a zone, from its next start."""
+    for node, zone in zip(nodes, zones, strict=True):
+        node.environ = {**node.environ, "BLEEPSTORE_CLUSTER_ZONE": zone}
+
+
+def wait_for_spare_zone(node: RunningNode) -> None:
+    assert any(status(node)["can_lose_zone"] for _ in attempts(5 * PATIENCE_S, pause_s=3)), status(node)
 
 
 def healthy(node: RunningNode) -> dict[str, Any]:

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import re
-from contextlib import closing
+from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
 
-from tests.cluster.operating import fails, healthy, status
+from tests.cluster.operating import assert_serves, fails, fill, healthy, set_zones, status, wait_for_spare_zone
 from tests.cluster.storm import prepared
 from tests.cluster.test_one_machine import Machine
 from tests.cluster.test_operation import MAINTENANCE
-from tests.support.cluster import RunningNode
+from tests.support.cluster import Cluster, RunningNode
+from tests.support.databases import Postgres
 from tests.support.namespaces import NetworkedCluster
 from tests.support.waiting import PATIENCE_S, wait_until
 
@@ -47,11 +48,37 @@ def test_no_node_may_stop_while_two_followers_cannot_reach_each_other(tmp_path: 
         one.assert_intact()
 
 
+@pytest.mark.full
+@pytest.mark.parametrize(("engine", "zones"), [("raft", "aaabbc"), ("postgres", "aaabc")])
+def test_reads_and_writes_go_on_without_each_zone(tmp_path: Path, engine: str, zones: str) -> None:
+    """The zone a has half of the nodes or more, and three of the first five."""
+    with ExitStack() as stack:
+        environ = {"BLEEPSTORE_STORAGE_ERASURE_DATA": "2", "BLEEPSTORE_STORAGE_ERASURE_PARITY": "1"}
+        environ |= stack.enter_context(Postgres.running(tmp_path)).environ if engine == "postgres" else {}
+        cluster = Cluster(tmp_path, len(zones), environ=environ)
+        set_zones(cluster.nodes, zones)
+        stack.enter_context(cluster.running()).nodes[0].store_sample()
+        objects = fill(cluster.nodes[0], "before", 30)
+        for zone in "abc":
+            lost = [node for node, each in zip(cluster.nodes, zones, strict=True) if each == zone]
+            survivor = next(node for node in cluster.nodes if node not in lost)
+            wait_for_spare_zone(survivor)
+            for node in lost:
+                node.kill9()
+            survivor.assert_intact()
+            survivor.restart().assert_intact()
+            objects |= fill(survivor, f"without-{zone}")
+            assert_serves(survivor, objects)
+            assert not status(survivor)["can_lose_zone"]
+            cluster.start(*lost)
+
+
 def test_a_single_machine_counts_the_voters_that_answer(tmp_path: Path) -> None:
     machine = Machine(tmp_path / "data", count=3)
     try:
         machine.start().store_sample()
         wait_until(lambda: verdicts(machine) == {1}, "one verdict, although the blobs have three copies")
+        assert "nothing to change" in machine.run("cluster", "rebalance").stdout
         machine.disks[1].rename(tmp_path / "unmounted")
         machine.assert_intact()
         wait_until(lambda: verdicts(machine) == {0}, "the verdict to follow the voters")

@@ -15,10 +15,12 @@ from typing import Any, Final
 from bleepstore import registry
 from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.cli import tables
-from bleepstore.cli.disk import opened_pool, summary
+from bleepstore.cli.disk import FOLLOW as FOLLOW_DISKS, opened_pool, summary
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.progress import LINE_EVERY_S
+from bleepstore.cli.store import opened
+from bleepstore.cluster import rebalance
 from bleepstore.cluster.arrival import patiently, wait_until_serving
 from bleepstore.cluster.conversion import Conversion, embedded_config
 from bleepstore.cluster.lost_quorum import make_only_voter
@@ -33,6 +35,7 @@ from bleepstore.config.cluster_checks import UNUSED
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
+from bleepstore.healing.layout_changes import synchronise
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.recovery import run_recovery
@@ -40,6 +43,7 @@ from bleepstore.server.supervised import LOCK_NAME as SUPERVISOR_LOCK
 from bleepstore.storage.base import MAIN
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.errors import RemoteError
+from bleepstore.util.sizes import binary_size
 
 POLL_S: Final = 1.0
 FOLLOW: Final = "Its blobs are copied in the background. `bleepstore cluster status` shows the progress."
@@ -50,7 +54,8 @@ def run(invocation: Invocation) -> int:
     config, action = invocation.config, invocation.options.action
     if config.has_unused_cluster:
         raise ConfigError(f"cluster: {UNUSED}")
-    if not config.is_cluster and not (action == "recover" and config.manages_rqlite):
+    suits_one_machine = action == "rebalance" or (action == "recover" and config.manages_rqlite)
+    if not config.is_cluster and not suits_one_machine:
         raise ConfigError("cluster.peers: is not set. Run this command with the configuration of a cluster's node")
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     try:
@@ -118,6 +123,27 @@ def _leave(config: Config, options: Namespace) -> int:
     with _membership(config) as membership:
         membership.leave(options.node, reduces_redundancy=options.reduces_redundancy)
     print(f"{options.node} has left the cluster. Stop it, and remove it from cluster.peers and the load balancer.")
+    return OK
+
+
+def _rebalance(config: Config, options: Namespace) -> int:
+    with opened_pool(config) as pool, opened(config) as store:
+        synchronise(store.metadata, pool)  # an interrupted command may have left its layout only in the metadata
+        status = cluster_status(config, pool, store.metadata)
+        plan = rebalance.plan(status.nodes, status.pool)
+        if plan.after == plan.before:
+            print("The layout matches the zones and the sizes of the disks. There is nothing to change.")
+            return OK
+        for sentence in plan.changes(has_raft=status.nodes.has_raft):
+            print(sentence)
+        size = binary_size(rebalance.estimate_bytes(plan, pool, status.pool))
+        share = plan.moved / sum(map(len, plan.after.sets))
+        print(f"To move: {share:.1%} of the fragments, about {size}." if share else "No data has to move.")
+        if options.dry_run:
+            print("This was a dry run. Nothing has been changed.")
+        else:
+            rebalance.carry_out(plan, pool, store.metadata)
+            print(FOLLOW_DISKS if share else "The layout has been changed.")
     return OK
 
 
@@ -191,6 +217,7 @@ _COMMANDS: Final[dict[str, Callable[[Config, Namespace], int]]] = {
     "join": _join,
     "replace": _replace,
     "leave": _leave,
+    "rebalance": _rebalance,
     "move": _move,
     "snapshot": _snapshot,
     "recover": _recover,
@@ -203,6 +230,11 @@ def rendered(status: ClusterStatus) -> str:
     verdict = "No node should be stopped now:" if status.obstacles else "Any one node can be stopped now."
     lines = [f"The cluster is {document['health']}. {verdict}", *(f"  {each}" for each in status.obstacles), ""]
     columns = ["node", "address", "state", "release", *(["raft", "lag"] if nodes.has_raft else []), "clock"]
+    if status.pool.layout.has_zones or nodes.rezoned:
+        columns.insert(1, "zone")
+        reasons = document["zone_obstacles"]
+        verdict = "The loss of a whole zone is not safe now:" if reasons else "Any one zone can be lost now."
+        lines[-1:] = [verdict, *(f"  {each}" for each in reasons), ""]
     lines.append(tables.table((_row(each, status) for each in document["nodes"]), [*columns, "disks", "free_bytes"]))
     if nodes.has_raft and nodes.has_quorum:
         following, voters = len(nodes.following), len(nodes.voters)
@@ -215,8 +247,10 @@ def _row(node: dict[str, Any], status: ClusterStatus) -> dict[str, Any]:
     conditions = [each.condition for each in disks]
     free = [each.state.free_bytes for each in disks if each.state is not None]
     role, offset_ms = node["raft_role"], node["clock_offset_ms"]
+    zones = [node["zone"], *([node["configured_zone"]] if node["id"] in status.nodes.rezoned else [])]
     return node | {
         "node": node["id"],
+        "zone": " -> ".join(each or "(none)" for each in zones),
         "raft": role if node["is_voter"] or role is None else "non-voter",
         "lag": node["lag_entries"],
         "clock": None if offset_ms is None else f"{offset_ms / 1_000:+.1f} s",

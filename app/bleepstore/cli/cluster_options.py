@@ -31,6 +31,10 @@ def add_commands(group: Commands, run: Command) -> None:
     parser.add_argument(
         "--address", default="", dest="node_address", metavar="HOST:PORT", help="the node's address, if it has changed"
     )
+    parser = group.add(
+        "rebalance", run, "Spread the blobs and voters anew, after zones or sizes of disks have changed."
+    )
+    parser.add_argument("--dry-run", action="store_true", help="only show what would change, and how much would move")
     group.add("move", run, "Continue at new addresses, after half of the nodes or more were started with new ones.")
     parser = group.add("snapshot", run, "Make every node compact its Raft log. This is not a backup.")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")

@@ -97,8 +97,9 @@ def rendered(verdict: ClusterStatus) -> str:
     """Return a table of the disks, followed by what the operator needs to know about the blobs and the metadata."""
     found = verdict.pool
     columns = ["node", "disk", "id", "state", "size_bytes", "free_bytes", "last_scrub"][not found.layout.nodes :]
-    problems = [f"{_name(each.member)} ({each.member.id[:8]}): {each.reason}" for each in found.disks if each.reason]
-    return "\n".join([tables.table(map(_row, found.disks), columns), *problems, *verdict.problems, *summary(verdict)])
+    problems = [f"{each.member.name} ({each.member.id[:8]}): {each.reason}" for each in found.disks if each.reason]
+    table = tables.table(map(_row, found.disks), columns)
+    return "\n".join([table, *problems, *verdict.problems, *summary(verdict), *verdict.rebalance_advice])
 
 
 def summary(verdict: ClusterStatus) -> Iterator[str]:
@@ -161,10 +162,6 @@ def _row(disk: DiskStatus) -> dict[str, Any]:
         "state": "draining, missing" if disk.is_draining_and_missing else disk.condition,
         "last_scrub": last if scrub is None or scrub.share is None else f"running, {scrub.share:.0%}",
     }
-
-
-def _name(member: Member) -> str:
-    return f"{member.node}:{member.path}" if member.node else member.path
 
 
 def _count(count: int, one: str, many: str = "") -> str:

@@ -13,6 +13,7 @@ from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Answers, Rejection, differences, greetings
 from bleepstore.cluster.state import NodeState, Refusal, Waiting, raft_id, replace_advice
 from bleepstore.cluster.takeover import are_related
+from bleepstore.cluster.zones import require_all_or_none
 from bleepstore.storage.erasure.layout import Node
 
 if TYPE_CHECKING:
@@ -35,6 +36,7 @@ def founders(own: Hello, answers: Answers, nodes_min: int) -> list[Hello]:
     for each in nodes:
         if names := differences(own, each):
             raise Refusal(f"node {each.node} differs from this node in {', '.join(names)}. All nodes must agree")
+    require_all_or_none(nodes)
     if not all(isinstance(each, Hello) for each in answers.values()):
         raise Waiting(f"waiting for all nodes, to form a new cluster. {silences(answers)}".strip())
     if len(nodes) < nodes_min:

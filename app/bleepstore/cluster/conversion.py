@@ -135,7 +135,7 @@ class Conversion:
         before = state.load(directory)
         own = state.NodeState(config.cluster.node_id, (before or state.new("")).incarnation)
         state.save(directory, own)
-        node = Node(own.node, config.cluster.advertise_addr, own.incarnation)
+        node = Node(own.node, config.cluster.advertise_addr, own.incarnation, config.cluster.zone)
         scratch = os.path.join(directory, f"{state.CONVERTING}.tmp")
         shutil.rmtree(scratch, ignore_errors=True)
         file_modes.make_directories(scratch)

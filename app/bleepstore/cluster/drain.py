@@ -38,6 +38,11 @@ def draining(layout: Layout, node_id: str, *, reduces_redundancy: bool) -> Layou
             "would survive fewer failures. Add a node first, replace this one, or accept that with "
             f"`bleepstore cluster leave {node_id} --reduce-redundancy`"
         )
+    if (reason := placement.lost_zone_tolerance(layout, result)) and not reduces_redundancy:
+        raise Refusal(
+            f"without {node_id}, the cluster would no longer survive the loss of a zone: {reason}. Add a node to its "
+            f"zone first, or accept that with `bleepstore cluster leave {node_id} --reduce-redundancy`"
+        )
     return result
 
 

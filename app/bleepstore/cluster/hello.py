@@ -64,6 +64,7 @@ class Hello:
     operation_number: int = 0
     voter: str = ""  # the state of the node's rqlited, as JSON; see voter_reports.py
     record_format: int = 0  # see record_format.py
+    zone: str = ""  # the setting `cluster.zone`; the layout may still have another
 
     @classmethod
     def parse(cls, found: Any) -> Hello:

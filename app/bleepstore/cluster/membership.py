@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import hello
+from bleepstore.cluster import hello, zones
 from bleepstore.cluster.arrival import ANSWER_WAIT_S, patiently, wait_until_serving
 from bleepstore.cluster.drain import draining, wait_until_drained
 from bleepstore.cluster.nodes import NodeReport, Nodes
@@ -85,7 +85,7 @@ class Membership:
         greeting = self._greet(address, layout)
         if (known := _find(layout, greeting.node)) is None:
             node, disks = self._prepare(address, greeting, layout)
-            layout_changes.change(self._metadata, self._pool, lambda layout: joined(layout, node, disks))
+            self._enter(greeting, lambda layout: joined(layout, replace(node, zone=greeting.zone), disks))
             return node
         if known.incarnation != greeting.incarnation or greeting.status == hello.REFUSED:
             raise _id_in_use(known, greeting.address)
@@ -113,18 +113,26 @@ class Membership:
         node, disks = self._prepare(address, greeting, layout)
         kept = _ids(disks) & _ids(layout.disks)  # they may have been restored with the node
         survey_state.update(self._metadata, self._layout(), lambda survey: survey.doubting(kept))
-        layout_changes.change(self._metadata, self._pool, lambda layout: replaced(layout, old, node, disks))
+        self._enter(greeting, lambda layout: replaced(layout, old, node, disks))
         self._remove_former_members()
         return node
 
     def _prepare(self, address: str, greeting: hello.Hello, layout: Layout) -> tuple[Node, list[Member]]:
         _require_free_address(layout, greeting.address, greeting.node)
+        zones.require_fit(layout, greeting)
         if greeting.pool and greeting.status != hello.REFUSED:  # it may yet find that its data directory is unusable
             raise Waiting(f"{greeting.node} has its data, and is {greeting.status}: {greeting.reason}".rstrip(": "))
         node, disks = hello.prepare(self._config, address)
         if node.id != greeting.node:
             raise Waiting(f"both {node.id} and {greeting.node} answer at {address}")
         return node, disks
+
+    def _enter(self, newcomer: hello.Hello, edit: Callable[[Layout], Layout]) -> None:
+        def checked(layout: Layout) -> Layout:
+            zones.require_fit(layout, newcomer)  # a rebalance may have added zones meanwhile
+            return edit(layout)
+
+        layout_changes.change(self._metadata, self._pool, checked)
 
     def _layout(self) -> Layout:
         return layout_changes.synchronise(self._metadata, self._pool)
@@ -184,6 +192,7 @@ class Membership:
 
 def joined(layout: Layout, node: Node, disks: Sequence[Member]) -> Layout:
     """Return the layout with a new member. Raises: Refusal, PoolRefused."""
+    node = node if layout.has_zones else replace(node, zone="")  # only a rebalance introduces zones
     if (known := _find(layout, node.id)) is not None:
         if known != node:
             raise _id_in_use(known, node.address)
@@ -197,6 +206,7 @@ def replaced(layout: Layout, old: Node, new: Node, disks: Sequence[Member]) -> L
 
     The disks of `old` that are not among `disks` are drained rather than dropped, in case they hold a last copy.
     """
+    new = replace(new, zone=old.zone)  # it takes the old positions; only a rebalance changes a zone
     if new in layout.nodes:
         return layout
     if old not in layout.nodes:

@@ -30,6 +30,9 @@ def cluster_collector(config: Config, metadata: MetadataStore) -> ScrapeCollecto
         if status.spare is not None:
             text = "Further disks, or nodes in a cluster, whose loss leaves every object readable"
             yield gauge("tolerated_failures", text, {(): status.spare})
+        if status.pool.layout.has_zones:
+            text = "1 if reads and writes would continue without any one zone"
+            yield gauge("cluster_can_lose_zone", text, {(): int(not status.zone_obstacles)})
         if status.nodes.reports:
             yield from _of_nodes(status.nodes)
         if status.nodes.has_raft:

@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Sequence
 from contextlib import nullcontext
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from logging import getLogger
 from typing import TYPE_CHECKING, Any, Final
 
@@ -204,8 +204,9 @@ class ClusterNode:
         if tuple(node.incarnation for node, _ in prepared) != self._founders:
             raise Waiting("another node answers at a node's cluster.advertise_addr. Check that setting on all nodes")
         disks = [disk for _, own_disks in prepared for disk in own_disks]
+        members = [replace(node, zone=each.zone) for (node, _), each in zip(prepared, nodes, strict=True)]
         # Storing this layout is the step that creates the cluster. The other nodes fetch it when they next greet.
-        self._consider(_first_layout(self._config, [node for node, _ in prepared], disks))
+        self._consider(_first_layout(self._config, members, disks))
 
     def _admit(self, layout: Layout, peers: Sequence[Hello], answers: Answers) -> None:
         """Check that this node is the one that the cluster knows, and advance its counter. Raises: Waiting, Refusal."""
@@ -332,6 +333,7 @@ class ClusterNode:
             operation_number=operation.number,
             voter="" if self._voter is None else self._voter.report.dump(),
             record_format=record_format.NEWEST,
+            zone=self._config.cluster.zone,
         )
 
     def _layout_route(self, _: dict[str, Any]) -> dict[str, Any]:
@@ -387,7 +389,7 @@ class ClusterNode:
                 self._file.store(state.new(own.node))
                 self._is_admitted = self._is_replaceable = self._is_checked = False
             node, disks = self._prepared()
-        return {"node": asdict(node), "disks": [asdict(each) for each in disks]}
+        return {"node": node.to_json(), "disks": [asdict(each) for each in disks]}
 
     def _prepared(self) -> tuple[Node, list[Member]]:
         """Give each of this node's disks an id if it has none, and return the node's entries for a layout."""

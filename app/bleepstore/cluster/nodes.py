@@ -95,6 +95,11 @@ class Nodes:
     def has_quorum(self) -> bool:
         return not self.has_raft or self.spare_voters >= 0
 
+    @property
+    def rezoned(self) -> list[str]:
+        """The ids of the nodes whose `cluster.zone` differs from the layout."""
+        return [each.node.id for each in self.reports if each.greeting and each.greeting.zone != each.node.zone]
+
     def lag(self, report: NodeReport) -> int | None:
         """Return how many committed entries of the Raft log a node has yet to apply, or None if that is unknown."""
         if self.leader is None or self.leader.raft is None or report.raft is None:
@@ -106,6 +111,8 @@ class Nodes:
             {
                 "id": each.node.id,
                 "address": each.node.address,
+                "zone": each.node.zone or None,
+                "configured_zone": (each.greeting and each.greeting.zone) or None,
                 "state": each.state,
                 "reason": each.reason or None,
                 "release": each.greeting and each.greeting.release,

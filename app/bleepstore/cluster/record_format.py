@@ -14,7 +14,8 @@ from bleepstore import runtime
 
 ARRIVALS: Final = 1  # replicas have a time of arrival
 GUARDS: Final = 2  # buckets can be read-only, and can have origins
-NEWEST: Final = GUARDS
+ZONES: Final = 3  # the layout can have zones
+NEWEST: Final = ZONES
 
 
 class RecordFormat:

@@ -1,4 +1,4 @@
-"""The one verdict on how many nodes or disks can be lost, for a cluster and for the disks of a single machine.
+"""The one verdict on how many zones, nodes or disks can be lost, for a cluster and for the disks of a single machine.
 
 Commands, probes, metrics, the admin API and the console all take it from `cluster_status`.
 """
@@ -13,19 +13,21 @@ from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING, Any, Final
 
-from bleepstore.cluster import hello
+from bleepstore.cluster import hello, rebalance, zones
 from bleepstore.cluster.links import broken_links
 from bleepstore.cluster.neighbours import differences
 from bleepstore.cluster.nodes import DOWN, LAG_MAX_ENTRIES, Nodes, ask_nodes, rqlite_of
 from bleepstore.cluster.state import Refusal, raft_id
 from bleepstore.cluster.voters import voter_reports
-from bleepstore.config.cluster_checks import VOTERS, VOTERS_MAX
+from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.healing.status import PoolStatus, pool_status
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
+from bleepstore.storage.erasure.disk import PoolRefused
 from bleepstore.storage.erasure.layout import Layout
+from bleepstore.storage.erasure.placement import zone_shortfall
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.version import __version__
 
@@ -58,7 +60,8 @@ class ClusterStatus:
     def problems(self) -> list[str]:
         """What is wrong with the voters and with the links between the nodes."""
         nodes = self.nodes
-        wanted = max(len(nodes.voters), min(len(nodes.reports), VOTERS_MAX)) if nodes.reports else VOTERS
+        members = [each.node for each in nodes.reports]
+        wanted = max(len(nodes.voters), len(zones.voters_of(members))) if nodes.reports else VOTERS
         if not nodes.has_quorum:
             return [_NO_QUORUM, *nodes.faults]
         if nodes.has_raft and len(nodes.following) < wanted:
@@ -83,6 +86,26 @@ class ClusterStatus:
         return [*self._node_obstacles(), *self._pool_obstacles()]
 
     @property
+    def zone_obstacles(self) -> list[str]:
+        """The reasons why no whole zone can be lost now. If there are none, reads and writes go on without any one."""
+        reasons = self._zone_reasons() if self.pool.layout.has_zones else ["the layout has no zones"]
+        return [f"{each[0].upper()}{each[1:]}." for each in reasons if each]
+
+    @property
+    def rebalance_advice(self) -> list[str]:
+        """A sentence if a rebalance is due, or if new zones cannot take effect yet."""
+        if reason := rebalance.reason_for(self.nodes, self.pool):
+            return [
+                f"A rebalance is due, because {reason}. Run `bleepstore cluster rebalance`, or try --dry-run first."
+            ]
+        if names := ", ".join(self.nodes.rezoned):
+            try:
+                rebalance.plan(self.nodes, self.pool)
+            except (Refusal, PoolRefused) as refusal:
+                return [f"The new cluster.zone of {names} cannot take effect yet: {refusal}."]
+        return []
+
+    @property
     def warnings(self) -> list[str]:
         """Problems that stopping a node would not make worse."""
         reports, found = self.nodes.reports, []
@@ -98,15 +121,17 @@ class ClusterStatus:
         ]
         if self.pool.lost:
             found.append(f"Blobs that cannot be rebuilt: {len(self.pool.lost)}. `bleepstore fsck` names their objects.")
-        return found
+        return found + self.rebalance_advice
 
     def to_json(self) -> dict[str, Any]:
-        nodes, obstacles = self.nodes, self.obstacles
+        nodes, obstacles, zone_obstacles = self.nodes, self.obstacles, self.zone_obstacles
         is_degraded = bool(obstacles or self.pool.lost)
         return {
             "health": "unavailable" if not self.is_available else "degraded" if is_degraded else "healthy",
             "can_lose_node": not obstacles,
             "obstacles": obstacles,
+            "can_lose_zone": not zone_obstacles,
+            "zone_obstacles": zone_obstacles,
             "warnings": self.warnings,
             "leader": nodes.leader and nodes.leader.node.id,
             "spare_voters": nodes.spare_voters if nodes.has_raft else None,
@@ -120,6 +145,7 @@ class ClusterStatus:
             "spare_nodes": self.spare if self.pool.tolerated_unit == "node" else None,
             "spare_disks": self.spare_disks,
             "problems": self.problems,
+            "rebalance_due": bool(rebalance.reason_for(self.nodes, self.pool)),
         }
 
     @property
@@ -132,6 +158,21 @@ class ClusterStatus:
         if nodes.faults or self.metadata_disk or not nodes.has_quorum:
             return 0
         return min(tolerated, nodes.spare_voters) if tolerated and nodes.has_raft else tolerated
+
+    def _zone_reasons(self) -> Iterator[str | None]:
+        nodes, layout = self.nodes, self.pool.layout
+        if nodes.rezoned:
+            yield f"the layout does not have the current cluster.zone of {', '.join(nodes.rezoned)}"
+        yield (shortfall := zone_shortfall(layout))
+        if nodes.has_raft:
+            voters = zones.voters_of(layout.nodes)
+            yield zones.quorum_shortfall(voters)
+            if nodes.has_quorum and {*nodes.voters} != set(map(raft_id, voters)):
+                yield "the voters are still changing"
+        if not shortfall and not self.pool.tolerated_zones:
+            yield "some blobs have yet to be moved or healed, or their disks are missing"
+        if self.obstacles:
+            yield "not even one node should be stopped now"
 
     def _node_obstacles(self) -> Iterator[str]:
         nodes = self.nodes
@@ -223,6 +264,7 @@ def without_down_nodes(status: PoolStatus, nodes: Nodes) -> PoolStatus:
         disks=tuple(gone.get(each.member, each) for each in status.disks),
         tolerated=status.tolerated and max(status.tolerated - len({each.node for each in gone}), 0),
         tolerated_disks=status.tolerated_disks and max(status.tolerated_disks - len(gone), 0),
+        tolerated_zones=0 if gone else status.tolerated_zones,
     )
 
 

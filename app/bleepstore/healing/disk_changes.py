@@ -88,6 +88,10 @@ def remove(metadata: MetadataStore, pool: Pool, name: str, *, voters: int = 0) -
                 f"without {member.path}, the pool could not keep the redundancy of the code {layout.target}: "
                 "add another disk first, or replace this one"
             )
+        if reason := placement.lost_zone_tolerance(layout, edited):
+            raise PoolRefused(
+                f"without {member.path}, {reason}: add another disk to its zone first, or replace this one"
+            )
         if len(edited.disks) - len(edited.draining) < voters:
             raise PoolRefused(f"the metadata needs {voters} disks: add another disk before you remove {member.path}")
         return edited

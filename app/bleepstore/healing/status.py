@@ -69,6 +69,7 @@ class PoolStatus:
     survey: SurveyState | None = None
     tolerated: int | None = None  # how many more failures of `tolerated_unit` every blob survives
     tolerated_disks: int | None = None
+    tolerated_zones: int = 0
 
     @property
     def tolerated_unit(self) -> str:
@@ -147,15 +148,15 @@ def pool_status(pool: Pool, metadata: MetadataStore | None) -> PoolStatus:
     if status.doubt:
         return status
     tolerated = partial(_tolerated, survey, up)
+    if layout.has_zones:
+        zones = layout.zones  # they also apply to the blobs that an earlier layout has placed
+        status = replace(status, tolerated_zones=tolerated(lambda disk: zones.get(disk.node, "")))
     return replace(status, tolerated=tolerated(layout.domain), tolerated_disks=tolerated(BY_DISK))
 
 
 def awaited_advice(missing: Sequence[Member]) -> str:
     """Return what an operator can do about missing disks that cannot leave the layout by themselves."""
-    commands = (
-        f"To give up {each.node}{each.node and ':'}{each.path}, run `bleepstore disk remove --force {each.id[:8]}`."
-        for each in missing
-    )
+    commands = (f"To give up {each.name}, run `bleepstore disk remove --force {each.id[:8]}`." for each in missing)
     return (
         "Missing disks may hold the only copies of blobs that were written while other disks were away. Bring them "
         f"back, unless they are gone for good. {' '.join(commands)}"

@@ -50,6 +50,7 @@ class Shape(NamedTuple):
     code: Code
     nodes: int  # 0 for a single machine
     disks_each: int
+    zones: str = ""  # one letter for each; new nodes take them in turn
 
 
 class Directories:
@@ -103,6 +104,8 @@ class History:
         }  # fmt: skip
         if self._shape.nodes:
             weights |= {self.stop_node: 2, self.lose_node: 1, self.join: 2, self.leave: 2, self.replace_node: 1}
+        if self._shape.zones:
+            weights |= {self.stop_zone: 1, self.rebalance: 3}
         self.begin()
         for action in self._dice.choices(list(weights), list(weights.values()), k=STEPS):
             self.step(action)
@@ -147,6 +150,7 @@ class History:
                     disk_changes.abandon(self.metadata, self.another_pool(), disk.member.id)
         assert self.status.is_healthy, self.status.to_json()
         assert self.status.tolerated_disks == self.layout.target.parity
+        assert self.status.tolerated_zones or placement.zone_shortfall(self.layout)
         self._check(None)
 
     def close(self) -> None:
@@ -232,6 +236,12 @@ class History:
             self._down.add(self._node)
             self._take_away(self._paths[self._node])
 
+    def stop_zone(self) -> None:
+        for name in self._by_zone()[self.layout.zones[self._node]]:
+            if any(each.node not in (name, *self._down) for each in self._mounted()):
+                self._node = name
+                self.stop_node()
+
     def lose_node(self) -> None:
         if self.status.tolerated:
             self.stop_node()
@@ -268,6 +278,14 @@ class History:
         node, disks = self._new_node(f"node{len(self._paths)}")
         layout_changes.change(self.metadata, pool, lambda layout: membership.joined(layout, node, disks))
 
+    def rebalance(self) -> None:
+        """Deal the zones out anew. Unlike the command, this does not wait until all disks are there."""
+        zones = self._dice.sample([*self.layout.zones.values()], len(self.layout.nodes))
+        nodes = [replace(node, zone=zone) for node, zone in zip(self.layout.nodes, zones, strict=True)]
+        disks = [replace(each, size_bytes=each.size_bytes * self._dice.choice((1, 1, 2))) for each in self.layout.disks]
+        edited = placement.rebalanced(self.layout, disks, nodes, [each.id for each in self.layout.draining])
+        layout_changes.change(self.metadata, self.another_pool(), lambda _: edited)
+
     def leave(self) -> None:
         (name,) = self._some(sorted(self._down) or self._running())
         membership.require_other_copies(self.status, name)
@@ -296,12 +314,19 @@ class History:
         promises = [(status.tolerated_disks, [[each.path] for each in self._mounted()])]
         if self._shape.nodes:
             promises.append((status.tolerated, [self._paths[name] for name in self._running()]))
+            zones = [[path for name in names for path in self._paths[name]] for names in self._by_zone().values()]
+            promises.append((status.tolerated_zones, zones))
         for number, units in promises:
             losses = list(combinations(units, number)) if number else []
             self._dice.shuffle(losses)
             for loss in losses[:losses_max]:
                 with self._without([path for unit in loss for path in unit]):
                     assert self._unreadable() == [], f"the status promised that {loss} may be lost"
+
+    def unreadable_without(self, zone: str) -> list[str]:
+        """Return the blobs that need a zone, whatever the status says."""
+        with self._without([path for name in self._by_zone()[zone] for path in self._paths[name]]):
+            return self._unreadable()
 
     def _unreadable(self) -> list[str]:
         calls, intact = SilentCalls(self.another_pool()), set()
@@ -333,7 +358,8 @@ class History:
         self._node = name
         self._paths[name] = [self._new_path() for _ in range(disks or self._shape.disks_each)]
         members = list(map(self._pool(name, None).prepare, self._paths[name]))
-        return Node(name, f"{name}:9300", self._dice.randbytes(16).hex()), members
+        zone = self._shape.zones and self._shape.zones[len(self._paths) % len(self._shape.zones)]
+        return Node(name, f"{name}:9300", self._dice.randbytes(16).hex(), zone), members
 
     def _new_path(self) -> str:
         (path := self._root / f"disk{next(self._numbers)}").mkdir()
@@ -346,6 +372,11 @@ class History:
 
     def _running(self) -> list[str]:
         return [name for name in self._paths if name not in self._down]
+
+    def _by_zone(self) -> dict[str, list[str]]:
+        """Return the running nodes of each zone."""
+        zones = self.layout.zones
+        return {zone: [name for name in self._running() if zones.get(name) == zone] for zone in zones.values()}
 
     def _mounted(self) -> list[Member]:
         return [each.member for each in self.status.disks if each.state is not None]

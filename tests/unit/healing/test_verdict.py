@@ -1,4 +1,4 @@
-"""C-17: whenever the status says that nodes or disks can be lost, every object is read without them."""
+"""C-17: whenever the status says that zones, nodes or disks can be lost, every object is read without them."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from bleepstore.healing import repairs, survey
 from bleepstore.storage.erasure import calls
 from bleepstore.storage.erasure.code import Code
-from tests.unit.healing.history import FULL, History, Shape
+from tests.unit.healing.history import FULL, KEYS, History, Shape
 
 SHAPES = (
     Shape(Code(2, 1), 3, 1),
@@ -21,6 +21,12 @@ SHAPES = (
     Shape(Code(1, 2), 0, 4),
     Shape(Code(4, 2), 6, 1),
 )
+ZONED = (
+    Shape(Code(2, 1), 6, 1, "abc"),
+    Shape(Code(4, 2), 6, 1, "abc"),
+    Shape(Code(1, 2), 5, 1, "abc"),
+    Shape(Code(2, 2), 4, 2, "ab"),
+)
 SEEDS = [
     pytest.param(seed, marks=pytest.mark.ci if seed < 4 else pytest.mark.full if seed < 21 else pytest.mark.nightly)
     for seed in range(500)
@@ -28,7 +34,7 @@ SEEDS = [
 
 
 @pytest.fixture
-def new_history(tmp_path, monkeypatch, new_rig) -> Iterator[Callable[[int], History]]:
+def new_history(tmp_path, monkeypatch, new_rig) -> Iterator[Callable[..., History]]:
     """`new_rig` lengthens the timeouts. A failed test prints its history."""
     statvfs, histories = os.statvfs, []
 
@@ -36,8 +42,8 @@ def new_history(tmp_path, monkeypatch, new_rig) -> Iterator[Callable[[int], Hist
         found = statvfs(path)
         return os.statvfs_result((*found[:3], 0, 0, *found[5:])) if os.path.exists(f"{path}/{FULL}") else found
 
-    def new(seed: int) -> History:
-        histories.append(History(tmp_path, SHAPES[seed % len(SHAPES)], seed))
+    def new(seed: int, shapes: tuple[Shape, ...] = SHAPES) -> History:
+        histories.append(History(tmp_path, shapes[seed % len(shapes)], seed))
         return histories[-1]
 
     monkeypatch.setattr(os, "statvfs", statvfs_or_full)
@@ -70,3 +76,28 @@ def test_a_dead_node_leaves_after_another_has_joined(new_history) -> None:
     for action in (history.lose_node, history.join, history.heal, history.leave, history.heal):
         history.step(action)
     assert (history.status.is_healthy, history.status.tolerated) == (True, 1)
+
+
+@pytest.mark.parametrize("seed", SEEDS[3:100])
+def test_every_promise_holds_with_zones(new_history, seed: int) -> None:
+    new_history(seed, ZONED).run()
+
+
+@pytest.mark.ci
+def test_no_zone_is_promised_until_the_blobs_have_moved(new_history) -> None:
+    history = new_history(0, ZONED)
+    history.begin()
+    history.step(history.rebalance)
+    assert any(map(history.unreadable_without, "abc"))
+    history.step(history.heal)
+    assert history.status.tolerated_zones == 1
+
+
+@pytest.mark.ci
+def test_a_write_beside_a_stopped_node_survives_the_loss_of_any_zone(new_history) -> None:
+    """Five fragments of 4+2 would survive the loss of a node, but not that of a zone."""
+    history = new_history(1, ZONED)
+    history.begin()
+    history.step(history.stop_node)
+    history.step(history.overwrite, KEYS)
+    assert not any(map(history.unreadable_without, "abc"))

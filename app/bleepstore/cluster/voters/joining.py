@@ -6,6 +6,7 @@ waits for the transfer.
 rqlite ignores a member's request to join, so a promotion removes the member and adds it again, while its rqlited keeps
 running. The file `promoting` in its directory permits a return to Raft after an interruption between the two. So does a
 restore (loading.py). Any other removed member stays out: after `cluster recover`, its log may contradict the leader's.
+A voter gives up its vote in the same way.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from __future__ import annotations
 import os
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -91,17 +92,31 @@ class Joiner:
                 return progress
             if own.is_voter or not may_vote:
                 return "waiting for rqlite to reach its leader"
-            self._is_finished = False
-            state.write(self._marker, b"")
-            leader.remove(raft_id)
-            join_request.add_member(self._config, leader.address, raft_id, self._address, is_voter=True)
+            self._rejoin(leader, raft_id, is_voter=True)
             return "becoming a voter"
+
+    def give_up_vote(self, raft_id: str, successors: Sequence[str], working: set[str]) -> None:
+        """Take the next step to stop voting, if all `successors` vote and all other voters work. Raises: Waiting."""
+        with self._leader(self._address) as leader:
+            voters = {each.id for each in leader.members() if each.is_voter}
+            if _restore_step(leader) or not {raft_id, *successors} <= voters <= {raft_id, *working}:
+                return
+            if leader.address == self._address:
+                leader.hand_over(successors[0])
+            else:
+                self._rejoin(leader, raft_id, is_voter=False)
 
     def finish(self) -> None:
         """Note that the member has its role. Raises: OSError."""
         if not self._is_finished:
             files.unlink(self._marker)
             self._is_finished = True
+
+    def _rejoin(self, leader: _Api, raft_id: str, *, is_voter: bool) -> None:
+        self._is_finished = False
+        state.write(self._marker, b"")
+        leader.remove(raft_id)
+        join_request.add_member(self._config, leader.address, raft_id, self._address, is_voter=is_voter)
 
     def _progress(self, target: _Position) -> str:
         """Return how far the member is from `target`, or "" if it has caught up."""

@@ -25,6 +25,7 @@ from bleepstore import managed_rqlite
 from bleepstore.cluster import hello
 from bleepstore.cluster.voters import voter_space
 from bleepstore.cluster.voters.joining import ALONE, JOINING
+from bleepstore.cluster.zones import voters_of
 from bleepstore.config.cluster_checks import VOTERS_MAX
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
@@ -164,7 +165,9 @@ class Loading:
 
     def _have_all_joined(self) -> bool:
         leader = RqliteAdmin.of_leader(self._settings).stats()
-        return len(leader.voters) >= min(len(self._nodes), VOTERS_MAX) and all(
+        layout = managed_rqlite.load_layout(self._config.cluster.data_dir)
+        voters_max = len(voters_of(layout.nodes)) if layout and layout.has_zones else VOTERS_MAX
+        return len(leader.voters) >= min(len(self._nodes), voters_max) and all(
             each.id in (*leader.voters, *leader.non_voters) and each.applied_index >= leader.commit_index
             for each in map(RqliteAdmin.stats, self._nodes)
         )

@@ -22,7 +22,7 @@ from bleepstore.cluster.voters.gaps import Operation
 from bleepstore.cluster.voters.joining import Joiner
 from bleepstore.cluster.voters.repair import CheckedProcess
 from bleepstore.cluster.voters.voter_reports import Report
-from bleepstore.config.cluster_checks import VOTERS_MAX
+from bleepstore.cluster.zones import voters_of
 from bleepstore.managed_rqlite import raft_address
 from bleepstore.runtime.back_off import every, retry
 from bleepstore.storage.erasure.layout import Layout, Node
@@ -44,7 +44,7 @@ _log = getLogger("bleepstore.cluster")
 
 
 class Voter:
-    """Keeps this node's rqlited running as a member of the cluster. Beyond VOTERS_MAX nodes, it does not vote."""
+    """Keeps this node's rqlited running as a member of the cluster. It votes if `voters_of` says so."""
 
     def __init__(self, config: Config, file: StateFile) -> None:
         """Raises: Refusal if there is no usable rqlited."""
@@ -77,7 +77,8 @@ class Voter:
         `peers` are the other nodes of the layout that respond.
         """
         self._tend(peers)
-        should_vote = any(each.id == self._file.state.node for each in layout.nodes[:VOTERS_MAX])
+        voters = voters_of(layout.nodes)
+        should_vote = any(each.id == self._file.state.node for each in voters)
         is_forming = layout.version == 1 and not (self._file.state.is_formed or any(each.is_formed for each in peers))
         if not self._process.is_running():
             self.members = []
@@ -87,7 +88,13 @@ class Voter:
             self._process.start(raft_id(self._file.state), flags)
         self._process.guard([Operation(each.operation, each.operation_number) for each in peers])
         own = self._observe()
-        if own is not None and (own.is_voter or not should_vote):
+        if own is not None and own.is_voter and not should_vote:
+            working = {each.node for each in peers if each.has_leader and each.layout_version == layout.version}
+            with suppress(Waiting):  # the node serves meanwhile, and the next step tries again
+                ready = {raft_id(each) for each in layout.nodes if each.id in working}
+                self._joiner.give_up_vote(own.id, list(map(raft_id, voters)), ready)
+            return
+        if own is not None and own.is_voter == should_vote:
             self._joiner.finish()
             return
         guide = self._address if own else next((each.address for each in peers if each.has_leader), "")

@@ -67,6 +67,11 @@ class Member:
     path: str  # for operators: where the disk was mounted when it was added
     size_bytes: int = 0  # the capacity when the disk was added or rebalanced; a larger disk belongs to more sets
 
+    @property
+    def name(self) -> str:
+        """How messages refer to the disk."""
+        return f"{self.node}:{self.path}" if self.node else self.path
+
 
 @dataclass(frozen=True, slots=True)
 class Layout:

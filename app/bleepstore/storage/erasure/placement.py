@@ -107,6 +107,11 @@ def zone_shortfall(layout: Layout) -> str | None:
     return found
 
 
+def lost_zone_tolerance(before: Layout, after: Layout) -> str | None:
+    """Return why `after` does not survive the loss of a zone, if `before` does."""
+    return None if zone_shortfall(before) else zone_shortfall(after)
+
+
 def shortfall(layout: Layout) -> str | None:
     """Return why a layout does not store blobs in its code, or None if it does."""
     code, draining = layout.code, layout.draining

@@ -14,6 +14,7 @@ from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.code import COPY, Code
 from bleepstore.storage.erasure.disk import PoolRefused
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, Node
+from bleepstore.storage.erasure.writer import plan_for
 
 SHAPES = st.lists(st.lists(st.sampled_from([1, 2, 3, 10, 1_000]), min_size=1, max_size=4), min_size=1, max_size=4)
 CODES = st.builds(Code, st.integers(1, 4), st.integers(1, 3))
@@ -81,6 +82,46 @@ def test_every_change_gives_sound_sets_in_which_disks_keep_their_positions(examp
         assert placement.rebalanced(after, disks, nodes, [disk.id for disk in draining]).sets == after.sets
 
     check()
+
+
+def zoned(layout: Layout, zones: str) -> Layout:
+    nodes = [replace(node, zone=zone) for node, zone in zip(layout.nodes, zones, strict=False)]
+    return placement.rebalanced(layout, layout.disks, nodes)
+
+
+@pytest.mark.hypothesis
+@pytest.mark.parametrize("examples", [settings().max_examples // 5, pytest.param(400, marks=pytest.mark.full)])
+def test_no_choice_of_disks_is_spread_better_over_zones_and_then_over_nodes(examples: int) -> None:
+    shapes = st.lists(st.lists(st.sampled_from([1, 3, 1_000]), min_size=1, max_size=3), min_size=3, max_size=6)
+
+    @settings(max_examples=examples)
+    @given(CODES, shapes, st.text("abcd", min_size=6, max_size=6))
+    def check(code: Code, shape: list[list[int]], zones: str) -> None:
+        before = first(code, shape)
+        after = zoned(before, zones)
+        zone_of, code = after.zones, after.target
+
+        def crowding(disks: Sequence[Member]) -> tuple[bool, int, int]:
+            on_node = max(Counter(each.node for each in disks).values())
+            return on_node > code.parity, max(Counter(zone_of[each.node] for each in disks).values()), on_node
+
+        best = min(map(crowding, itertools.combinations(after.disks, code.width)))
+        assert {crowding(after.disks_of(number)) for number in range(SETS)} == {best}
+        assert (Layout.load(after.dump()), code, after.draining) == (after, before.target, ())
+        assert zoned(after, zones).sets == after.sets
+        for old, new in zip(before.sets, after.sets, strict=True):
+            assert all(new[position] == disk for position, disk in enumerate(old) if disk in new)
+        rests = [{each for each in after.disks if zone_of[each.node] != zone} for zone in set(zones)]
+        is_writable = all(plan_for(after, number, rest) for rest in rests for number in range(SETS))
+        assert (placement.zone_shortfall(after) is None) == (best[1] <= code.parity and is_writable)
+
+    check()
+
+
+def test_a_small_zone_is_not_left_out_and_does_not_crowd_the_nodes_of_others() -> None:
+    assert loads(zoned(first(Code(2, 2), [[9]] * 4 + [[1]]), "aabbc"))[-1] == SETS
+    layout = zoned(first(Code(4, 2), [[1, 1]] * 5), "aabbc")
+    assert all(len({disk.node for disk in layout.disks_of(number)}) == 5 for number in range(SETS))
 
 
 def test_load_is_proportional_to_capacity_as_far_as_the_rules_allow() -> None:
