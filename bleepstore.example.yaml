@@ -176,7 +176,7 @@ storage:
     parity: auto           # parity fragments per blob, which is how many disks may be lost
     scrub_every_days: 30   # days between automatic scrubs of each disk; 0: disabled
     scrub_bytes_per_s: 33554432 # read rate of an automatic scrub, per disk
-    heal_bytes_per_s: 0    # rate at which a node heals and moves blobs; 0: no limit
+    heal_bytes_per_s: 0    # read and write rate of each healing task; 0: no limit
   tiered:                  # see docs/tiered.md
     cold: aws              # backend of the cold tier: aws, gcp or azure, with its settings below
     ack: hot               # cold: acknowledge a write only when the cold tier has it

@@ -98,6 +98,23 @@ def test_after_a_wiped_disk_is_replaced_two_other_disks_can_be_lost(start_server
 
 
 @pytest.mark.full
+def test_a_slow_rebuild_delays_neither_other_work_nor_the_shutdown(start_server: StartServer, tmp_path: Path) -> None:
+    disks, body = Disks(tmp_path, 3, is_created=False), Random(1).randbytes(64 << 20)  # ten minutes at this rate
+    server = start_server(*flags(disks), "--storage.erasure.heal_bytes_per_s", "200KiB")
+    fill(server, 0)
+    server.client().put_object(Bucket=BUCKET, Key="large", Body=body)
+    wait_until_healthy(server, 3)
+    disks.wipe(0)
+    run(server, "disk", "replace", disks.path(0))
+    assert eventually(lambda: any(each.stat().st_size >= 1 << 20 for each in disks.path(0).glob("tmp/*/*")))
+    disks.wipe(1)
+    assert eventually(lambda: re.search(rf"survey\.disk_missing.*{disks.path(1)}", server.log()))
+    assert_serves(server, {"large": body})
+    assert server.terminate() == 0
+    assert not list(disks.path(0).glob("fragments/*/*/*/*"))
+
+
+@pytest.mark.full
 def test_no_disk_is_spare_if_one_holds_the_only_metadata(start_server: StartServer, tmp_path: Path) -> None:
     disks = Disks(tmp_path, 4, is_created=False)
     server = start_server(*flags(disks))

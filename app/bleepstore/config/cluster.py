@@ -74,4 +74,4 @@ class Erasure:
     )
     scrub_every_days: int = setting(30, Integer(0, 3_650), "days between automatic scrubs of each disk; 0: disabled")
     scrub_bytes_per_s: int = setting(32 << 20, Size(1, 1 << 40), "read rate of an automatic scrub, per disk")
-    heal_bytes_per_s: int = setting(0, Size(0, 1 << 40), "rate at which a node heals and moves blobs; 0: no limit")
+    heal_bytes_per_s: int = setting(0, Size(0, 1 << 40), "read and write rate of each healing task; 0: no limit")

@@ -16,6 +16,7 @@ from bleepstore.config.paths import METADATA_PATHS, SearchDirs, joined
 from bleepstore.config.sources import FILE
 
 DISKS: Final = "storage.erasure.disks"
+HEAL_MIN_BYTES_PER_S: Final = 64 << 10  # a lower rate probably lacks its unit, and would all but stop healing
 DISKS_MAX: Final = 64  # on one machine
 VOTERS: Final = 3  # rqlite voters on the disks of one machine
 VOTERS_MAX: Final = 5  # in a cluster; every further voter would slow down each commit
@@ -116,6 +117,11 @@ def _check_disks(config: Config, given: Mapping[str, Given]) -> None:
     disks = storage.erasure.disks
     if len(disks) < (1 if config.is_cluster else 2):
         raise ConfigError(f"{source}: the erasure backend needs at least two directories, each on its own disk")
+    if 0 < storage.erasure.heal_bytes_per_s < HEAL_MIN_BYTES_PER_S:
+        raise ConfigError(
+            f"{source_of(given, 'storage.erasure.heal_bytes_per_s')}: expected at least "
+            f"{HEAL_MIN_BYTES_PER_S >> 10}KiB, or 0 for no limit"
+        )
     real = [os.path.realpath(disk) for disk in disks]
     for index, path in enumerate(real):
         for other in range(index):

@@ -6,7 +6,7 @@ Every step may be interrupted, repeated, or run by several healers at once. DESI
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
@@ -44,15 +44,19 @@ class Result:
     gaps: Collection[Member] = ()  # the disks that had no file of a blob that was otherwise in its place
 
 
-def heal(disks: FencedDisks, ref: BlobRef, listed: Files | None = None) -> Result:
+def heal(
+    disks: FencedDisks, ref: BlobRef, listed: Files | None = None, spend: Callable[[int], object] = bool
+) -> Result:
     """Bring a blob's fragments into the state that the layout wants.
 
     Without `listed`, look on every disk and verify every block. A caller that has just listed the blob's files passes
     them as `listed`. The fragments that are already in place are then verified only if others are to be deleted.
 
+    `spend` is told of the bytes that are read and written, piece by piece, and may block.
+
     Raises: StaleLayout, after putting the blob on the pending lists.
     """
-    healing = _Healing(disks, ref, listed)
+    healing = _Healing(disks, ref, listed, spend)
     try:
         healing.result.outcome = healing.run()
     except StaleLayout:
@@ -65,9 +69,10 @@ def heal(disks: FencedDisks, ref: BlobRef, listed: Files | None = None) -> Resul
 
 
 class _Healing:
-    def __init__(self, disks: FencedDisks, ref: BlobRef, listed: Files | None) -> None:
+    def __init__(self, disks: FencedDisks, ref: BlobRef, listed: Files | None, spend: Callable[[int], object]) -> None:
         self.result = Result()
         self._disks, self._ref, self._target = disks, ref, disks.layout.target
+        self._spend = spend
         self._is_thorough = listed is None
         self._is_verified = False
         places = disks.layout.disks_of(set_of(ref))
@@ -121,7 +126,9 @@ class _Healing:
         """Read the fragments that are in place, unless that has been done, and record which are damaged."""
         if not self._is_verified:
             in_place, self._is_verified = filter(self._is_in_place, self._sources), True
-            self._damaged |= {each.member for each in in_place if not is_intact(self._disks.calls, self._ref, each)}
+            self._damaged |= {
+                each.member for each in in_place if not is_intact(self._disks.calls, self._ref, each, self._spend)
+            }
 
     def _would_displace(self, wanted: Mapping[Member, int]) -> bool:
         """Return whether a write would replace a fragment of another position, which may be the only one of its kind.
@@ -167,11 +174,15 @@ class _Healing:
 
         def chunks() -> Iterator[bytes]:
             reader = BlobReader(calls, self._ref, sources=sources)
-            yield from reader
+            for chunk in reader:
+                self._spend(len(chunk) + len(wanted) * code.fragment_bytes(len(chunk)))
+                yield chunk
             self._damaged |= {each.member for each in reader.damaged if self._is_in_place(each)}
             before_commit()
 
-        versions = rebuild(calls, self._ref, code, sources, wanted, before_commit) if code.data > 1 else None
+        versions = (
+            rebuild(calls, self._ref, code, sources, wanted, before_commit, self._spend) if code.data > 1 else None
+        )
         if versions is None:
             if code.data > 1:
                 self._verify()  # the rebuild may have failed because of damage that the reader will not meet

@@ -14,6 +14,7 @@ from bleepstore.core.leases import ExpiringLease
 from bleepstore.core.store import Store
 from bleepstore.healing.disk_watch import DiskWatch
 from bleepstore.healing.fenced_disks import StaleLayout
+from bleepstore.healing.pace import Pace
 from bleepstore.healing.pending import PendingBlobs
 from bleepstore.healing.repairs import HealReport, Repairs
 from bleepstore.healing.scrub import Scrub
@@ -44,22 +45,27 @@ def start(config: Config, store: Store, holder: str, counters: Metrics | None) -
 def tasks(config: Config, store: Store, pool: Pool, holder: str, counters: Metrics | None = None) -> list[Task]:
     """Return the tasks `heal` and `scrub`, which run once on each node, and `survey`, which runs once in the pool."""
     calls, settings = DiskCalls(pool), config.storage.erasure
+    result: list[Task] = []
 
     def task(name: str, lease: str) -> tuple[Task, Repairs]:
-        repairs, watch = Repairs(store, pool, calls), None if counters is None else counters.background(name)
-        return Task(name, lease, store, holder, repairs.report, watch=watch), repairs
+        repairs = Repairs(store, pool, calls, Pace(settings.heal_bytes_per_s))
+        watch = None if counters is None else counters.background(name)
+        result.append(Task(name, lease, store, holder, repairs.report, watch=watch))
+        return result[-1], repairs
 
     healer, repairs = task("heal", f"heal:{pool.node}")
     healer.add("pending", PendingBlobs(repairs).run, LOOK_EVERY_S)
     surveyor, repairs = task("survey", "survey")
     surveyor.add("disks", DiskWatch(repairs).run, LOOK_EVERY_S)
+    if settings.heal_bytes_per_s:
+        # One blob may now take hours, and the disks must be watched meanwhile. Both tasks hold the same lease.
+        surveyor, repairs = task("survey", "survey")
     surveyor.add("sets", Survey(repairs, store.limits.orphan_grace_s).run, LOOK_EVERY_S)
-    if not settings.scrub_every_days:
-        return [healer, surveyor]
-    scrubber, repairs = task("scrub", f"scrub:{pool.node}")
-    scrub = Scrub(repairs, settings.scrub_every_days, settings.scrub_bytes_per_s)
-    scrubber.add("fragments", scrub.run, SCRUB_LOOK_EVERY_S, lambda: scrub.duration_s)
-    return [healer, surveyor, scrubber]
+    if settings.scrub_every_days:
+        scrubber, repairs = task("scrub", f"scrub:{pool.node}")
+        scrub = Scrub(repairs, settings.scrub_every_days, settings.scrub_bytes_per_s)
+        scrubber.add("fragments", scrub.run, SCRUB_LOOK_EVERY_S, lambda: scrub.duration_s)
+    return result
 
 
 class Task(Background):

@@ -51,11 +51,11 @@ class PendingBlobs:
             self._begin(disks, known, now)
         refs = list(islice(self._due(disks, known), BATCH_BLOBS_MAX))
         if refs:
-            outcomes = self._repairs.heal(disks, dict.fromkeys(refs))
+            outcomes = self._repairs.heal(disks, dict.fromkeys(refs), may_stop=True)
             if self._starts_surveys:
                 self._doubt_gaps(disks, now)  # while the blobs are still listed, so the status is never safe in between
             self._record(disks, outcomes, known, now)
-            self._after = refs[-1]
+            self._after = max(outcomes)
         else:
             self._after, self._has_wrapped = None if self._has_wrapped else "", True
         return self._after is not None

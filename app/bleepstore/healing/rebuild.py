@@ -29,10 +29,12 @@ def rebuild(
     sources: Sequence[Located],
     wanted: Mapping[Member, int],
     before_commit: Callable[[], object],
+    spend: Callable[[int], object],
 ) -> dict[Member, int] | None:
     """Write the wanted fragments of an erasure-coded blob, and return the layout version of each disk that committed.
 
     Return None, without committing anything, if `sources` has too few positions in `code` or one of them fails.
+    `spend` is told how many bytes are about to be read and written.
 
     Raises: as `write_fragments`.
     """
@@ -51,6 +53,7 @@ def rebuild(
     try:
         for first in starts:
             piece_bytes = min(count * BLOCK_BYTES, size_bytes - first * BLOCK_BYTES)
+            spend(piece_bytes * (len(chosen) + len(wanted)))
             blocks = _read(calls, ref, chosen, first, piece_bytes, window)
             if blocks is None:
                 return None

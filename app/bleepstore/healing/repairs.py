@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from bleepstore.core.gc.delete_guard import DeleteGuard
 from bleepstore.core.store import Store
+from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BlobRef
-from bleepstore.healing.blob import Files, Outcome, heal
+from bleepstore.healing import survey_state
+from bleepstore.healing.blob import Files, Outcome, Result, heal
 from bleepstore.healing.fenced_disks import FencedDisks, StaleLayout
 from bleepstore.healing.layout_changes import reconcile, synchronise
+from bleepstore.healing.pace import Pace
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.base import MAIN
@@ -33,7 +38,8 @@ class HealReport:
 class Repairs:
     """Heals blobs for one task. The methods block, and only one thread at a time may call them."""
 
-    def __init__(self, store: Store, pool: Pool, calls: DiskCalls) -> None:
+    def __init__(self, store: Store, pool: Pool, calls: DiskCalls, pace: Pace | None = None) -> None:
+        self.pace = pace or Pace()
         self.report = HealReport()
         self.gaps: set[str] = set()  # the ids of the disks on which the last batch has filled gaps
         self.metadata = store.metadata
@@ -48,9 +54,21 @@ class Repairs:
         except StaleLayout:
             return FencedDisks(self._calls, reconcile(self.metadata, self.pool))
 
-    def heal(self, disks: FencedDisks, blobs: Mapping[BlobRef, Files | None]) -> dict[BlobRef, Outcome]:
-        """Heal several blobs in parallel. The values of `blobs` are the argument `listed` of `blob.heal`."""
-        results = in_parallel(lambda ref: heal(disks, ref, blobs[ref]), list(blobs), BLOBS_AT_ONCE)
+    def heal(
+        self, disks: FencedDisks, blobs: Mapping[BlobRef, Files | None], *, may_stop: bool = False
+    ) -> dict[BlobRef, Outcome]:
+        """Heal several blobs in parallel. The values of `blobs` are the argument `listed` of `blob.heal`.
+
+        If `may_stop` is true, leave out the blobs that have not begun when the batch has used up its share of the rate.
+        """
+        spend = partial(self.pace.spend, beat=partial(self._beat, disks))
+        spent_max_bytes = self.pace.spent_bytes + self.pace.batch_bytes
+
+        def attempt(ref: BlobRef) -> Result | None:
+            is_left_out = may_stop and self.pace.spent_bytes >= spent_max_bytes
+            return None if is_left_out else heal(disks, ref, blobs[ref], spend)
+
+        results = {ref: each for ref, each in in_parallel(attempt, list(blobs), BLOBS_AT_ONCE).items() if each}
         self.gaps = {member.id for result in results.values() for member in result.gaps}
         for result in results.values():
             self.report.blobs_healed += bool(result.written)
@@ -81,3 +99,8 @@ class Repairs:
         for start in range(0, len(ordered), GARBAGE_SLICE_MAX):
             found.update(self.metadata.unreferenced(ordered[start : start + GARBAGE_SLICE_MAX]))
         return found
+
+    def _beat(self, disks: FencedDisks) -> None:
+        """Show a command that waits for the healer that it is slow because of its rate limit, and not stuck."""
+        with suppress(S3Error):  # the blob can be healed without the metadata
+            survey_state.update(self.metadata, disks.layout, lambda state: replace(state, beats=state.beats + 1))

@@ -74,10 +74,11 @@ class Survey:
         """Return the next blobs that differ from the layout, the cursor after them, and the rest of their page."""
         differences: dict[BlobRef, Entries] = {}
         cursor, size_bytes, listed = state.cursor, 0, 0
+        size_max_bytes = min(BATCH_BYTES_MAX, self._repairs.pace.batch_bytes / disks.layout.target.width)
         while cursor.sets_left and listed < BATCH_LISTED_MAX:
             page = page or _compare(disks, cursor, state.checked or ())
             while page.differences:
-                if len(differences) >= BATCH_BLOBS_MAX or size_bytes >= BATCH_BYTES_MAX:
+                if len(differences) >= BATCH_BLOBS_MAX or size_bytes >= size_max_bytes:
                     return differences, cursor, page
                 ref, entries = page.differences.pop()
                 differences[ref], cursor = entries, cursor._replace(after=ref)

@@ -40,6 +40,7 @@ class SurveyState:
     awaited: tuple[str, ...] = ()  # ids of the disks that were missing when the operator gave up another failure domain
     # The ids of the disks that are known to have no fragment at a wrong position. Releases before 0.12 drop this field.
     checked: tuple[str, ...] | None = ()
+    beats: int = 0  # grows while the rate limit holds any task back. Releases up to 0.18 drop this field.
 
     @property
     def is_from_older_release(self) -> bool:
@@ -143,6 +144,7 @@ def _loaded(record: records.Record, layout: Layout) -> SurveyState:
     absent, doubted, cursor = tuple(record["absent"]), tuple(record["doubted"]), Cursor(*record["cursor"])
     state = SurveyState(layouts, record["is_known"], cursor, record["round"], absent, doubted, record["ticks"])
     state = replace(state, checked=None if record.get("checked") is None else tuple(record["checked"]))
+    state = replace(state, beats=record.get("beats", 0))
     return state.awaiting(record.get("awaited", ())).following(layout)
 
 

@@ -18,6 +18,7 @@ from bleepstore.domain.types import BlobRef, Content
 from bleepstore.healing import disk_changes, layout_changes
 from bleepstore.healing.blob import Outcome
 from bleepstore.healing.disk_watch import DiskWatch
+from bleepstore.healing.pace import Pace
 from bleepstore.healing.pending import PendingBlobs
 from bleepstore.healing.repairs import Repairs
 from bleepstore.healing.status import PoolStatus, pool_status
@@ -156,14 +157,14 @@ class Rig(Array):
 class Process:
     """The healing of one process. `before(n)` is called before its nth change to a disk or the metadata."""
 
-    def __init__(self, rig: Rig, before: Callable[[int], object] = bool) -> None:
+    def __init__(self, rig: Rig, before: Callable[[int], object] = bool, pace: Pace | None = None) -> None:
         self.changes: list[str] = []
         self._rig, self._before, self._lock = rig, before, threading.RLock()
         self.pool: Pool = rig.another_pool()
         disk_of = self.pool._disk
         self.pool._disk = lambda *args: _Watched(disk_of(*args), self._change)
         self.store = replace(rig.world.store, metadata=_Watched(rig.metadata, self._change))
-        self.repairs = Repairs(self.store, self.pool, DiskCalls(self.pool))
+        self.repairs = Repairs(self.store, self.pool, DiskCalls(self.pool), pace)
         self.report = self.repairs.report
         self.pending = PendingBlobs(self.repairs)
         self.survey = Survey(self.repairs, self.store.limits.orphan_grace_s)

@@ -48,12 +48,17 @@ def test_a_blob_is_repaired_when_every_fragment_is_damaged_in_a_different_stripe
     assert rig.is_in_place(ref)
 
 
-def test_damage_that_a_rebuild_meets_in_its_sources_is_repaired_too(new_rig) -> None:
+@pytest.mark.parametrize("is_cached", [False, True])
+@pytest.mark.parametrize("block", [None, 0, 17])
+def test_damage_that_a_rebuild_meets_in_its_sources_is_repaired_too(new_rig, block, is_cached) -> None:
     rig = new_rig(2, 2)
-    ref = rig.put()
+    ref = rig.put(stripes(rig.pool.layout.code, 17.3))
     first, second, *others = rig.holders(ref)
     rig.lose(first, ref)
-    rig.corrupt(second, ref)
+    if block is not None:
+        rig.corrupt(second, ref, block * BLOCK_BYTES)
+    for file in rig.files(second, ref) if is_cached else ():
+        file.read_bytes()
     listed = [(each, rig.pool.layout.code) for each in (second, *others)]
     assert heal(Process(rig).repairs.disks(), ref, listed).outcome is Outcome.HEALTHY
     assert rig.is_in_place(ref)

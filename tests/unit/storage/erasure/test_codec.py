@@ -11,7 +11,7 @@ from random import Random
 
 import pytest
 
-from bleepstore.storage.erasure import codec
+from bleepstore.storage.erasure import codec, isa_l
 from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
 
 CODES = [Code(1, 2), Code(2, 1), Code(3, 2), Code(4, 2)]
@@ -57,6 +57,18 @@ def test_any_data_positions_give_the_blob(code: Code, stripes: int, rest: int) -
         assert codec.decode(code, left, len(blob)) == blob
         for lost in {*range(code.width)} - {*positions} if code.data > 1 else ():
             assert codec.rebuild(code, left, lost) == fragments[lost]
+
+
+@pytest.mark.parametrize("libraries", [isa_l.LIBRARIES, ()], ids=["directly", "through PyECLib"])
+def test_the_widest_code_is_rebuilt_whether_or_not_isa_l_is_found(monkeypatch, request, libraries) -> None:
+    code = Code(16, 8)
+    fragments = codec.encode(code, Random(3).randbytes(code.data * (BLOCK_BYTES + 33)))
+    monkeypatch.setattr(isa_l, "LIBRARIES", libraries)
+    isa_l._library.cache_clear()
+    request.addfinalizer(isa_l._library.cache_clear)
+    assert isa_l.combine(b"\1", [b"x"]) == (b"x" if libraries else None)
+    left = {at: memoryview(bytearray(fragments[at])) for at in range(code.width) if at % 3}
+    assert [codec.rebuild(code, left, lost) for lost in range(0, code.width, 3)] == fragments[::3]
 
 
 @pytest.mark.parametrize("blocks", [{0: b"ab"}, {0: b"ab", 2: b"a"}], ids=["too few", "unequal"])
