@@ -5,12 +5,17 @@
 
 If the directories share a device, the reads of the rebuild would compete with its writes, which separate disks do not.
 The fragments are then read into the page cache beforehand.
+
+If MINIO_BIN or the PATH has MinIO, it then rebuilds the same objects in the same directories, for codes from 2+2 on that
+have two parity fragments. Its time runs from its first file of an object to its last, so it excludes the wait until it
+notices the disk. Ours includes the listing of all disks. In the end, each must read every object without two other disks.
 """
 
 from __future__ import annotations
 
 import argparse
 import fcntl
+import glob
 import logging
 import mmap
 import os
@@ -18,8 +23,9 @@ import shutil
 import statistics
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, suppress
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -34,8 +40,16 @@ from bleepstore.storage.erasure.backend import ErasureStorage
 from bleepstore.storage.erasure.calls import DiskCalls
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.pool import Pool
+from loadtests.storage.erasure import BUCKET, connect
+from loadtests.support import peers
+from loadtests.support.interrupts import end_in_order
+from loadtests.support.sequential import MIB, Client
+from tests.contract.storage_contract import read_all
+from tests.support.process_tree import cpu_s
+from tests.support.waiting import attempts
 
-MIB = 1 << 20
+MINIO_WAIT_MAX_S = 600.0
+MINIO_SETTLE_S = 2.0  # to record that the disk is healed
 TARGET = 0.5
 
 
@@ -45,6 +59,13 @@ class Round(NamedTuple):
     blobs_per_s: float
     cpu_s_per_gb: float
     ratio: float
+
+    @classmethod
+    def of(cls, disk_bytes_per_s: float, blobs: int, size_bytes: int, took_s: float, busy_s: float) -> Round:
+        rate = size_bytes / took_s
+        return cls(
+            disk_bytes_per_s / 1e6, rate / 1e6, blobs / took_s, busy_s / size_bytes * 1e9, rate / disk_bytes_per_s
+        )
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -56,59 +77,108 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args(arguments)
     logging.disable(logging.WARNING)  # the wiped disk is expected
-    print(f"code  disk MB/s  healing MB/s  blobs/s  CPU s/GB  ratio (target {TARGET})")
+    end_in_order()
+    body = os.urandom(options.blob_kib << 10)
+    print(f"server      code  disk MB/s  healing MB/s  blobs/s  CPU s/GB  ratio (target {TARGET})")
     for text in options.codes.split(","):
         code = Code(*map(int, text.split("+")))
-        with ExitStack() as stack:
-            paths = options.directories[: code.width]
-            if not paths:
-                root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="healing-", dir=".")))
-                paths = [root / str(number) for number in range(code.width)]
-            for path in paths:
-                path.mkdir()
-                stack.callback(shutil.rmtree, path)
-            rounds = measure(paths, code, options.blob_kib << 10, options.disk_mib * MIB, options.rounds)
-        medians = map(statistics.median, zip(*rounds, strict=True))
-        print("{:4}  {:9.0f}  {:12.0f}  {:7.0f}  {:8.2f}  {:5.2f}".format(text, *medians))
+        servers: dict[str, Callable[..., list[Round]]] = {"BleepStore": measure}
+        if code.data >= code.parity == 2 and (program := peers.find("minio")):
+            servers["MinIO"] = partial(measure_minio, program)
+        for name, run in servers.items():
+            with ExitStack() as stack:
+                paths = options.directories[: code.width]
+                if not paths:
+                    root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="healing-", dir=".")))
+                    paths = [root / str(number) for number in range(code.width)]
+                for path in paths:
+                    path.mkdir()
+                    stack.callback(shutil.rmtree, path)
+                rounds = run(paths, code, body, options.disk_mib * MIB, options.rounds)
+            medians = map(statistics.median, zip(*rounds, strict=True))
+            print("{:10}  {:4}  {:9.0f}  {:12.0f}  {:7.0f}  {:8.2f}  {:5.2f}".format(name, text, *medians), flush=True)
 
 
-def measure(paths: Sequence[Path], code: Code, blob_bytes: int, disk_bytes: int, rounds: int) -> list[Round]:
+def measure(paths: Sequence[Path], code: Code, body: bytes, disk_bytes: int, rounds: int) -> list[Round]:
     pool = Pool([str(each) for each in paths], data=code.data, parity=code.parity)
     with closing(ErasureStorage(pool)) as storage:
         storage.open()
-        chunk = memoryview(os.urandom(MIB))
-        for _ in range(max(disk_bytes * code.data // blob_bytes, 1)):
-            with storage.create(blob_bytes) as writer:
-                for start in range(0, blob_bytes, MIB):
-                    writer.write(chunk[: blob_bytes - start])
-                writer.commit()
+        refs = []
+        for _ in range(max(disk_bytes * code.data // len(body), 1)):
+            with storage.create(len(body)) as writer:
+                writer.write(memoryview(body))
+                refs.append(writer.commit())
         store = Store(MemoryStore(), storage, runtime.now_ms)
-        return [_rebuild(store, pool, paths, disk_bytes) for _ in range(rounds)]
+        results = [_rebuild(store, pool, paths, disk_bytes) for _ in range(rounds)]
+        for path in paths[1 : 1 + code.parity]:
+            _wipe(path)
+        assert all(read_all(storage.read(ref)) == body for ref in refs)
+        return results
+
+
+def measure_minio(
+    program: str, paths: Sequence[Path], code: Code, body: bytes, disk_bytes: int, rounds: int
+) -> list[Round]:
+    keys = [f"{BUCKET}/{number}" for number in range(max(disk_bytes * code.data // len(body), 1))]
+    with tempfile.TemporaryDirectory() as folder, peers.minio(Path(folder), program, paths) as server:
+        client, pid = connect(server), server.target.pid
+        assert pid is not None
+        for key in keys:
+            client.ask("PUT", f"/{key}", body)
+        size_bytes, results = len(keys) * code.fragment_bytes(len(body)), []
+        for _ in range(rounds):
+            disk_bytes_per_s = _prepare(paths, disk_bytes, f"{BUCKET}/**/*.*")
+            _wipe(paths[0])  # last, because MinIO may begin at any moment afterwards
+            results.append(Round.of(disk_bytes_per_s, len(keys), size_bytes, *_watch_minio(pid, paths[0], keys)))
+        for path in paths[1 : 1 + code.parity]:
+            _wipe(path)
+        client = Client(server.signer)  # the first connection has been idle for too long
+        assert all(client.ask("GET", f"/{key}") == len(body) for key in keys)
+        return results
 
 
 def _rebuild(store: Store, pool: Pool, paths: Sequence[Path], disk_bytes: int) -> Round:
-    shutil.rmtree(paths[0])
-    paths[0].mkdir()
-    disk_bytes_per_s = _write_speed(paths[0] / "probe", disk_bytes)
-    for path in paths[1:]:
-        if path.stat().st_dev == paths[0].stat().st_dev:
-            for file in path.glob("fragments/*/*/*/*"):
-                file.read_bytes()
+    _wipe(paths[0])
+    disk_bytes_per_s = _prepare(paths, disk_bytes, "fragments/*/*/*/*")
     disk_changes.replace(store.metadata, pool, str(paths[0]))
     repairs, clock = Repairs(store, pool, DiskCalls(pool)), StoreClock(store)
     survey = Survey(repairs, store.limits.orphan_grace_s)
     began_s, began_cpu_s = time.perf_counter(), time.process_time()
     while survey.run(clock.read()):
         pass
-    took_s, cpu_s, report = time.perf_counter() - began_s, time.process_time() - began_cpu_s, repairs.report
-    bytes_per_s = report.bytes_written / took_s
-    return Round(
-        disk_bytes_per_s / 1e6,
-        bytes_per_s / 1e6,
-        report.blobs_healed / took_s,
-        cpu_s / report.bytes_written * 1e9,
-        bytes_per_s / disk_bytes_per_s,
-    )
+    took_s, busy_s, report = time.perf_counter() - began_s, time.process_time() - began_cpu_s, repairs.report
+    return Round.of(disk_bytes_per_s, report.blobs_healed, report.bytes_written, took_s, busy_s)
+
+
+def _watch_minio(pid: int, disk: Path, keys: Sequence[str]) -> tuple[float, float]:
+    """Wait until MinIO has put all objects on an empty disk. Return the seconds and the CPU seconds that it worked."""
+
+    def wait_for(condition: Callable[[], object]) -> None:
+        assert any(condition() for _ in attempts(MINIO_WAIT_MAX_S, pause_s=0.01)), "MinIO has not healed the disk"
+
+    # An object is written under tmp and then renamed. A small one has no part file.
+    wait_for(lambda: any(glob.glob(each, root_dir=disk) for each in (".minio.sys/tmp/*/*/part.1", f"{BUCKET}/*")))
+    began_s, began_cpu_s = time.perf_counter(), cpu_s(pid)
+    for key in sorted(keys):
+        wait_for((disk / key / "xl.meta").exists)
+    result = time.perf_counter() - began_s, cpu_s(pid) - began_cpu_s
+    time.sleep(MINIO_SETTLE_S)
+    return result
+
+
+def _wipe(disk: Path) -> None:
+    shutil.rmtree(disk)
+    disk.mkdir()
+
+
+def _prepare(paths: Sequence[Path], disk_bytes: int, pattern: str) -> float:
+    """Return the first disk's bytes per second, and cache the matching files of the disks that share its device."""
+    disk_bytes_per_s = _write_speed(paths[0] / "probe", disk_bytes)
+    for path in paths[1:]:
+        if path.stat().st_dev == paths[0].stat().st_dev:
+            for file in path.glob(pattern):
+                file.read_bytes()
+    return disk_bytes_per_s
 
 
 def _write_speed(file: Path, size_bytes: int) -> float:

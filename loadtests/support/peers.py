@@ -135,23 +135,29 @@ def bleepstore_nodes(directory: Path, flags: Sequence[str] = (), workers: int = 
 
 @contextmanager
 def minio(
-    directory: Path, program: str, drives: int = 1, environ: Mapping[str, str] | None = None, *, setup: Setup = PLAIN
+    directory: Path,
+    program: str,
+    drives: int | Sequence[Path] = 1,
+    environ: Mapping[str, str] | None = None,
+    *,
+    setup: Setup = PLAIN,
 ) -> Iterator[Server]:
-    """Run MinIO without its console. Several drives are directories on one disk, and have two parity blocks."""
+    """Run MinIO without its console. Several drives have two parity blocks. A number puts them in `directory`."""
     port, secret_key = free_port(), secrets.token_hex(16)
     environ = {
         "MINIO_ROOT_USER": ACCESS_KEY, "MINIO_ROOT_PASSWORD": secret_key, "MINIO_BROWSER": "off", "MINIO_UPDATE": "off",
         **(environ or {}),
     }  # fmt: skip
-    data = str(directory / "data")
-    if drives > 1:
-        data += f"{{1...{drives}}}"
+    data = [directory / "data"]
+    if drives != 1:
+        data = [directory / f"data{{1...{drives}}}"] if isinstance(drives, int) else [each.resolve() for each in drives]
         # Without MINIO_CI_CD, MinIO refuses drives that are on the root file system.
         environ |= {"MINIO_STORAGE_CLASS_STANDARD": "EC:2", "MINIO_CI_CD": "1"}
     if setup.sse:
         environ["MINIO_KMS_SECRET_KEY"] = setups.master_key()
     trusted = str(setups.certificate(directory / "certs")[0]) if setup.tls else None
-    command = [program, "server", "--address", f"127.0.0.1:{port}", "--certs-dir", str(directory / "certs"), data]
+    command = [program, "server", "--address", f"127.0.0.1:{port}", "--certs-dir", str(directory / "certs")]
+    command += map(str, data)
     with _process(command, directory, environ, port) as pid:
         health = f"{setup.scheme}://127.0.0.1:{port}/minio/health/cluster"
         wait_until(

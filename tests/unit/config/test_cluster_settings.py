@@ -73,6 +73,7 @@ def test_ranges_keep_their_leading_zeros_and_may_be_nested():
         ({DISKS: "/a,/b"}, "takes at least 3 disks"),
         ({DISKS: "/a,/b,/a/"}, "/a and /a/ are the same directory"),
         ({DISKS: "/a,/b,/a/c"}, "/a and /a/c are inside one another"),
+        ({DISKS: "/a,/b,/c", "storage.erasure.heal_bytes_per_s": "100"}, "heal_bytes_per_s: expected at least 64KiB"),
         ({DISKS: "/d{1..4}"}, "a range has three dots"),
         ({DISKS: "/d{4...1}"}, "is empty"),
         ({DISKS: "/d{1...999999999}"}, "at most 64 disks"),
