@@ -6,6 +6,7 @@ task run. After each step it checks the invariants T1 to T8 of app/bleepstore/ti
 
 from __future__ import annotations
 
+import copy
 import itertools
 import os
 import random
@@ -30,7 +31,7 @@ from bleepstore.tiering.cold import ColdTier
 from bleepstore.tiering.compactor import Compactor
 from bleepstore.tiering.evictor import Evictor
 from bleepstore.tiering.history import Gap, route
-from bleepstore.tiering.hot import HotTier
+from bleepstore.tiering.hot_directory import HotDirectory
 from bleepstore.tiering.log import CommitLog
 from bleepstore.tiering.rebuild import rebuild
 from bleepstore.tiering.shipper import Shipper
@@ -127,7 +128,7 @@ class Machine:
         self.metadata.prepare = partial(startup.prepare, config, now_ms=clock)
         self.metadata.migrate()
         self.metadata.open()
-        self.storage = TieredStorage(config, ServiceStorage(service))
+        self.storage = TieredStorage(config, ServiceStorage(service), HotDirectory(config))
         self.log = self.storage.log = CommitLog(self.metadata)
         self.storage.refills, self.storage.cold.address = True, ADDRESS
         self.storage.open()
@@ -161,7 +162,7 @@ class Machine:
 
     def write(self, data):
         ref = put(self.storage, data)
-        os.utime(self.storage.path(ref), (0, self.clock() - START_MS))
+        os.utime(self.storage.hot.files.path(ref), (0, self.clock() - START_MS))
         return ref
 
     def publish(self, key, data, ref=None):
@@ -185,7 +186,8 @@ class Machine:
             self.metadata.forget(row.id, refs)
 
     def evict(self, max_bytes=0):
-        hot = HotTier(self.tier.hot.root_dir, str(self.directory), max_bytes)  # concurrent writes keep the real limit
+        hot = copy.copy(self.tier.hot)  # concurrent writes keep the real limit
+        hot.max_bytes = max_bytes
         Evictor(replace(self.tier, hot=hot)).step()
 
     def get(self, key):

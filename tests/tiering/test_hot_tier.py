@@ -8,7 +8,7 @@ from contextlib import suppress
 
 import pytest
 
-from bleepstore.tiering.backend import REFILL_WAIT_MAX_BYTES
+from bleepstore.tiering.refills import REFILL_WAIT_MAX_BYTES
 from tests.support.disks import mount_tmpfs, unmount
 from tests.support.waiting import wait_until
 

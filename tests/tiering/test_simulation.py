@@ -32,14 +32,14 @@ MUTANTS = {
     "HWM moves before the seal": (Shipper.step, SEAL, f"self._advance(state, commits[-1].position); {SEAL}; return"),
     "a segment skips a commit": (Shipper.step, "timeline, commits)", "timeline, commits[1:] or commits)"),
     "a former owner goes on shipping": (Shipper._advance, "self._tier.ownership.require(state.timeline)", "pass"),
-    "a blob is not verified": (uploads._upload, "cold.has_blob(blob, reads=True)", "True"),
+    "a blob is not verified": (uploads._store, "cold.has_blob(blob, reads=True)", "True"),
     "a segment is not verified": (ColdTier.put, "self.read(file)", "()"),
     "a kept state's blob is deleted": (Compactor._prune, "expired(horizon.last)", "expired(1 << 40)"),
-    "eviction passes HWM": (Evictor.step, "safe = {", "hot.remove(log.blobs(page)); safe = {"),
+    "eviction passes HWM": (Evictor.evict, "safe = {", "self._tier.hot.remove(self._tier.log.blobs(refs)); safe = {"),
     "an upload in progress is evicted": (
-        Evictor.step,
+        Evictor.evict,
         "safe = {",
-        "[hot.files.delete(ref) for ref in page if not log.blobs([ref])]; safe = {",
+        "[self._tier.hot.storage.delete(ref) for ref in refs if not self._tier.log.blobs([ref])]; safe = {",
     ),
     "the sweep deletes an unshipped blob": (TieredStorage.delete, "found[0].is_shipped", "True"),
     "the log is trimmed past HWM": (

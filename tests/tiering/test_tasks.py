@@ -75,7 +75,7 @@ def test_eviction_never_removes_the_last_copy(scene, machine):
         machine.evict()
     assert (machine.tier.hot.has(ref), scene.service.objects) == (True, {})
     scene.service.objects = {name: data for name, data in right.items() if "/blobs/" not in name}
-    Path(machine.storage.path(damaged)).write_bytes(b"wrong")
+    Path(machine.storage.hot.files.path(damaged)).write_bytes(b"wrong")
     machine.evict()
     assert [machine.tier.hot.has(each) for each in (ref, damaged)] == [False, True]
     assert scene.service.blob(ref) == b"data"
@@ -84,7 +84,7 @@ def test_eviction_never_removes_the_last_copy(scene, machine):
 def test_a_write_learns_that_its_blob_was_lost_behind_a_barrier(scene):
     machine = scene.rebuilt()
     before = machine.log.last_commit()
-    Path(machine.storage.path(machine.put("a", b"right"))).write_bytes(b"wrong")
+    Path(machine.storage.hot.files.path(machine.put("a", b"right"))).write_bytes(b"wrong")
     machine.flush()
     assert machine.log.has_lost_since(before, None, None)
     assert not machine.log.has_lost_since(machine.log.last_commit(), None, None)
@@ -189,7 +189,7 @@ def test_a_rebuild_gets_around_a_damaged_checkpoint(scene, machine):
 
 
 def test_a_damaged_hot_blob_is_reported_and_kept_and_does_not_stop_the_log(scene, machine):
-    path = Path(machine.storage.path(ref := machine.put("a", b"right")))
+    path = Path(machine.storage.hot.files.path(ref := machine.put("a", b"right")))
     path.write_bytes(b"wrong")
     scene.ship("b", b"later")
     machine.evict()

@@ -81,7 +81,7 @@ def assemble_app(
     # If several processes share the metadata, recovery has already created the default buckets.
     prepare = None if store.metadata.shared else partial(ensure_default_buckets, config, store)
     start_healing = None
-    if config.storage.backend == "erasure":
+    if config.storage.uses_pool:
         from bleepstore.healing import healer
 
         start_healing = partial(healer.start, config, store, counters=metrics)
@@ -207,7 +207,7 @@ def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
         processes=process_metrics,
     )
     metrics.register(collector)
-    if config.storage.backend == "erasure":
+    if config.storage.uses_pool:
         from bleepstore.cluster.metrics import cluster_collector
 
         metrics.register(cluster_collector(config, metadata))

@@ -115,8 +115,9 @@ def check_tiered(config: Config, store: Store) -> None:
         from bleepstore.domain.errors import ServiceUnavailable
 
         raise ServiceUnavailable(
-            f"{config.metadata.path} belongs to a tiered store, but storage.backend is {config.storage.backend}. Use "
-            "the store's settings. To leave the tiered backend, first run `bleepstore tier detach` with them."
+            f"{config.metadata.path or 'The metadata'} belongs to a tiered store, but storage.backend is "
+            f"{config.storage.backend}. Use the store's settings. To leave the tiered backend, first run "
+            "`bleepstore tier detach` with them."
         )
 
 
@@ -199,12 +200,18 @@ def _origins(config: Config) -> OriginAccess:
 def _tiered(config: Config, metadata: MetadataStore, metrics: Metrics | None) -> TieredStorage | None:
     if config.storage.backend != "tiered":
         return None
-    from bleepstore.metadata.sqlite.store import SqliteStore
-    from bleepstore.tiering import startup
     from bleepstore.tiering.backend import TieredStorage
-    from bleepstore.tiering.log import CommitLog
 
     storage = TieredStorage.from_config(config, None if metrics is None else metrics.backend("cold_tier"))
+    if metadata.name == "raft":
+        from bleepstore.tiering.raft.startup import connect
+
+        connect(storage, metadata)
+        return storage
+    from bleepstore.metadata.sqlite.store import SqliteStore
+    from bleepstore.tiering import startup
+    from bleepstore.tiering.log import CommitLog
+
     if isinstance(metadata, SqliteStore):  # `config check` tries a new store with the memory engine
         storage.log, metadata.prepare = CommitLog(metadata), partial(startup.prepare, config)
     return storage
@@ -225,7 +232,7 @@ def _upgrade_check(config: Config, *, of_guards: bool) -> Callable[[], bool]:
 
 
 def _converted(config: Config, metadata: MetadataStore) -> ConvertedPool | None:
-    if not (config.is_cluster and config.storage.backend == "erasure"):
+    if not (config.is_cluster and config.storage.uses_pool):
         return None
     from bleepstore.core.integrity.converted import ConvertedPool
     from bleepstore.storage.erasure.disks.directory import BLOBS
@@ -234,7 +241,7 @@ def _converted(config: Config, metadata: MetadataStore) -> ConvertedPool | None:
 
 
 def _cluster_status(config: Config, metadata: MetadataStore) -> StatusReader | None:
-    if config.storage.backend != "erasure":
+    if not config.storage.uses_pool:
         return None
     from bleepstore.cluster.status_reader import StatusReader
 

@@ -80,7 +80,7 @@ def remove(invocation: Invocation) -> int:
 @contextmanager
 def opened_pool(config: Config) -> Iterator[Pool]:
     """Find the disks of an existing pool. Raises: ConfigError."""
-    if config.storage.backend != "erasure":
+    if not config.storage.uses_pool:
         raise ConfigError(
             f"storage.backend is {config.storage.backend}, but this command needs the erasure backend. Give it the "
             "server's configuration, or the disks of `bleepstore server` in BLEEPSTORE_STORAGE_ERASURE_DISKS"

@@ -137,7 +137,7 @@ def _erasure_volumes(config: Config, sources: dict[str, str]) -> list[str]:
     A path in the configuration file or through a symbolic link does not count, because the unprivileged user may control
     both. A missing directory is a volume that is not mounted, so root must not create it in the container.
     """
-    if config.storage.backend != "erasure":
+    if not config.storage.uses_pool:
         return []
     settings = {"cluster.data_dir": [config.cluster.data_dir], "storage.erasure.disks": [*config.storage.erasure.disks]}
     names = (name for name in settings if sources.get(name, "").startswith(("--", "BLEEPSTORE_", ARGUMENTS, VOLUMES)))

@@ -26,7 +26,7 @@ DATA_LOST = 3
 def scrub(invocation: Invocation) -> int:
     """Return 0 if all data is intact and fully redundant, DATA_LOST if some cannot be repaired, and otherwise 1."""
     try:
-        return _scrub(invocation) if invocation.config.storage.backend == "erasure" else _scrub_without_pool(invocation)
+        return _scrub(invocation) if invocation.config.storage.uses_pool else _scrub_without_pool(invocation)
     except ConfigError as error:
         if not isinstance(error.__cause__, MetadataUnavailable):
             raise

@@ -242,7 +242,7 @@ def opened(config: Config) -> Iterator[Store]:
                 opened.callback(engine.close)
             properties.STORE_ID.text(store.metadata)  # fails here if the database server is unavailable
             check_tiered(config, store)
-            if store.tiered is not None and not store.metadata.is_tiered:
+            if store.tiered is not None and not (config.is_cluster or store.metadata.is_tiered):
                 raise ConfigError(
                     f"storage.backend: {path} is not tiered; start the server once with these settings or, "
                     "after `tier detach`, set storage.backend to local"

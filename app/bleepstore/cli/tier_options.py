@@ -19,16 +19,14 @@ def add_commands(group: Commands, run: Command) -> None:
     parser.add_argument(
         "--checkpoint", action="store_true", help="then take a checkpoint, and do the cold tier's other maintenance"
     )
-    parser = group.add("rebuild", run, "Recreate the store in an empty data directory, from the cold tier alone.")
+    parser = group.add("rebuild", run, "Recreate the store in an empty directory or cluster, from the cold tier alone.")
     parser.add_argument(
         "--time", type=_time_ms, metavar="TIME", help="rebuild an earlier state, such as 2026-03-01T14:30:00Z"
     )
     parser.add_argument(
         "--read-only", action="store_true", help="make a copy that leaves the cold tier to the server that uses it"
     )
-    parser = group.add(
-        "detach", run, "Copy all data to the local disk, and turn the store into one of the local backend."
-    )
+    parser = group.add("detach", run, "Copy all data to the hot tier, and stop using the cold one.")
     parser.add_argument("--skip-damaged", action="store_true", help="give up the blobs that the cold tier lacks")
 
 

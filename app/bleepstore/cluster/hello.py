@@ -18,6 +18,7 @@ from dataclasses import astuple, dataclass, field, fields
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.cluster.state import Refusal
+from bleepstore.config.locations import describe_locations
 from bleepstore.storage.erasure.layout import Layout, Member, Node
 from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.credentials import derive_key
@@ -26,6 +27,7 @@ from bleepstore.storage.peers.handshake import Identity
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
+COLD_TIER: Final = "the cold tier"  # in `Hello.settings`
 HELLO_MAX_S: Final = 5.0
 PREPARE_MAX_S: Final = 60.0
 
@@ -92,6 +94,9 @@ def shared_settings(config: Config) -> dict[str, str]:
     def digest(*values: object) -> str:
         return "#" + hmac.digest(derive_key(config.cluster.secret, "settings"), repr(values).encode(), "sha256").hex()
 
+    tiered = {}
+    if config.storage.backend == "tiered":
+        tiered = {COLD_TIER: describe_locations(config)["cold_tier"], "storage.tiered": digest(config.storage.tiered)}
     return {
         "auth.access_key": digest(auth.access_key),
         "auth.secret_key": digest(auth.secret_key),
@@ -101,6 +106,8 @@ def shared_settings(config: Config) -> dict[str, str]:
         "metadata.raft.urls": "set" if config.metadata.engine == "raft" and not config.manages_rqlite else "empty",
         "storage.erasure.data": str(erasure.data),
         "storage.erasure.parity": str(erasure.parity),
+        "storage.backend": config.storage.backend,
+        **tiered,
     }
 
 

@@ -59,9 +59,17 @@ def check(config: Config, source: str) -> None:
 
 def _check_tiered(config: Config) -> None:
     metadata, tiered = config.metadata, config.storage.tiered
-    if metadata.engine != "sqlite":
-        raise ConfigError(f"storage.backend: tiered needs metadata.engine: sqlite, but the engine is {metadata.engine}")
-    if metadata.sqlite.synchronous != "full":
+    engine, where = ("raft", " in a cluster") if config.is_cluster else ("sqlite", "")
+    if metadata.engine != engine:
+        raise ConfigError(
+            f"storage.backend: tiered{where} needs metadata.engine: {engine}, but the engine is {metadata.engine}"
+        )
+    if config.is_cluster and tiered.auto_rebuild:
+        raise ConfigError(
+            "storage.tiered.auto_rebuild: an empty node gets its data from the other nodes, so leave this setting out. "
+            "Only an operator rebuilds a cluster"
+        )
+    if engine == "sqlite" and metadata.sqlite.synchronous != "full":
         raise ConfigError(
             "storage.backend: tiered needs metadata.sqlite.synchronous: full, or a power cut could undo shipped commits"
         )

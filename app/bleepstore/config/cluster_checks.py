@@ -111,7 +111,7 @@ def _with_identity(config: Config) -> Config:
 
 def _check_disks(config: Config, given: Mapping[str, Given]) -> None:
     storage, source = config.storage, source_of(given, DISKS)
-    if storage.backend != "erasure":
+    if storage.backend != "erasure" and not (config.is_cluster and storage.backend == "tiered"):
         cause = source_of(given, "cluster.peers") if config.is_cluster else source
         raise ConfigError(f"{cause}: needs storage.backend: erasure, but the backend is {storage.backend}")
     disks = storage.erasure.disks

@@ -56,11 +56,11 @@ def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
     }
     if config.manages_rqlite:
         settings["metadata"] = "cluster.peers" if config.is_cluster else "storage.erasure.disks"
-    if storage.backend == "erasure":
-        settings["storage"] = "cluster.peers" if config.is_cluster else "storage.erasure.disks"
-    elif storage.backend == "tiered":
+    if storage.backend == "tiered":
         cold = storage.tiered.cold
         settings["cold_tier"] = f"storage.{cold}.{'container' if cold == 'azure' else 'bucket'}"
+    if storage.uses_pool:
+        settings["storage"] = "cluster.peers" if config.is_cluster else "storage.erasure.disks"
     elif storage.backend == "azure":
         settings["storage"] = "storage.azure.container"
     elif storage.backend == "memory" and not storage.memory.persistence:

@@ -130,7 +130,7 @@ def _subdirectories(config: Config) -> list[os.DirEntry[str]]:
 
     Names that are already in `server.default_buckets` are excluded.
     """
-    if config.data_dir is None or config.storage.backend == "erasure":
+    if config.data_dir is None or config.storage.uses_pool:
         return []
     known = {*_RESERVED_NAMES, *(bucket.name for bucket in config.server.default_buckets)}
     try:

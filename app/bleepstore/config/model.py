@@ -316,7 +316,12 @@ class Storage:
     @property
     def uses_root_dir(self) -> bool:
         """Whether the backend keeps blobs in `local.root_dir`."""
-        return self.backend in ("local", "tiered")
+        return self.backend in ("local", "tiered") and not self.uses_pool
+
+    @property
+    def uses_pool(self) -> bool:
+        """Whether the backend keeps blobs on `erasure.disks`, as the hot tier of a cluster does."""
+        return self.backend == "erasure" or (self.backend == "tiered" and bool(self.erasure.disks))
 
 
 @frozen_dataclass
@@ -471,7 +476,7 @@ class Config:
     def manages_rqlite(self) -> bool:
         """Whether `serve` starts rqlite itself: one voter on a cluster's node, or three on the disks of one machine."""
         is_managed = self.metadata.engine == "raft" and not self.metadata.raft.urls
-        return is_managed and (self.is_cluster or self.storage.backend == "erasure")
+        return is_managed and (self.is_cluster or self.storage.uses_pool)
 
     @property
     def data_dir(self) -> str | None:
@@ -482,7 +487,7 @@ class Config:
         backend uses `cluster.data_dir` instead.
         """
         storage = self.storage
-        if storage.backend == "erasure" and not self.metadata.path:
+        if storage.uses_pool and not self.metadata.path:
             return self.cluster.data_dir
         files = {"local": storage.local.root_dir.rstrip("/"), "sqlite": storage.sqlite.path}
         if storage.memory.persistence:

@@ -68,7 +68,7 @@ def check_overlaps(config: Config, given: Mapping[str, Given], data_dir: str, fi
 def data_paths(config: Config) -> list[tuple[str, str]]:
     """Return a description and the path of each file or directory that has the store's metadata or blobs."""
     own = [("metadata", config.metadata.path)] if config.metadata.path else []
-    if config.is_cluster or config.storage.backend == "erasure":
+    if config.is_cluster or config.storage.uses_pool:
         own.append(("cluster.data_dir", config.cluster.data_dir))
     own += [(f"backend {name}", path) for name, storage in storages_of(config).items() for path in _paths_of(storage)]
     return own
@@ -101,7 +101,7 @@ def _check_data(directory: str, config: Config, data_dir: str) -> None:
 
 
 def _paths_of(storage: Storage) -> list[str]:
-    if storage.backend == "erasure":
+    if storage.uses_pool:
         return list(storage.erasure.disks)
     if storage.backend == "memory" and not storage.memory.persistence:
         return []

@@ -10,14 +10,14 @@ SIZE = Size(1 << 20, 1 << 50)
 
 @frozen_dataclass
 class Hot:
-    max_bytes: int = setting(10 << 30, SIZE, "maximum size of the hot tier, which is in storage.local.root_dir")
+    max_bytes: int = setting(10 << 30, SIZE, "maximum size of the hot tier; in a cluster: in total, without redundancy")
 
 
 @frozen_dataclass
 class Tiered:
     cold: str = setting("aws", Choice(("aws", "gcp", "azure")), "backend of the cold tier: aws, gcp or azure")
     ack: str = setting(
-        "hot", Choice(("hot", "cold")), "acknowledge a write when it is on the local disk (hot) or in both tiers (cold)"
+        "hot", Choice(("hot", "cold")), "acknowledge a write when it is in the hot tier (hot) or in both tiers (cold)"
     )
     ack_timeout_s: int = setting(45, Integer(1, 3_600), "with ack: cold, seconds that a write waits for the cold tier")
     lag_max_bytes: int | Auto = setting(

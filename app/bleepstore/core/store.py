@@ -95,6 +95,12 @@ class TieredBackend(Protocol):
     def repair(self, ref: BlobRef) -> bool:
         """Replace a damaged hot copy with the cold one, and return whether the blob is now intact."""
 
+    def refetch(self, ref: BlobRef) -> bool:
+        """Do what `repair` does, also for a missing copy. This blocks. Raises: S3Error if the outcome is unknown."""
+
+    def evicted(self, refs: Sequence[BlobRef]) -> set[BlobRef]:
+        """Return those of the blobs that a pool of disks no longer needs to have."""
+
 
 class OriginAccess(Protocol):
     """Reads the versions whose `ref` points to an origin. The package `origins` implements it."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -46,6 +46,7 @@ class Repairs:
         self.pool = pool
         self._calls = calls
         self._guard = DeleteGuard(store)
+        self._tiered = store.tiered
 
     def disks(self) -> FencedDisks:
         """Begin a batch: find the newest layout, and bring it to every disk that answers."""
@@ -63,10 +64,13 @@ class Repairs:
         """
         spend = partial(self.pace.spend, beat=partial(self._beat, disks))
         spent_max_bytes = self.pace.spent_bytes + self.pace.batch_bytes
+        evicted = self._evicted(blobs)
 
         def attempt(ref: BlobRef) -> Result | None:
+            if ref in evicted:
+                return Result(Outcome.HEALTHY)
             is_left_out = may_stop and self.pace.spent_bytes >= spent_max_bytes
-            return None if is_left_out else heal(disks, ref, blobs[ref], spend)
+            return None if is_left_out else self._heal(disks, ref, blobs[ref], spend)
 
         results = {ref: each for ref, each in in_parallel(attempt, list(blobs), BLOBS_AT_ONCE).items() if each}
         self.gaps = {member.id for result in results.values() for member in result.gaps}
@@ -98,9 +102,24 @@ class Repairs:
         ordered, found = list(refs), set[BlobRef]()
         for start in range(0, len(ordered), GARBAGE_SLICE_MAX):
             found.update(self.metadata.unreferenced(ordered[start : start + GARBAGE_SLICE_MAX]))
-        return found
+        return found | self._evicted(refs)
 
     def _beat(self, disks: FencedDisks) -> None:
         """Show a command that waits for the healer that it is slow because of its rate limit, and not stuck."""
         with suppress(S3Error):  # the blob can be healed without the metadata
             survey_state.update(self.metadata, disks.layout, lambda state: replace(state, beats=state.beats + 1))
+
+    def _heal(self, disks: FencedDisks, ref: BlobRef, listed: Files | None, spend: Callable[[int], object]) -> Result:
+        """Heal a blob from the disks or, if they cannot supply it, from the cold tier."""
+        result = heal(disks, ref, listed, spend)
+        if self._tiered is None or result.outcome not in (Outcome.UNREADABLE, Outcome.LOST):
+            return result
+        try:
+            is_fetched = not self._evicted([ref]) and self._tiered.refetch(ref)
+        except (S3Error, OSError):  # the blob is not lost while the service is away
+            return Result(Outcome.FAILED)
+        return heal(disks, ref, None, spend) if is_fetched else result
+
+    def _evicted(self, refs: Collection[BlobRef]) -> set[BlobRef]:
+        """Return the blobs that only the cold tier needs to have. They count as healthy, and as unreferenced."""
+        return set() if self._tiered is None else self._tiered.evicted(list(refs))

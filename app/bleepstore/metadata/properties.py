@@ -59,6 +59,8 @@ DAMAGE = _declare("damage", _DATABASE, "the record of damage")
 CONVERTED = _declare("converted", _DATABASE, "the backend from which the cluster was converted")
 LAYOUT = _declare("layout", _DATABASE, "the layout of the disks")
 SURVEY = _declare("survey", _DATABASE, "the progress of healing")
+COLD_TIER = _declare("cold_tier", _NEVER, "the cold tier on which a cluster's nodes have agreed")
+SHIPPER = _declare("tier_shipper", _NEVER, "the node that ships to the cold tier")
 LOST_BLOBS = _declare("lost", _DATABASE, "the list of lost blobs")
 
 TASKS = _declare("tasks", _DATABASE, "the list of background tasks")

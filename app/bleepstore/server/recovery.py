@@ -27,6 +27,7 @@ from bleepstore.core.import_state import require_finished
 from bleepstore.core.ownership.check import PlaceForeign
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.runtime.fork import fork, wait_for_exit
 from bleepstore.server.locks import DataLock, DataLocked
@@ -36,6 +37,7 @@ from bleepstore.storage.base import MAIN, PlaceUnavailable
 if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.core.store import Store
+    from bleepstore.tiering.tier import Tier
 
 EXIT_REFUSED = 1
 SHARED_OBJECTS_ADVICE = (
@@ -83,10 +85,11 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
             from bleepstore.cluster.moving import record_address
 
             record_address(config, store.metadata)
+            _prepare_cold_tier(config, store, tier)
         _warn_of_unread_sqlite(config, store.metadata)
         # This comes first, because a fenced store must not take over its further backends.
-        if tier is not None and (fence := tier.ownership.check_at_start()):
-            _print(fence)
+        if tier is not None and (problem := tier.log.why_unused() or tier.ownership.check_at_start()):
+            _print(problem)
         unavailable = store.delete_gate.start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
         for text in backend_warnings(unavailable):
             _print(text)
@@ -117,6 +120,15 @@ def backend_warnings(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[st
         if name == MAIN and isinstance(error, PlaceForeign):
             raise error
         yield f"the storage backend {name} cannot be used: {error.advice}"
+
+
+def _prepare_cold_tier(config: Config, store: Store, tier: Tier | None) -> None:
+    if tier is not None:
+        from bleepstore.cluster import cold_tier
+
+        cold_tier.prepare(config, tier)
+    elif store.metadata.keeps_notes:
+        properties.COLD_TIER.update(store.metadata, lambda _: "")  # after `tier detach`, tiering may now begin again
 
 
 def _refuse_data_of_node(config: Config) -> None:

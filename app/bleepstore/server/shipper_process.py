@@ -19,7 +19,6 @@ from typing import Final
 
 from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.config import Config
-from bleepstore.config.kinds import chosen
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.observe import logging
 from bleepstore.server.child_process import ChildProcess
@@ -38,7 +37,8 @@ class ShipperProcess(ChildProcess):
 
     def __init__(self, config: Config, server_id: str, lifeline: int) -> None:
         super().__init__("shipper")
-        needed = Config(server=config.server, metadata=config.metadata, storage=replace(config.storage, backends=()))
+        storage = replace(config.storage, backends=())
+        needed = Config(server=config.server, metadata=config.metadata, storage=storage, cluster=config.cluster)
         self._settings = pickle.dumps((needed, server_id, lifeline))
         self._lifeline = lifeline
 
@@ -78,7 +78,14 @@ def main() -> None:
     store.delete_gate.forbid_takeover()
     store.metadata.open()
     store.storage.open()
-    tasks.run(Tier.of(store), finishing, chosen(config.storage.reserve_bytes, None))
+    tier = Tier.of(store)
+    if config.is_cluster:
+        from bleepstore.cluster import cold_tier
+        from bleepstore.tiering.raft import tasks as node_tasks
+
+        node_tasks.run(tier, finishing, config.cluster.node_id, lambda: cold_tier.prepare(config, tier))
+    else:
+        tasks.run(tier, finishing, tasks.Lease())
     os._exit(0)  # transfers may still hang in other threads
 
 

@@ -50,13 +50,13 @@ def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
         name = composed(user.name)
         line = f'{{name: "{name}", id: {user.id}, …}}'
         yield "config.user_name_decomposed", {"user": name, "write_into_the_configuration": line}
-    if config.storage.backend == "tiered" and config.storage.tiered.ack == "hot":
+    if config.storage.backend == "tiered" and config.storage.tiered.ack == "hot" and not config.is_cluster:
         reason = (
             "writes are acknowledged before the cold tier has them, so the latest are lost if the local disk is. "
             "Use RAID or storage.tiered.ack: cold if that must not happen"
         )
         yield "tier.not_redundant", {"reason": reason}
-    if config.storage.backend == "erasure" and config.metadata.path:
+    if config.storage.uses_pool and config.metadata.path:
         reason = (
             "the metadata and the small objects are on one disk, and the erasure backend does not protect them. If that "
             "disk is lost, only a backup can restore the store. Put it on RAID, or use the metadata engine raft"

@@ -21,7 +21,7 @@ def await_cold(log: CommitLog, timeout_s: float, position: int | None = None) ->
         waited_s = time.monotonic() - began_s
         if waited_s > timeout_s or state.fence:
             raise ServiceUnavailable(
-                "The write is on the local disk, but the cold tier has not confirmed it in time. Please try again."
+                "The write is in the hot tier, but the cold tier has not confirmed it in time. Please try again."
             )
         runtime.sleep(min(PAUSE_MIN_S + waited_s / 20, PAUSE_MAX_S))
-        state = log.state()
+        state = log.recent_state()

@@ -26,11 +26,14 @@ def upload_checkpoint(tier: Tier, timeline: str, scratch_name: str, ship_blobs: 
     """
     metadata, path = tier.log.metadata, tier.hot.state_path(scratch_name)
     unlink(path)  # a killed process may have left it
-    if shutil.disk_usage(os.path.dirname(path)).free < (needed_bytes := sum(metadata.file_bytes().values())):
+    if shutil.disk_usage(os.path.dirname(path)).free < (needed_bytes := tier.log.database_bytes()):
         raise SlowDown(f"A checkpoint needs {needed_bytes} free bytes in {os.path.dirname(path)}.")
+    committed = tier.log.state().lwm
     with metadata.copy(path, lambda _: None, keeps_commit_log=True) as copy:
         with closing(open_without_log(path)) as connection:
             position, committed_ms = connection.execute(f"SELECT position, committed_ms FROM {LAST_COMMIT}").get  # noqa: S608
+        if position < committed:
+            raise SlowDown("The copy of the database came from a node that no longer leads.")
         with open(path, "rb") as contents:
             sha256 = hashlib.file_digest(contents, "sha256").hexdigest()
         ship_blobs(position)

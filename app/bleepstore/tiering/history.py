@@ -8,7 +8,7 @@
     fork         nothing: the timeline continues another at LAST   the other timeline
 
 The contents are compressed with gzip. A segment has four big-endian 64-bit integers for each commit (position, time,
-sequence number, length), followed by its patchset. The segments of one timeline may overlap, and then agree.
+sequence number, length), followed by its changes. The segments of one timeline may overlap, and then agree.
 """
 
 from __future__ import annotations

@@ -1,63 +1,85 @@
-"""The hot tier's size and order of use, which all processes of a server share.
-
-    DATA_DIR/.tier/sizes    shared memory: an estimate of the hot tier's size, which each scan of the evictor
-                            corrects, and the size of the last upload for which the disk had no room
-    DATA_DIR/.tier/*.lock   file locks
-
-A blob's modification time is the time when it was last written or read.
-"""
+"""What the backend and its tasks need from a hot tier: a directory (hot_directory.py) or a pool (raft/hot_pool.py)."""
 
 from __future__ import annotations
 
 import fcntl
-import mmap
 import os
 import time
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
-from functools import cached_property
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import Final
 
-from bleepstore.domain.types import BlobRef
-from bleepstore.storage.local.backend import LocalStorage
+from bleepstore import runtime
+from bleepstore.domain.types import BlobRef, Body
+from bleepstore.storage.base import BlobWriter, ObjectStorage
+from bleepstore.storage.local.files import default_reserve_bytes
+from bleepstore.tiering.cold import write_all
 from bleepstore.tiering.log import Blob
 from bleepstore.util import file_modes
 
-STATE_DIRECTORY: Final = ".tier"
-_SIZES_BYTES: Final = 16
+STATE_DIRECTORY: Final = ".tier"  # in the data directory; it has file locks, and checkpoints that are being uploaded
 
 
-class HotTier:
-    def __init__(self, root_dir: str, data_dir: str, max_bytes: int) -> None:
-        self.root_dir = root_dir
+class HotTier(ABC):
+    """Thread-safe. `storage` has the hot copies, and `address` names it for operators.
+
+    `reserve_bytes` is the free space below which a disk rejects writes, or None for the default.
+    """
+
+    def __init__(
+        self, storage: ObjectStorage, address: str, data_dir: str, max_bytes: int, reserve_bytes: int | None
+    ) -> None:
+        self.storage = storage
+        self.address = address
         self.max_bytes = max_bytes
-        self.files = LocalStorage(root_dir)  # never opened, so that it creates nothing below an empty mount point
+        self._reserve_bytes = reserve_bytes
         self._state_dir = os.path.join(data_dir, STATE_DIRECTORY)
         self._reads_ns: dict[BlobRef, int] = {}
 
     @property
+    @abstractmethod
     def used_bytes(self) -> int:
-        return self._sizes[0]
+        """An estimate of the tier's size."""
 
-    @property
-    def wanted_bytes(self) -> int:
-        return self._sizes[1]
+    @abstractmethod
+    def budget_bytes(self, database_bytes: int) -> int:
+        """Return `max_bytes`, or less if a disk would otherwise have no room for writes and a checkpoint."""
 
-    @wanted_bytes.setter
-    def wanted_bytes(self, size_bytes: int) -> None:
-        self._sizes[1] = size_bytes
+    @abstractmethod
+    def has(self, ref: BlobRef) -> bool: ...
 
-    def count(self, size_bytes: int) -> None:
-        self._sizes[0] += size_bytes
+    @abstractmethod
+    def oldest(self) -> Iterator[BlobRef]:
+        """Return the candidates for eviction, the least recently read first."""
 
-    def has(self, ref: BlobRef) -> bool:
-        return os.path.exists(self.files.path(ref))
+    @abstractmethod
+    def remove(self, blobs: Iterable[Blob]) -> None: ...
 
-    def remove(self, blobs: Iterable[Blob]) -> None:
-        for blob in blobs:
-            with suppress(FileNotFoundError):
-                os.unlink(self.files.path(blob.ref))
-                self.count(-blob.size_bytes)
+    @abstractmethod
+    def _save_reads(self, reads_ns: dict[BlobRef, int]) -> None: ...
+
+    def seems_to_have(self, ref: BlobRef) -> bool:
+        """Guess quickly what `has` would return. The hub may call this."""
+        return runtime.offload(self.has, ref)
+
+    def evicted(self, refs: Sequence[BlobRef]) -> set[BlobRef]:
+        """Return the blobs that are recorded as evicted, whatever the disks still have of them."""
+        return set()
+
+    def create(self, size_hint: int | None) -> BlobWriter:
+        return self.storage.create(size_hint)
+
+    def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
+        return self.storage.read(ref, start, length)
+
+    def refill(self, blob: Blob, contents: Iterator[bytes]) -> None:
+        """Store a copy of a cold blob. Raises: SlowDown if the tier cannot take it, and the errors of `contents`."""
+        write_all(self.storage.restore(blob.ref, blob.size_bytes), contents)
+
+    def holding(self, blob: Blob, timeline: str) -> AbstractContextManager[None]:
+        """Keep the evictors of other machines away from a blob while its cold copy is replaced."""
+        return nullcontext()
 
     def note_read(self, ref: BlobRef) -> None:
         """Remember a read until the next `save_reads`. This never blocks."""
@@ -65,9 +87,8 @@ class HotTier:
 
     def save_reads(self) -> None:
         reads_ns, self._reads_ns = self._reads_ns, {}
-        for ref, read_ns in reads_ns.copy().items():
-            with suppress(OSError):  # the blob may have been evicted, and the order is only advice
-                os.utime(self.files.path(ref), ns=(read_ns, read_ns))
+        if reads_ns:
+            self._save_reads(reads_ns.copy())
 
     def state_path(self, name: str) -> str:
         with suppress(FileExistsError):
@@ -76,7 +97,7 @@ class HotTier:
 
     @contextmanager
     def lock(self, name: str, *, waits: bool = False) -> Iterator[bool]:
-        """Try to exclude all other threads and processes, and yield whether that succeeded."""
+        """Try to exclude all other threads and processes of this machine, and yield whether that succeeded."""
         with open(file_modes.open_file(self.state_path(f"{name}.lock"), os.O_RDWR), "rb", buffering=0) as file:
             is_held = False
             with suppress(BlockingIOError):
@@ -84,9 +105,6 @@ class HotTier:
                 is_held = True
             yield is_held
 
-    @cached_property
-    def _sizes(self) -> memoryview:
-        with open(file_modes.open_file(self.state_path("sizes"), os.O_RDWR), "r+b", buffering=0) as file:
-            if os.fstat(file.fileno()).st_size < _SIZES_BYTES:
-                file.write(bytes(_SIZES_BYTES))
-            return memoryview(mmap.mmap(file.fileno(), _SIZES_BYTES)).cast("q")
+    def _spare_bytes(self, total_bytes: int, free_bytes: int) -> int:
+        """Return how much of a disk's free space exceeds its reserve."""
+        return free_bytes - (default_reserve_bytes(total_bytes) if self._reserve_bytes is None else self._reserve_bytes)

@@ -5,16 +5,19 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.sql.mutation import Mutation, Step, Value
 from bleepstore.metadata.sqlite.commit_log import LAG_BYTES, LAST_COMMIT, NEXT_POSITION, READ_LIMITS, Fenced, Lagging
-from bleepstore.metadata.sqlite.store import SqliteStore
+
+if TYPE_CHECKING:
+    from bleepstore.metadata.engines.rqlite import RqliteStore
+    from bleepstore.metadata.sqlite.store import SqliteStore
 
 PAGE_ROWS: Final = 1_000
 
-_REFS: Final = "ref IN (SELECT value FROM json_each(:refs))"
+REFS: Final = "ref IN (SELECT value FROM json_each(:refs))"
 _BLOBS: Final = """
 SELECT ref, size_bytes, digest, position, dropped IS NOT NULL, is_lost, position <= hwm FROM tier_blobs, tier_state
 """
@@ -67,7 +70,7 @@ class Checkpoint(NamedTuple):
     steady_ms: int
 
 
-_READ_STATE: Final = f"""
+READ_STATE: Final = f"""
 SELECT hwm, last.position, {LAG_BYTES}, {", ".join(State._fields[3:])} FROM tier_state, {LAST_COMMIT}
 """
 
@@ -75,23 +78,46 @@ SELECT hwm, last.position, {LAG_BYTES}, {", ".join(State._fields[3:])} FROM tier
 class CommitLog:
     """The tier's tables in an open database. Thread-safe. Every method raises the errors of the metadata engine."""
 
-    def __init__(self, metadata: SqliteStore) -> None:
+    is_shared = False  # whether several machines use this log
+
+    def __init__(self, metadata: SqliteStore | RqliteStore) -> None:
         self.metadata = metadata
 
+    @property
+    def is_active(self) -> bool:
+        """Whether the tables exist. Until they do, only `why_unused` may be called."""
+        return self.metadata.is_tiered
+
+    def why_unused(self) -> str:
+        """Return why the log does not go to the cold tier that this machine's settings name, or "" if it does."""
+        return ""
+
     def state(self) -> State:
-        return State(*self._read(_READ_STATE)[0])
+        return State(*self.read(READ_STATE)[0])
+
+    def recent_state(self) -> State:
+        """Return the state for a caller that polls it. It may be a moment old."""
+        return self.state()
+
+    def database_bytes(self) -> int:
+        return sum(self.metadata.file_bytes().values())
+
+    def limits(self) -> tuple[bool, bool]:
+        """Return whether the store is fenced, and whether the lag is at its limit."""
+        is_fenced, is_lagging = self.read(READ_LIMITS)[0]
+        return is_fenced, is_lagging
 
     def is_fenced(self) -> bool:
-        return bool(self._read("SELECT fence FROM tier_state")[0][0])
+        return bool(self.read("SELECT fence FROM tier_state")[0][0])
 
     def require_room(self) -> None:
         """Check that the store may accept more data. Raises: Fenced, Lagging."""
-        is_fenced, is_lagging = self._read(READ_LIMITS)[0]
+        is_fenced, is_lagging = self.limits()
         if is_fenced or is_lagging:
             raise Fenced if is_fenced else Lagging
 
     def update(self, **columns: Value) -> None:
-        self._write(f"UPDATE tier_state SET {_assigned(columns)}", **columns)
+        self.write(f"UPDATE tier_state SET {_assigned(columns)}", **columns)
 
     def swap(self, before: State, **columns: Value) -> bool:
         """Change the state unless its watermark or its timelines have changed, and trim the log (T1, T8)."""
@@ -103,10 +129,10 @@ class CommitLog:
 
     def last_commit(self) -> Commit:
         """Return the last commit, without its changes."""
-        return Commit(*self._read(_READ_LAST)[0])
+        return Commit(*self.read(_READ_LAST)[0])
 
     def committed_ms(self, position: int) -> int | None:
-        rows = self._read("SELECT committed_ms FROM tier_log WHERE position = :position", position=position)
+        rows = self.read("SELECT committed_ms FROM tier_log WHERE position = :position", position=position)
         return int(rows[0][0]) if rows else None
 
     def commits(self, after: int, changes_max_bytes: int, total_max_bytes: int) -> list[Commit]:
@@ -114,8 +140,8 @@ class CommitLog:
 
         The result is empty if a barrier comes first, or if another shipper has trimmed the log beyond `after`.
         """
-        sizes = self._read(
-            "SELECT position, length(changes), total_bytes - (SELECT total_bytes FROM tier_log WHERE position = :after) "
+        sizes = self.read(
+            "SELECT position, octet_length(changes), total_bytes - (SELECT total_bytes FROM tier_log WHERE position = :after) "
             f"FROM tier_log WHERE position > :after ORDER BY position LIMIT {PAGE_ROWS}",
             after=after,
         )
@@ -126,16 +152,18 @@ class CommitLog:
             last, changes_max_bytes = position, changes_max_bytes - changes_bytes
             if changes_max_bytes <= 0 or total_bytes >= total_max_bytes:
                 break
-        rows = self._read(
+        rows = self.read(
             f"SELECT {', '.join(Commit._fields)} FROM tier_log WHERE position > :after AND position <= :last "
             "ORDER BY position",
             after=after,
             last=last,
         )
-        return [Commit(*row) for row in rows] if len(rows) == last - after else []
+        if len(rows) != last - after:
+            return []
+        return [Commit._make((*row, each.encode() if isinstance(each, str) else each)) for *row, each in rows]
 
     def blobs(self, refs: Sequence[BlobRef]) -> list[Blob]:
-        return self._blobs(_REFS, refs=json.dumps(refs))
+        return self._blobs(REFS, refs=json.dumps(refs))
 
     def published(self, after: int, last: int, limit: int = -1) -> list[Blob]:
         """Return the blobs that the commits (after, last] have published, except those that are recorded as lost."""
@@ -158,22 +186,22 @@ class CommitLog:
         )
 
     def count_lost(self) -> int:
-        return int(self._read("SELECT count(*) FROM tier_blobs WHERE is_lost AND dropped IS NULL")[0][0])
+        return int(self.read("SELECT count(*) FROM tier_blobs WHERE is_lost AND dropped IS NULL")[0][0])
 
     def has_lost_since(self, commit: Commit, bucket: str | None, key: str | None) -> bool:
         """Return whether a later commit has added a blob that is lost, or a version of this key that needs one."""
-        return bool(self._read(_LOST_SINCE, position=commit.position, sequence=commit.sequence, bucket=bucket, key=key))
+        return bool(self.read(_LOST_SINCE, position=commit.position, sequence=commit.sequence, bucket=bucket, key=key))
 
     def mark(self, blobs: Sequence[Blob], **columns: Value) -> None:
         if blobs:
-            self._write(f"UPDATE tier_blobs SET {_assigned(columns)} WHERE {_REFS}", refs=_refs(blobs), **columns)
+            self.write(f"UPDATE tier_blobs SET {_assigned(columns)} WHERE {REFS}", refs=_refs(blobs), **columns)
 
     def forget(self, blobs: Sequence[Blob]) -> None:
-        self._write(f"DELETE FROM tier_blobs WHERE {_REFS} AND dropped IS NOT NULL", refs=_refs(blobs))
+        self.write(f"DELETE FROM tier_blobs WHERE {REFS} AND dropped IS NOT NULL", refs=_refs(blobs))
 
     def add_strays(self, sizes: dict[BlobRef, int]) -> None:
         """Record unknown blobs of the cold tier as dropped now, so that they expire like those of deleted objects."""
-        self._write(
+        self.write(
             "INSERT OR IGNORE INTO tier_blobs (ref, size_bytes, digest, position, dropped) "
             f"SELECT key, value, '', 0, {NEXT_POSITION} FROM json_each(:sizes)",
             sizes=json.dumps(sizes),
@@ -181,22 +209,22 @@ class CommitLog:
 
     def checkpoints(self) -> list[Checkpoint]:
         """Return this database's checkpoints, oldest first."""
-        rows = self._read("SELECT position, name, steady_ms FROM tier_checkpoints ORDER BY position")
+        rows = self.read("SELECT position, name, steady_ms FROM tier_checkpoints ORDER BY position")
         return [Checkpoint(*row) for row in rows]
 
     def add_checkpoint(self, checkpoint: Checkpoint) -> None:
-        self._write("REPLACE INTO tier_checkpoints VALUES (:position, :name, :steady_ms)", **checkpoint._asdict())
+        self.write("REPLACE INTO tier_checkpoints VALUES (:position, :name, :steady_ms)", **checkpoint._asdict())
 
     def forget_checkpoints(self, before: int) -> None:
-        self._write("DELETE FROM tier_checkpoints WHERE position < :before", before=before)
+        self.write("DELETE FROM tier_checkpoints WHERE position < :before", before=before)
 
     def _blobs(self, where: str, **named: Value) -> list[Blob]:
-        return [Blob(*row) for row in self._read(f"{_BLOBS} WHERE {where}", **named)]
+        return [Blob(*row) for row in self.read(f"{_BLOBS} WHERE {where}", **named)]
 
-    def _read(self, sql: str, **named: Value) -> list[Any]:
+    def read(self, sql: str, **named: Value) -> list[Any]:
         return self.metadata.rows(sql, named)
 
-    def _write(self, sql: str, **named: Value) -> None:
+    def write(self, sql: str, **named: Value) -> None:
         self.metadata.write(Mutation("", None, (Step(sql),)), named)
 
 

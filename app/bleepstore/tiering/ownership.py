@@ -63,6 +63,11 @@ class Ownership:
                 self._log.update(fence="", token="", shipping_error="")
         return self._log.state().fence
 
+    def approve(self) -> None:
+        """Let a database that has shipped nothing take over the cold tier as it is now."""
+        token = takeover_token(self._cold, *self._look(self._log.state()))
+        self._log.update(approved_token=token, fence="", token="")
+
     def take_over(self) -> None:
         """Begin a new timeline at the high-water mark. Can be killed and repeated. Raises: Fenced, Overtaken."""
         state = self._log.state()
@@ -101,7 +106,24 @@ class Ownership:
         raise Overtaken(f"Another server has shipped to {self._cold.address} during the takeover.")
 
     def _look(self, state: State) -> tuple[OwnershipMarker | None, list[LogFile]]:
-        return read_marker(self._cold, (state.timeline, state.next_timeline)), self._cold.files()
+        marker, files = read_marker(self._cold, (state.timeline, state.next_timeline)), self._cold.files()
+        if marker is not None and self._is_late(state, marker, files):
+            marker = marker._replace(timeline=state.timeline)
+        return marker, files
+
+    def _is_late(self, state: State, marker: OwnershipMarker, files: Sequence[LogFile]) -> bool:
+        """Return whether a node of this cluster was paused during an earlier takeover, and wrote its marker only now."""
+        own = generation(state.timeline)
+        return (
+            self._log.is_shared
+            and state.is_owner
+            and 0 < generation(marker.timeline) < own
+            and marker.store == properties.STORE_ID.read(self._log.metadata)
+            and all(
+                generation(each.timeline) < own or each.timeline in (state.timeline, state.next_timeline)
+                for each in files
+            )
+        )
 
     def _judge(self, state: State, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> None:
         if state.fence == READ_ONLY:
@@ -134,10 +156,14 @@ class Ownership:
         return ""
 
     def _fence(self, state: State, reason: str, token: str) -> NoReturn:
+        if self._log.is_shared:
+            who, where, start = "cluster", "on a new, empty cluster", "restart one node"
+        else:
+            who, where, start = "server", "with an empty data directory", "start once"
         fence = (
-            f"{self._cold.address} {reason}. This server is read-only. If the state in that tier is the one to keep, "
-            "run `bleepstore tier rebuild` with an empty data directory. If this server's state is, and that tier has "
-            f"its evicted objects, stop any other server that uses it, and start once with --storage.adopt {token}."
+            f"{self._cold.address} {reason}. This {who} is read-only. If the state in that tier is the one to keep, "
+            f"run `bleepstore tier rebuild` {where}. If this {who}'s state is, and that tier has "
+            f"its evicted objects, stop any other server that uses it, and {start} with --storage.adopt {token}."
         )
         if fence != state.fence and not self._log.swap(state, fence=fence, token=token):
             raise Overtaken

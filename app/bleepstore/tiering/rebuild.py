@@ -16,6 +16,7 @@ from bleepstore.backup.restore import restored_notes
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable
 from bleepstore.metadata.sqlite import checksums, snapshot
+from bleepstore.metadata.sqlite.row_log import Replayer
 from bleepstore.metadata.system_property import Transfer
 from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier, reason_of, rereading
 from bleepstore.tiering.history import CHECKPOINT, SEGMENT, Gap, LogFile, Replay, route
@@ -132,11 +133,12 @@ def _download(cold: ColdTier, replays: Sequence[Replay]) -> Iterator[list[Commit
 
 
 def _apply(connection: apsw.Connection, commits: Sequence[Commit]) -> None:
+    replayer = Replayer(connection)
     with connection:
         for commit in commits:
             try:
-                apsw.Changeset.apply(commit.changes, connection)
-            except apsw.AbortError as error:
+                replayer.apply(commit.changes)
+            except (apsw.AbortError, apsw.ConstraintError) as error:
                 raise ServiceUnavailable(
                     f"The commit at position {commit.position} does not fit the state before it. Has another program "
                     f"changed the database? Choose a time before {exact_time(commit.committed_ms)}."

@@ -27,11 +27,12 @@ if TYPE_CHECKING:
 _IS_COMPLETE: Final = f"""
 SELECT schema_version = {SCHEMA_VERSION} AND last.sequence = plan.sequence FROM tier_state, plan, {LAST_COMMIT}
 """  # noqa: S608 - constants
-_ADD_BARRIER: Final = f"""
-{commit_log.REGISTER_ALL_BLOBS}
+ADD_BARRIER: Final = f"""
 INSERT INTO tier_log (position, committed_ms, sequence, total_bytes)
-SELECT {NEXT_POSITION}, :now_ms, sequence, ifnull((SELECT total_bytes FROM {LAST_COMMIT}), 0) FROM plan;
-UPDATE tier_state SET schema_version = {SCHEMA_VERSION};
+SELECT {NEXT_POSITION}, :now_ms, sequence, ifnull((SELECT total_bytes FROM {LAST_COMMIT}), 0) FROM plan
+"""  # noqa: S608 - constants
+_CATCH_UP: Final = f"""
+{commit_log.REGISTER_ALL_BLOBS} {ADD_BARRIER}; UPDATE tier_state SET schema_version = {SCHEMA_VERSION}
 """  # noqa: S608 - constants
 
 
@@ -46,7 +47,7 @@ def prepare(config: Config, connection: apsw.Connection, now_ms: Callable[[], in
             connection.execute(commit_log.CREATE)
             connection.execute("UPDATE tier_state SET approved_token = ?", (config.storage.adopt,))
         if not connection.execute(_IS_COMPLETE).get:
-            connection.execute(_ADD_BARRIER, {"now_ms": now_ms()})
+            connection.execute(_CATCH_UP, {"now_ms": now_ms()})
         limit_bytes = config.storage.tiered.lag_limit_bytes
         connection.execute("UPDATE tier_state SET lag_max_bytes = ?1 WHERE lag_max_bytes <> ?1", (limit_bytes,))
     if connection.execute(READ_NOTE, {"name": properties.OWNERSHIP.of(MAIN).name}).get is None:

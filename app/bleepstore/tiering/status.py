@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore.core.store import Store
 from bleepstore.domain.types import Health
+from bleepstore.metadata import properties
 from bleepstore.observe.metrics.store_collector import gauge
 from bleepstore.tiering.history import parse_name
 from bleepstore.tiering.tier import Tier
@@ -37,13 +38,20 @@ class Status(NamedTuple):
     is_fenced: bool
     checkpoint_ms: int | None  # the time of the newest checkpoint
     problems: dict[str, str]  # by their kind
+    shipper: str | None  # in a cluster: the node that last took the lease
 
 
 def read_status(tier: Tier) -> Status:
-    log, state = tier.log, tier.log.state()
+    log = tier.log
+    if not log.is_active:
+        limits = {"lag_max_bytes": tier.settings.lag_limit_bytes, "hot_max_bytes": tier.hot.max_bytes}
+        numbers = (limits.get(name, 0) for name in _GAUGES)
+        return Status._make((*numbers, False, None, {"not in use": log.why_unused()}, None))
+    state = log.state()
     waiting_since_ms, lost = log.committed_ms(state.hwm + 1), log.count_lost()
     newest = next((parse_name(each.name) for each in log.checkpoints()[-1:]), None)
     problems = {
+        "not in use": log.why_unused(),
         "fenced": state.fence,
         "shipping fails": "" if state.fence else state.shipping_error,
         "compaction fails": "" if state.fence else state.compaction_error,
@@ -62,11 +70,14 @@ def read_status(tier: Tier) -> Status:
         bool(state.fence),
         None if newest is None else newest.last_ms,
         {kind: text for kind, text in problems.items() if text},
+        properties.SHIPPER.text(log.metadata),
     )
 
 
 def health(store: Store) -> Health:
     """Return the tier's health. It names only the kinds of problems, because anyone may read the result."""
+    if store.metadata.is_remote and store.metadata.trouble():  # a query would hold up the other checks
+        return Health(ok=False, detail="the metadata is not available")
     problems = read_status(Tier.of(store)).problems
     return Health(not problems, f"{', '.join(problems)}: see `bleepstore tier status`" if problems else "")
 

@@ -29,30 +29,52 @@ CHECK_OWNER_EVERY_S: Final = 30.0
 MAINTAIN_EVERY_S: Final = 600.0
 RESCAN_AFTER_S: Final = 5.0
 RETRY_MIN_S, RETRY_MAX_S = 0.1, 10.0
+PASS_ON_AFTER: Final = 5  # failures in a row; another node may still reach the service
 CHECKPOINT_WAIT_MAX_S: Final = 3_600.0
 
 _log = getLogger("bleepstore.tier")
 
 
-def run(tier: Tier, finishing: threading.Event, reserve_bytes: int | None) -> None:
-    """Work until `finishing` is set, and then until everything is shipped or an attempt fails."""
-    if tier.is_read_only or tier.log.state().fence == READ_ONLY:
+class Lease:
+    """Says whether it is this process's turn to work. On a single machine, it always is."""
+
+    def is_held(self) -> bool:
+        return True
+
+    def pass_on(self) -> None:
+        """Let another machine try."""
+
+
+def run(tier: Tier, finishing: threading.Event, lease: Lease) -> None:
+    """Work until `finishing` is set, and then until everything so far is shipped or an attempt fails."""
+    if tier.is_read_only or (not tier.log.is_shared and tier.log.state().fence == READ_ONLY):
         finishing.wait()
         return
     has_shipped = threading.Event()
-    for task in (partial(_evict, tier, Evictor(tier, reserve_bytes)), partial(_compact, tier, has_shipped)):
+    for task in (partial(_evict, tier, lease), partial(_compact, tier, lease, has_shipped)):
         threading.Thread(target=task, daemon=True).start()
     with tier.hot.lock("shipper", waits=True):
-        _ship(tier, finishing, has_shipped)
+        while True:
+            try:
+                _ship(tier, lease, finishing, has_shipped)
+            except S3Error as error:  # the metadata is not available
+                log_failure("shipping", error)
+                finishing.wait(SEAL_AFTER_S)
+            has_shipped.clear()
+            if finishing.wait(POLL_S):
+                return
 
 
-def _ship(tier: Tier, finishing: threading.Event, has_shipped: threading.Event) -> None:
+def _ship(tier: Tier, lease: Lease, finishing: threading.Event, has_shipped: threading.Event) -> None:
+    """Ship in a new timeline for as long as this process holds the lease."""
     shipper, is_eager = Shipper(tier), tier.settings.ack == "cold"
-    began_s, failures = 0.0, 0
-    while True:
-        is_finishing, state, idle_s = finishing.is_set(), tier.log.state(), time.monotonic() - began_s
+    began_s, failures, last = 0.0, 0, 0
+    while lease.is_held():
+        if is_finishing := finishing.is_set():
+            last = last or tier.log.state().lwm  # other nodes may go on writing
+        state, idle_s = tier.log.recent_state(), time.monotonic() - began_s
         waiting = state.lwm - state.hwm
-        if is_finishing and not waiting:
+        if is_finishing and state.hwm >= last:
             return
         is_full = waiting >= PAGE_ROWS or state.lag_bytes >= shipper.batch_bytes
         is_due = waiting and (is_eager or is_finishing or is_full or idle_s >= SEAL_AFTER_S)
@@ -60,7 +82,7 @@ def _ship(tier: Tier, finishing: threading.Event, has_shipped: threading.Event) 
             finishing.wait(ACK_POLL_S if is_eager else POLL_S)
             continue
         began_s = time.monotonic()
-        if _attempt(tier, "shipping", shipper.step):
+        if _attempt(tier, lease, "shipping", shipper.step):
             failures = 0
             has_shipped.set()
         elif is_finishing:
@@ -68,49 +90,52 @@ def _ship(tier: Tier, finishing: threading.Event, has_shipped: threading.Event) 
             return
         else:
             failures += 1
+            if failures >= PASS_ON_AFTER and not state.fence:
+                lease.pass_on()
             finishing.wait(pause_after(failures, RETRY_MIN_S, RETRY_MAX_S))
 
 
-def _evict(tier: Tier, evictor: Evictor) -> None:
-    scanned_s, stuck_at, failures = -MAINTAIN_EVERY_S, None, 0
+def _evict(tier: Tier, lease: Lease) -> None:
+    evictor, scanned_s, stuck_at, failures = Evictor(tier), -MAINTAIN_EVERY_S, None, 0
     while True:
-        began_s = time.monotonic()
+        time.sleep(POLL_S)
+        if not lease.is_held():
+            continue
         try:
-            hwm, idle_s = tier.log.state().hwm, began_s - scanned_s
+            hwm, idle_s = tier.log.recent_state().hwm, time.monotonic() - scanned_s
             # If the last scan found too little to evict, another is useless until more has been shipped.
             if idle_s >= MAINTAIN_EVERY_S or (evictor.is_due() and (hwm != stuck_at or idle_s >= RESCAN_AFTER_S)):
                 stuck_at = None if evictor.step() else hwm
                 scanned_s, failures = time.monotonic(), 0
         except Exception as error:
             if not isinstance(error, Overtaken):  # normal while the shipper begins its timeline
-                _log_failure("eviction", error)
+                log_failure("eviction", error)
             failures += 1
             time.sleep(pause_after(failures, RETRY_MIN_S, RETRY_MAX_S))
-        time.sleep(POLL_S)
 
 
-def _compact(tier: Tier, has_shipped: threading.Event) -> None:
+def _compact(tier: Tier, lease: Lease, has_shipped: threading.Event) -> None:
     compactor = Compactor(tier, partial(await_cold, tier.log, CHECKPOINT_WAIT_MAX_S))
-    has_shipped.wait()
     while True:
-        is_done = _attempt(tier, "compaction", compactor.step)
+        has_shipped.wait()
+        is_done = _attempt(tier, lease, "compaction", compactor.step)
         time.sleep(MAINTAIN_EVERY_S if is_done else 6 * RETRY_MAX_S)
 
 
-def _attempt(tier: Tier, task: str, step: Callable[[], object]) -> bool:
+def _attempt(tier: Tier, lease: Lease, task: str, step: Callable[[], object]) -> bool:
     """Run a step, and return whether it succeeded. The reason for a failure is saved for `tier status`."""
     reason = ""
     try:
         step()
     except Exception as error:
         reason = reason_of(error)
-        _log_failure(task, error)
+        log_failure(task, error)
     with suppress(S3Error):
-        if reason != getattr(tier.log.state(), f"{task}_error"):
+        if lease.is_held() and reason != getattr(tier.log.state(), f"{task}_error"):
             tier.log.update(**{f"{task}_error": reason})
     return not reason
 
 
-def _log_failure(task: str, error: Exception) -> None:
+def log_failure(task: str, error: Exception) -> None:
     is_expected = isinstance(error, S3Error | OSError | ConfigError)
     _log.error("tier.failed", extra={"task": task, "reason": reason_of(error)}, exc_info=None if is_expected else error)

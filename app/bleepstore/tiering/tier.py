@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -36,8 +35,7 @@ class Tier:
         backend = store.tiered
         assert isinstance(backend, TieredStorage)
         assert backend.log is not None
-        seen_as = f"{backend.log.metadata.path} on {socket.gethostname()}"
-        ownership = Ownership(backend.log, backend.cold, seen_as, store.now_ms)
+        ownership = Ownership(backend.log, backend.cold, backend.seen_as, store.now_ms)
         return cls(
             store,
             backend.settings,

@@ -6,9 +6,10 @@ from contextlib import closing, suppress
 from logging import getLogger
 
 from bleepstore.backup.blob_copy import Damaged, readable, verified
+from bleepstore.core import bodies
 from bleepstore.core.objects.read import chunks
-from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
-from bleepstore.domain.types import FileSpan
+from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable
+from bleepstore.domain.types import BlobRef, Body
 from bleepstore.tiering.cold import READS_MAX, write_all
 from bleepstore.tiering.log import Blob
 from bleepstore.tiering.tier import Tier
@@ -35,20 +36,34 @@ def ship_blob(tier: Tier, timeline: str, blob: Blob) -> bool:
 
 def _upload(tier: Tier, timeline: str, blob: Blob) -> None:
     """Raises: BlobMissing or Damaged if the hot tier has no good copy; S3Error."""
-    cold = tier.cold
-    for _ in range(READS_MAX):
-        # The store's guard raises ServiceUnavailable if the disk is not mounted, so its blobs do not count as lost.
-        body = tier.store.storage.read(blob.ref)
-        with closing(chunks(body)) as contents:
-            if blob.size_bytes and not isinstance(body, FileSpan):
-                raise BlobMissing("the hot tier does not have it")
-            is_stored = False
-            with suppress(InternalError):  # the service reports other bytes than it was sent
-                checked = verified(readable(contents), blob.size_bytes, blob.digest)
-                write_all(cold.storage.restore(blob.ref, blob.size_bytes), checked)
-                is_stored = True
-        if (is_stored and not tier.settings.read_back) or cold.has_blob(blob, reads=True):
-            return
-        tier.ownership.require(timeline)
-        cold.storage.delete(blob.ref)  # some services do not replace an object
-    raise ServiceUnavailable(f"The cold tier has damaged {READS_MAX} uploads of the blob {blob.ref}.")
+    if _store(tier, blob):
+        return
+    with tier.hot.holding(blob, timeline):  # this process may be paused just before a delete (T9)
+        for attempts_left in reversed(range(READS_MAX)):
+            tier.ownership.require(timeline)
+            tier.cold.storage.delete(blob.ref)  # some services do not replace an object
+            if attempts_left and _store(tier, blob):
+                return
+        raise ServiceUnavailable(f"The cold tier has damaged {READS_MAX} uploads of the blob {blob.ref}.")
+
+
+def _store(tier: Tier, blob: Blob) -> bool:
+    """Upload a blob once, and return whether the cold copy is right."""
+    cold, is_stored = tier.cold, False
+    # The service raises InternalError if it has other bytes than it was sent.
+    with closing(chunks(_open_hot(tier, blob.ref))) as contents, suppress(InternalError):
+        checked = verified(readable(contents), blob.size_bytes, blob.digest)
+        write_all(cold.storage.restore(blob.ref, blob.size_bytes), checked)
+        is_stored = True
+    return (is_stored and not tier.settings.read_back) or cold.has_blob(blob, reads=True)
+
+
+def _open_hot(tier: Tier, ref: BlobRef) -> Body:
+    """Raises: Damaged if the hot copy is missing or unreadable; ServiceUnavailable if a disk that may have it is away."""
+    with suppress(S3Error):
+        return tier.hot.storage.read(ref)
+    try:
+        bodies.close(tier.store.storage.read(ref))  # the store's guard notices a disk that was unmounted, or is back
+        return tier.hot.storage.read(ref)
+    except InternalError as error:
+        raise Damaged(error.message) from error

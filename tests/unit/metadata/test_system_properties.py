@@ -35,12 +35,13 @@ WRITERS = {
     "metadata/sqlite/migrate.py",
     "metadata/sqlite/rqlite_format.py",
     "metadata/sqlite/snapshot.py",
+    "tiering/raft/startup.py",  # removes the log in the same transaction
     "cluster/voters/loading.py",
 }
 WRITE = re.compile(
     r"\.put_note\b(?!`)|\bProperty(\[\S+\])?\(|\b_declare\(\"|INTO (main\.)?notes|(KEEP|PUT)_NOTE|layout\.NOTE"
 )
-NEVER_KEPT = {"backup", "restoring", "batch_epoch", "feed.lease.x"}
+NEVER_KEPT = {"cold_tier", "tier_shipper", "backup", "restoring", "batch_epoch", "feed.lease.x"}
 
 
 def test_a_property_can_be_written_only_through_its_declaration() -> None:

@@ -31,7 +31,8 @@ ENDS = {
         "tiering/backend.save_reads",
         "tiering/tasks._compact",
         "tiering/tasks._evict",
-        "tiering/tasks._ship",
+        "tiering/tasks.run",
+        "tiering/raft/tasks._repeat",
     ],
     "no pause is left": ["runtime/back_off.retry"],
     "each round consumes input or rows": [

@@ -37,6 +37,8 @@ from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.domain.errors import S3Error
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
 from bleepstore.server.locks import DataLocked
 from bleepstore.server.recovery import run_recovery
 from bleepstore.util.sizes import decimal_size
@@ -171,8 +173,9 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         stack.callback(metadata.close)
         # This comes before the nodes are paused, because they may be those of the wrong cluster.
         engines.require_unused(config, metadata)
+        adopts = False
         if config.storage.backend == "tiered":
-            _require_own_cold_tier(config, manifest, writes=not options.metadata_only)
+            adopts = _require_own_cold_tier(config, metadata, manifest, writes=not options.metadata_only)
         stack.enter_context(exclusive_use(config))
         _require_no_metadata(config)
         parent = options.scratch or config.data_dir or tempfile.gettempdir()
@@ -193,6 +196,8 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
             run.run(has_objects=not options.metadata_only, skips_damaged=options.skips_damaged, load=load)
             if not options.metadata_only:
                 run_recovery(config)  # records the new storage locations in the metadata, as at server startup
+            if adopts:
+                _adopt_cold_tier(config)
         finally:
             display.end()
             _show(run.report.problems)
@@ -227,15 +232,30 @@ def _require_no_metadata(config: Config) -> None:
         )
 
 
-def _require_own_cold_tier(config: Config, manifest: Manifest, *, writes: bool) -> None:
+def _require_own_cold_tier(config: Config, metadata: MetadataStore, manifest: Manifest, *, writes: bool) -> bool:
+    """Return whether the cold tier belongs to the empty cluster that the restore replaces. Raises: BackupError."""
     from bleepstore.tiering.backend import TieredStorage
     from bleepstore.tiering.ownership import read_marker
 
     cold = TieredStorage.from_config(config).cold
-    if (marker := read_marker(cold)) is not None and marker.store != manifest.store:
+    marker = read_marker(cold)
+    if config.is_cluster and writes:
+        own = properties.STORE_ID.read(metadata)
+        if marker is None or marker.store == own != manifest.store:
+            return True
+    if marker is not None and marker.store != manifest.store:
         raise BackupError(f"{cold.address} belongs to another store. Restore to an empty prefix.")
     if marker is not None and writes and config.server.read_only:
         raise BackupError(f"{cold.address} is in use. Restore a read-only copy to an empty prefix.")
+    return False
+
+
+def _adopt_cold_tier(config: Config) -> None:
+    from bleepstore.tiering.tier import Tier
+
+    with opened(config) as store:
+        if not (tier := Tier.of(store)).log.why_unused():
+            tier.ownership.approve()
 
 
 def _described(manifest: Manifest) -> str:

@@ -204,7 +204,7 @@ def _decrypt_at_once(store: Store, version: Version, encryption: Encryption) -> 
     try:
         if ref is None:
             return None if inline is None else cipher.open_inline(data_key, seal, inline)
-        if store.tiered is not None:  # a cold copy would come too late
+        if store.tiered is not None and store.storage.holder(ref).needs_scrub:  # a cold copy would come too late
             return None
         reader = cipher.DecryptingReader(data_key, seal, version.size_bytes, 0, version.size_bytes)
         body = reader.open_at_once(store.storage.holder(ref), ref)

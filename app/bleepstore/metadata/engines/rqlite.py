@@ -19,7 +19,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from bleepstore.config.kinds import ConfigError
-from bleepstore.domain.errors import SlowDown
+from bleepstore.domain.errors import S3Error, SlowDown
 from bleepstore.domain.types import Bucket, Health, Lookup
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.batching import Batcher
@@ -56,6 +56,8 @@ _CACHED_LEVELS: Final = ("bounded", "eventual")
 _CURRENT_LEVELS: Final = ("linearizable", "strong")
 _VIEWS: Final = f"SELECT name FROM sqlite_master WHERE type = 'view' AND name GLOB '{triggers.PREFIX}*'"  # noqa: S608
 
+_TIER_TRIGGERS: Final = "SELECT name FROM sqlite_master WHERE type = 'trigger' AND name GLOB 'tier_*'"
+_IS_TIERED: Final = ("SELECT 1 FROM sqlite_master WHERE name = 'tier_log'", "SELECT 1 FROM tier_log LIMIT 1")
 _NAMES: Final = re.compile(r":([a-z_]+)")
 _BINARY_PARAMETERS: Final = re.compile(r":(inline|payload)\b")
 _BINARY_COLUMNS: Final = re.compile(r"(?<=[ (])(?:data\.)?bytes(?=\s+FROM)")
@@ -97,6 +99,7 @@ class RqliteStore(RemoteSqlStore):
         self._trouble = ""
         self._flags = config.cluster.data_dir if config is not None and _is_supervised(config) else ""
         self._is_full, self._full_due_s = False, 0.0
+        self.tier_rejection: Callable[[Request], S3Error | None] | None = None  # set by the tiered backend
         client.on_damage = self.suspect_damage
 
     @classmethod
@@ -105,12 +108,24 @@ class RqliteStore(RemoteSqlStore):
         consistency, cache_max_bytes = config.cluster.read_consistency, config.storage.cache_max_bytes
         return cls(client, consistency, cache_max_bytes=cache_max_bytes, config=config)
 
-    def copy(self, path: str, progress: Callable[[float], object]) -> MetadataCopy:
+    @property
+    def is_tiered(self) -> bool:
+        return all(self.rows(sql, {}) for sql in _IS_TIERED)
+
+    def rows(self, sql: str, named: Params) -> list[Any]:
+        """Run `query`, in another thread if the caller is on the hub."""
+        return self._threads.offload(self.query, sql, named)
+
+    def drop_tier_triggers(self) -> list[str]:
+        """Return the statements that stop the commit log of a tiered cluster (sqlite/row_log.py)."""
+        return [f"DROP TRIGGER IF EXISTS {name}" for (name,) in self.query(_TIER_TRIGGERS, {})]
+
+    def copy(self, path: str, progress: Callable[[float], object], *, keeps_commit_log: bool = False) -> MetadataCopy:
         if self._config is None:
             return super().copy(path, progress)
         from bleepstore.metadata.sqlite import rqlite_format  # only backups need it
 
-        return rqlite_format.download(self._config.metadata.raft, path, progress)
+        return rqlite_format.download(self._config.metadata.raft, path, progress, keeps_commit_log=keeps_commit_log)
 
     def restore(self, pieces: Iterable[bytes], edit_notes: EditNotes = dict) -> None:
         if self._config is None:
@@ -150,8 +165,8 @@ class RqliteStore(RemoteSqlStore):
         return int(self.note(note) or 0)
 
     def _upgrade(self, version: int) -> None:
-        # SQLite cannot rename or replace a table that the trigger of a view refers to.
-        migrations = [f"DROP VIEW IF EXISTS {name}" for name in self._views()]
+        # SQLite cannot rename or replace a table that a trigger refers to.
+        migrations = [f"DROP VIEW IF EXISTS {name}" for name in self._views()] + self.drop_tier_triggers()
         migrations += [statement for migration in MIGRATIONS[version:] for statement in migration]
         if version == 0:
             migrations += SCHEMA
@@ -188,13 +203,13 @@ class RqliteStore(RemoteSqlStore):
         if self._flags:
             voter_flags.put(self._flags, voter_flags.SUSPECT, value=True)
 
-    def _shortage(self, request: Request) -> SlowDown | None:
+    def _shortage(self, request: Request) -> S3Error | None:
         if self._flags and (now_s := time.monotonic()) >= self._full_due_s:
             self._is_full = voter_flags.is_set(self._flags, voter_flags.FULL)
             self._full_due_s = now_s + FULL_CHECK_EVERY_S
         if self._is_full and request.mutation.grows:
             return SlowDown("The disks that hold the metadata are almost full. Delete something or add space.")
-        return None
+        return None if self.tier_rejection is None else self.tier_rejection(request)
 
     def bucket(self, name: str) -> Bucket:
         if self._may_be_stale and NEEDS_CURRENT.get():

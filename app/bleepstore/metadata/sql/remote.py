@@ -7,7 +7,7 @@ Puts, deletes and uploaded parts are committed in groups (group_commit.py), and 
  2. Check the request's preconditions and change the data (see mutation.py).
  3. Append to the change log, if that log has any consumers.
  4. Run the query that produces the request's result (`Mutation.result`).
- 5. Save the result in the request's row of `operations`.
+ 5. Save the result in the request's row of `operations`. In a tiered cluster, this logs the commit (sqlite/row_log.py).
 
 A request whose reply was lost can therefore be retried safely. The retry returns the result of the first attempt.
 """

@@ -3,7 +3,8 @@
 These tables exist only while `storage.backend` is `tiered`. The package `tiering` ships the log to the cold tier.
 
     tier_log           one row per commit, from the high-water mark on. `changes` is a patchset of SQLite's session
-                       extension. It is NULL in a *barrier*, which stands for changes that were not recorded.
+                       extension or, in a cluster, JSON (row_log.py). It is NULL in a *barrier*, which stands for
+                       changes that were not recorded.
                        `total_bytes` adds up the patchsets and the new blobs of all commits so far.
     tier_blobs         the blobs of the main backend: the position that first published each, and the one at which the
                        sweep condemned it (`dropped`). `is_lost` marks a blob of which no tier has a good copy.
@@ -22,15 +23,16 @@ from bleepstore.domain.errors import S3Error, ServiceUnavailable, SlowDown
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sqlite.failures import TransactionLost
 
+TABLES: Final = ("tier_log", "tier_blobs", "tier_state", "tier_checkpoints")
 CREATE: Final = """
-CREATE TABLE tier_log (
+CREATE TABLE IF NOT EXISTS tier_log (
     position INTEGER PRIMARY KEY,
     committed_ms INTEGER NOT NULL,
     sequence INTEGER NOT NULL,
     total_bytes INTEGER NOT NULL,
     changes BLOB
 );
-CREATE TABLE tier_blobs (
+CREATE TABLE IF NOT EXISTS tier_blobs (
     ref TEXT NOT NULL PRIMARY KEY,
     size_bytes INTEGER NOT NULL,
     digest TEXT NOT NULL,
@@ -38,10 +40,10 @@ CREATE TABLE tier_blobs (
     dropped INTEGER,
     is_lost INTEGER NOT NULL DEFAULT 0
 ) WITHOUT ROWID;
-CREATE INDEX tier_blobs_by_position ON tier_blobs (position);
-CREATE INDEX tier_blobs_dropped ON tier_blobs (dropped) WHERE dropped IS NOT NULL;
-CREATE INDEX tier_blobs_lost ON tier_blobs (dropped) WHERE is_lost;
-CREATE TABLE tier_state (
+CREATE INDEX IF NOT EXISTS tier_blobs_by_position ON tier_blobs (position);
+CREATE INDEX IF NOT EXISTS tier_blobs_dropped ON tier_blobs (dropped) WHERE dropped IS NOT NULL;
+CREATE INDEX IF NOT EXISTS tier_blobs_lost ON tier_blobs (dropped) WHERE is_lost;
+CREATE TABLE IF NOT EXISTS tier_state (
     one INTEGER PRIMARY KEY CHECK (one = 1),
     schema_version INTEGER NOT NULL DEFAULT 0,
     lag_max_bytes INTEGER NOT NULL DEFAULT 0,
@@ -55,8 +57,8 @@ CREATE TABLE tier_state (
     shipping_error TEXT NOT NULL DEFAULT '',
     compaction_error TEXT NOT NULL DEFAULT ''
 );
-INSERT INTO tier_state (one) VALUES (1);
-CREATE TABLE tier_checkpoints (
+INSERT OR IGNORE INTO tier_state (one) VALUES (1);
+CREATE TABLE IF NOT EXISTS tier_checkpoints (
     position INTEGER PRIMARY KEY,
     name TEXT NOT NULL,
     steady_ms INTEGER NOT NULL
@@ -75,7 +77,7 @@ SELECT last.position + 1, :now_ms, plan.sequence, last.total_bytes + length(:cha
     + (SELECT ifnull(sum(size_bytes), 0) FROM tier_blobs WHERE position = last.position + 1), :changes
 FROM plan, {LAST_COMMIT} WHERE length(:changes) OR plan.sequence <> last.sequence
 """  # noqa: S608 - constants
-_RECORDED_TABLES: Final = """
+RECORDED_TABLES: Final = """
 SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%'
     AND name NOT IN ('plan', 'leases', 'tier_log', 'tier_state', 'tier_checkpoints')
 """
@@ -83,7 +85,7 @@ SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%'
 _SEALS: Final = {"versions": "{0}.encryption ->> '$[4][1]'", "parts": "{0}.seal ->> 1"}
 
 
-def _register_blobs(table: str, row: str, source: str = "") -> str:
+def register_blobs(table: str, row: str, source: str = "") -> str:
     """Return a statement that adds the blob of `row` to `tier_blobs`, with a digest in the form of `CopiedBlob`."""
     seal = f"({_SEALS[table].format(row)})"
     return f"""
@@ -97,22 +99,20 @@ def _register_blobs(table: str, row: str, source: str = "") -> str:
         {NEXT_POSITION}
     {source} WHERE instr({row}.blob, ':') = 0 AND {row}.blob NOT IN (SELECT blob FROM condemned)
     ON CONFLICT (ref) DO UPDATE SET digest = excluded.digest, position = excluded.position, dropped = NULL
-    WHERE dropped IS NOT NULL;
-    """  # noqa: S608 - constants
+    WHERE dropped IS NOT NULL;"""  # noqa: S608 - constants
 
 
-REGISTER_ALL_BLOBS: Final = "".join(_register_blobs(table, table, f"FROM {table}") for table in _SEALS)
+REGISTER_ALL_BLOBS: Final = "".join(register_blobs(table, table, f"FROM {table}") for table in _SEALS)
 
-# The triggers are temporary, so they do not stand in the way of migrations, and do not fire when a log is replayed.
-_TRIGGERS: Final = (
+BLOB_TRIGGERS: Final = (
     *(
-        f"CREATE TEMP TRIGGER tier_{table}_{name} AFTER {event} ON main.{table} WHEN NEW.blob IS NOT NULL "
-        f"BEGIN {_register_blobs(table, 'NEW')} END"
+        f"tier_{table}_{name} AFTER {event} ON main.{table} WHEN NEW.blob IS NOT NULL "
+        f"BEGIN {register_blobs(table, 'NEW')} END"
         for table in _SEALS
         for name, event in (("inserted", "INSERT"), ("updated", "UPDATE OF blob"))
     ),
     f"""
-    CREATE TEMP TRIGGER tier_condemned AFTER INSERT ON main.condemned
+    tier_condemned AFTER INSERT ON main.condemned
     BEGIN UPDATE tier_blobs SET dropped = {NEXT_POSITION} WHERE ref = NEW.blob; END
     """,  # noqa: S608 - constants
 )
@@ -120,7 +120,7 @@ _TRIGGERS: Final = (
 
 def drop(connection: apsw.Connection) -> None:
     with connection:
-        for table in ("tier_log", "tier_blobs", "tier_state", "tier_checkpoints"):
+        for table in TABLES:
             connection.execute(f"DROP TABLE {table}")
 
 
@@ -132,16 +132,23 @@ class Lagging(SlowDown):
     default = "Too much data is waiting to be copied to the cold tier. Please reduce your request rate."
 
 
+def rejection(request: Request, is_fenced: bool, is_lagging: bool) -> S3Error | None:
+    """Return the error for a write that the cold tier could not follow. The backend rejects new blobs itself."""
+    if is_fenced and request.mutation.plan is not None:
+        return Fenced()
+    return Lagging() if is_lagging and request.size_bytes else None
+
+
 class CommitRecorder:
     """Records the transactions of one write connection in the commit log."""
 
     def __init__(self, connection: apsw.Connection) -> None:
         self._connection = connection
-        self._tables = [name for (name,) in connection.execute(_RECORDED_TABLES)]
+        self._tables = [name for (name,) in connection.execute(RECORDED_TABLES)]
         self._session: apsw.Session | None = None
         self._is_fenced = self._is_lagging = False
-        for trigger in _TRIGGERS:
-            connection.execute(trigger)
+        for trigger in BLOB_TRIGGERS:  # temporary, so that they do not stand in the way of migrations
+            connection.execute(f"CREATE TEMP TRIGGER {trigger}")
 
     def begin(self) -> None:
         """Start recording. Call this directly after BEGIN."""
@@ -153,10 +160,7 @@ class CommitRecorder:
         self._is_fenced, self._is_lagging = self._connection.execute(READ_LIMITS).get
 
     def rejection(self, request: Request) -> S3Error | None:
-        """Return the error for a write that the cold tier could not follow. The backend rejects new blobs itself."""
-        if self._is_fenced and request.mutation.plan is not None:
-            return Fenced()
-        return Lagging() if self._is_lagging and request.size_bytes else None
+        return rejection(request, self._is_fenced, self._is_lagging)
 
     def finish(self, now_ms: int) -> None:
         """Add the transaction's changes to the log. Call this directly before COMMIT. Raises: TransactionLost."""

@@ -27,7 +27,7 @@ from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, Rq
 from bleepstore.metadata.sql.operations import OLDEST_NOTE
 from bleepstore.metadata.sql.remote import SCHEMA, RemoteSqlStore
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
-from bleepstore.metadata.sqlite import snapshot
+from bleepstore.metadata.sqlite import commit_log, snapshot
 from bleepstore.util import file_modes
 
 if TYPE_CHECKING:
@@ -40,12 +40,14 @@ SINGLE_NODE_ADVICE: Final = (
 )
 
 _VERSION: Final = "schema_version"
-_RQLITE_PROPERTIES: Final = (_VERSION, OLDEST_NOTE, "identities", properties.LOADING.name)
+PROPERTIES: Final = (_VERSION, OLDEST_NOTE, "identities", properties.LOADING.name)
 _ANY_ROW: Final = "SELECT 1 FROM versions UNION ALL SELECT 1 FROM uploads UNION ALL SELECT 1 FROM identities LIMIT 1"
 _OBJECTS: Final = "SELECT type, name, sql FROM {}.sqlite_master WHERE name NOT LIKE 'sqlite%' ORDER BY rowid"
 
 
-def download(settings: Raft, path: str, progress: Callable[[float], object]) -> snapshot.SqliteCopy:
+def download(
+    settings: Raft, path: str, progress: Callable[[float], object], *, keeps_commit_log: bool = False
+) -> snapshot.SqliteCopy:
     """Copy the leader's database to the new file `path`, as a snapshot of the SQLite engine.
 
     Raises: ServiceUnavailable.
@@ -54,7 +56,9 @@ def download(settings: Raft, path: str, progress: Callable[[float], object]) -> 
         with open(file_modes.open_file(path, os.O_WRONLY | os.O_EXCL), "wb") as file:
             RqliteAdmin.of_leader(settings).download(file, lambda: progress(0.0))
         with closing(_open_scratch(path)) as connection:
-            _remove_additions(connection)
+            if keeps_commit_log and connection.execute("SELECT 1 FROM tier_rows LIMIT 1").get:
+                raise ServiceUnavailable("The database has changes that the next commit will add to the log.")
+            _remove_additions(connection, keeps_commit_log=keeps_commit_log)
         copy = snapshot.SqliteCopy(path, progress)
         copy.check()
     except (apsw.Error, OSError) as error:
@@ -118,6 +122,16 @@ def from_snapshot(pieces: Iterable[bytes], edit_notes: EditNotes, directory: str
     return target
 
 
+def model(version: int, *, has_commit_log: bool) -> apsw.Connection:
+    """Return an empty database of the SQLite engine in memory. The caller closes it."""
+    connection = apsw.Connection(":memory:")
+    for statement in (each for migration in MIGRATIONS[:version] for each in migration):
+        connection.execute(statement)
+    if has_commit_log:
+        connection.execute(commit_log.CREATE)
+    return connection
+
+
 def _open_scratch(path: str) -> apsw.Connection:
     """Open a temporary database, which need not survive a crash."""
     connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)
@@ -125,21 +139,19 @@ def _open_scratch(path: str) -> apsw.Connection:
     return connection
 
 
-def _remove_additions(connection: apsw.Connection) -> None:
+def _remove_additions(connection: apsw.Connection, *, keeps_commit_log: bool) -> None:
     version = int(connection.execute("SELECT body FROM notes WHERE name = ?", (_VERSION,)).get)
     if version > SCHEMA_VERSION:
         raise ServiceUnavailable(
             f"The metadata has schema {version}, but this release can copy only up to {SCHEMA_VERSION}. "
             "Use a newer release."
         )
-    with closing(apsw.Connection(":memory:")) as model:
-        for statement in (each for migration in MIGRATIONS[:version] for each in migration):
-            model.execute(statement)
-        common = {name for _, name, _ in model.execute(_OBJECTS.format("main"))}
+    with closing(model(version, has_commit_log=keeps_commit_log)) as empty:
+        common = {name for _, name, _ in empty.execute(_OBJECTS.format("main"))}
     for kind, name, _ in connection.execute(_OBJECTS.format("main")).fetchall():
         if name not in common:
             connection.execute(f'DROP {kind} IF EXISTS "{name}"')  # a table takes its indexes and triggers with it
-    connection.executemany("DELETE FROM notes WHERE name = ?", [(name,) for name in _RQLITE_PROPERTIES])
+    connection.executemany("DELETE FROM notes WHERE name = ?", [(name,) for name in PROPERTIES])
     connection.execute(f"PRAGMA user_version = {version}")
 
 

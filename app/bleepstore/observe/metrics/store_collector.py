@@ -65,7 +65,7 @@ def disks_of(config: Config) -> dict[str, str]:
             found[name] = storage.local.root_dir
         elif storage.backend == "sqlite":
             found[name] = os.path.dirname(storage.sqlite.path)
-        elif storage.backend == "erasure":
+        elif storage.uses_pool:
             # The mount point of a missing disk lacks this directory, so the file system below it is not reported.
             found |= {f"{name}:{path}": os.path.join(path, "fragments") for path in storage.erasure.disks}
     return {name: path or "." for name, path in found.items()}

@@ -48,7 +48,7 @@ class ErasureStorage(ObjectStorage):
     def __init__(self, pool: Pool, *, garbage_grace_s: int = GARBAGE_GRACE_S) -> None:
         self.garbage_grace_s = garbage_grace_s
         self.pool = pool
-        self._calls = DiskCalls(pool)
+        self.calls = DiskCalls(pool)
         self._nodes = NodeWatch(pool)
         self._buffers = Buffers()
         self._health = Health(ok=True)
@@ -89,25 +89,25 @@ class ErasureStorage(ObjectStorage):
         if layout is None:
             return None
         codec.require(layout.code)  # the server reads the marker at start-up, so it refuses to start without PyECLib
-        return marker.read(self._calls, layout)
+        return marker.read(self.calls, layout)
 
     def write_mark(self, mark: bytes) -> None:
         layout = self._formed()
         codec.require(layout.code)
-        marker.write(self._calls, layout, mark)
+        marker.write(self.calls, layout, mark)
 
     def create(self, size_hint: int | None = None) -> ErasureWriter:
-        writer = ErasureWriter(self._calls, self._buffers, None, size_hint)
+        writer = ErasureWriter(self.calls, self._buffers, None, size_hint)
         self._nodes.extend()
         return writer
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> ErasureWriter:
-        return ErasureWriter(self._calls, self._buffers, _checked(ref), size_hint)
+        return ErasureWriter(self.calls, self._buffers, _checked(ref), size_hint)
 
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
         if self.pool.known_layout() is None and not self.pool.node:
             raise PlaceGone("No disk of the storage pool is available.")
-        reader = BlobReader(self._calls, _checked(ref), start, length)
+        reader = BlobReader(self.calls, _checked(ref), start, length)
         return next(reader, b"") if reader.has_one_chunk else reader
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
@@ -130,29 +130,29 @@ class ErasureStorage(ObjectStorage):
         """
         layout, members = self.pool.layout, self.pool.layout.disks_of(set_of(_checked(ref)))
         # The blob may not have been moved to its set's disks yet, so every disk is asked.
-        done = successes(self._calls.each(layout.disks, lambda disk: disk.delete(ref)))
+        done = successes(self.calls.each(layout.disks, lambda disk: disk.delete(ref)))
         if sum(member not in done for member in members) > min(layout.target.data, len(members) - 1):
             raise ServiceUnavailable("A blob cannot be deleted, because too many disks are not available.")
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
         if self.pool.known_layout() is not None:
             self._require_any_disk()
-            yield from scan(self._calls, before_ms, needs_sizes=True)
+            yield from scan(self.calls, before_ms, needs_sizes=True)
 
     def scan_roughly(self, before_ms: int) -> Iterator[BlobInfo]:
-        return scan(self._calls, before_ms, needs_sizes=False)
+        return scan(self.calls, before_ms, needs_sizes=False)
 
     def clean_up(self) -> int:
         """Remove the temporary files of dead processes from this machine's disks. Each node cleans its own."""
         local = [member for member in self.pool.layout.disks if member.node == self.pool.node]
-        counts = self._calls.each(local, lambda disk: disk.clean_up() if isinstance(disk, LocalDisk) else 0)
+        counts = self.calls.each(local, lambda disk: disk.clean_up() if isinstance(disk, LocalDisk) else 0)
         return sum(successes(counts).values())
 
     def _formed(self) -> Layout:
         return self.pool.layout if self.pool.node else self.pool.create()
 
     def _require_any_disk(self) -> None:
-        if not successes(self._calls.each(self.pool.refresh().disks, _responds)):
+        if not successes(self.calls.each(self.pool.refresh().disks, _responds)):
             raise PlaceGone("No disk of the storage pool is available.")
 
     def _examine(self) -> Health:
@@ -162,7 +162,7 @@ class ErasureStorage(ObjectStorage):
             return Health(ok=False, detail=error.message)
         draining = layout.draining
         members = [member for member in layout.disks if member not in draining]
-        batch = Batch[bool](self._calls)
+        batch = Batch[bool](self.calls)
         for member in members:
             # One oversized blob makes a disk count as full for a while, so the disk itself is asked in that case.
             batch.start(member, _responds if self.pool.is_writable(member) else _has_room)

@@ -1,0 +1,31 @@
+"""Asks the nodes which cold tier their settings name, so that one node's mistake cannot redirect the cluster."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from bleepstore import managed_rqlite
+from bleepstore.cluster import hello
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.runtime.may_hang import in_parallel
+from bleepstore.tiering.raft import startup
+from bleepstore.tiering.tier import Tier
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+
+def prepare(config: Config, tier: Tier) -> None:
+    """Do what `startup.prepare` does, on a node. Raises: S3Error."""
+
+    def ask(address: str) -> str | None:
+        try:
+            return hello.greet(config, address).settings.get(hello.COLD_TIER, "")
+        except ServiceUnavailable:
+            return None
+
+    def ask_all() -> list[str | None]:
+        layout = managed_rqlite.load_layout(config.cluster.data_dir)
+        return list(in_parallel(ask, [node.address for node in layout.nodes] if layout else []).values())
+
+    startup.prepare(tier, config.storage.adopt, ask_all)

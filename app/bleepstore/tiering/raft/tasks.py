@@ -1,0 +1,103 @@
+"""Every node has a shipper's process, and the one that holds a lease runs the tasks of tiering/tasks.py."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from logging import getLogger
+from typing import Final
+
+from bleepstore.core.leases import HeartbeatLease
+from bleepstore.domain.errors import S3Error
+from bleepstore.metadata import properties
+from bleepstore.tiering import tasks
+from bleepstore.tiering.evictor import Evictor
+from bleepstore.tiering.ownership import READ_ONLY
+from bleepstore.tiering.raft.hot_pool import HotPool
+from bleepstore.tiering.tier import Tier
+
+LEASE: Final = "tier.shipper"
+LOOK_EVERY_S: Final = 1.0
+ABSTAIN_S: Final = 3.0
+RECOUNT_SHARE: Final = 20  # recounts take at most this fraction of the time
+
+_log = getLogger("bleepstore.tier")
+
+
+class NodeLease(tasks.Lease):
+    """`prepare` is called for as long as the nodes have not agreed on this node's cold tier."""
+
+    def __init__(self, tier: Tier, node: str, prepare: Callable[[], object]) -> None:
+        self._tier = tier
+        self._node = node
+        self._is_announced = False
+        self._prepare = prepare
+        self._lease = HeartbeatLease(replace(tier.store, why_read_only=str), LEASE)  # the holder also lifts the fence
+        self._lock = threading.Lock()
+
+    def is_held(self) -> bool:
+        return self._lease.is_held
+
+    def pass_on(self) -> None:
+        with self._lock, suppress(S3Error):
+            if self.is_held():
+                self._lease.release(ABSTAIN_S)
+
+    def keep(self) -> None:
+        if self._tier.log.why_unused():
+            self.pass_on()
+            self._prepare()
+        elif self._tier.log.recent_state().fence != READ_ONLY:
+            self._take()
+
+    def _take(self) -> None:
+        with self._lock:
+            self._is_announced &= self.is_held()
+            self._lease.keep()
+            if self.is_held() and not self._is_announced:
+                properties.SHIPPER.update(self._tier.log.metadata, lambda _: self._node)
+                self._is_announced = True
+                _log.info("tier.lease_taken")
+
+
+def run(tier: Tier, finishing: threading.Event, node: str, prepare: Callable[[], object]) -> None:
+    lease = NodeLease(tier, node, prepare)
+    if not tier.is_read_only:
+        for step in (lease.keep, _Recounts(tier, lease).step):
+            threading.Thread(target=_repeat, args=(step,), daemon=True).start()
+    tasks.run(tier, finishing, lease)
+    lease.pass_on()
+
+
+class _Recounts:
+    """Compares the disks with the list of hot blobs: after a takeover, when a disk returns, and from time to time."""
+
+    def __init__(self, tier: Tier, lease: NodeLease) -> None:
+        assert isinstance(tier.hot, HotPool)
+        self._hot, self._evictor, self._lease = tier.hot, Evictor(tier), lease
+        self._counted: set[str] = set()  # the disks that have answered ever since the last recount began
+        self._due_s = 0.0
+
+    def step(self) -> None:
+        answering, began_s = self._hot.answering if self._lease.is_held() else set(), time.monotonic()
+        self._counted &= answering
+        if answering and (answering != self._counted or began_s >= self._due_s):
+            self._counted, pause_s = set(answering), tasks.RETRY_MAX_S
+            try:
+                for remnants in self._hot.recount():
+                    self._evictor.evict(remnants)
+                pause_s = tasks.MAINTAIN_EVERY_S
+            finally:
+                self._due_s = began_s + max(pause_s, RECOUNT_SHARE * (time.monotonic() - began_s))
+
+
+def _repeat(step: Callable[[], object]) -> None:
+    while True:
+        try:
+            step()
+        except Exception as error:
+            tasks.log_failure("cluster", error)
+        time.sleep(LOOK_EVERY_S)
