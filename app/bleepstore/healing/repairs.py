@@ -67,10 +67,9 @@ class Repairs:
         evicted = self._evicted(blobs)
 
         def attempt(ref: BlobRef) -> Result | None:
-            if ref in evicted:
-                return Result(Outcome.HEALTHY)
-            is_left_out = may_stop and self.pace.spent_bytes >= spent_max_bytes
-            return None if is_left_out else self._heal(disks, ref, blobs[ref], spend)
+            if may_stop and self.pace.spent_bytes >= spent_max_bytes:
+                return None
+            return Result(Outcome.HEALTHY) if ref in evicted else self._heal(disks, ref, blobs[ref], spend)
 
         results = {ref: each for ref, each in in_parallel(attempt, list(blobs), BLOBS_AT_ONCE).items() if each}
         self.gaps = {member.id for result in results.values() for member in result.gaps}

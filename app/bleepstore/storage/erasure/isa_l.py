@@ -40,7 +40,7 @@ def _pointers(buffers: Sequence[bytes | memoryview]) -> ctypes.Array[ctypes.c_ch
     starts = [
         each if isinstance(each, bytes) else ctypes.addressof(ctypes.c_char.from_buffer(each)) for each in buffers
     ]
-    return (ctypes.c_char_p * len(starts))(*starts)
+    return (ctypes.c_char_p * len(starts))(*map(ctypes.c_char_p, starts))
 
 
 @functools.cache

@@ -286,7 +286,7 @@ class LocalDisk(Disk):
         """Return a page of references from each directory of a set. The key None stands for the legacy files."""
         # Legacy files come first, so that the listing does not miss one that a fragment replaces meanwhile.
         legacy = _page(self._files.set_directory(prefix, None), prefix, after, count)
-        codes = self._files.codes()
+        codes = self._files.folders()
         return {None: legacy, **{c: _page(self._files.set_directory(prefix, c), prefix, after, count) for c in codes}}
 
     def _listed(self, ref: BlobRef, code: Code | None) -> Listed | None:

@@ -139,7 +139,11 @@ class DiskFiles(LocalDirectories):
 
     def codes(self) -> list[Code]:
         """Return the codes in which the disk may have fragments."""
-        return sorted({COPY, *(_CODES[name] for name in files.names(self.blobs) if name in _CODES)})
+        return sorted({COPY, *self.folders()})  # a legacy file is a copy too
+
+    def folders(self) -> list[Code]:
+        """Return the codes that have a directory on the disk."""
+        return [_CODES[name] for name in files.names(self.blobs) if name in _CODES]
 
     def set_directory(self, prefix: str, code: Code | None) -> str:
         """Return the directory of a set's fragments in `code`, or of its legacy files if `code` is None."""
