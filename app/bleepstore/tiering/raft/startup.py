@@ -9,7 +9,7 @@ from typing import Final
 from bleepstore.healing import survey_state
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.engines.rqlite import VERSION_NOTE, RqliteStore
 from bleepstore.metadata.sql.mutation import Mutation, Step, Value
 from bleepstore.metadata.sql.schema import SCHEMA_VERSION
 from bleepstore.metadata.sqlite import commit_log, row_log
@@ -22,8 +22,8 @@ from bleepstore.tiering.tier import Tier
 
 REGISTER_ROWS: Final = 10_000  # per commit, because nothing else commits meanwhile
 
-_IS_OUTDATED: Final = f"(SELECT schema_version < {SCHEMA_VERSION} FROM tier_state)"
 _IS_LOGGING: Final = "SELECT 1 FROM sqlite_master WHERE name = 'tier_seal'"
+_IS_OUTDATED: Final = f"NOT EXISTS ({_IS_LOGGING})"
 _BEGIN: Final = (
     f"{ADD_BARRIER} WHERE {_IS_OUTDATED}",
     f"UPDATE tier_state SET schema_version = {SCHEMA_VERSION}, lag_max_bytes = :lag_max_bytes WHERE {_IS_OUTDATED}",
@@ -61,7 +61,7 @@ def prepare(tier: Tier, adopt: str, cold_tiers: Callable[[], Sequence[str | None
     if agreed == DETACHED:
         return
     is_agreed = (was_tiered and agreed == log.cold_tier) or _is_agreed(log.cold_tier, cold_tiers(), was_tiered)
-    if (was_tiered or is_agreed) and not log.read(_IS_LOGGING):
+    if (was_tiered or is_agreed) and not log.read(_IS_LOGGING) and _knows_schema(log):
         _begin(log, tier.store.now_ms(), tier.settings.lag_limit_bytes)
     if is_agreed:
         properties.COLD_TIER.update(log.metadata, lambda _: log.cold_tier)
@@ -92,6 +92,11 @@ def _is_agreed(own: str, found: Sequence[str | None], was_tiered: bool) -> bool:
     if was_tiered:
         return {*found} <= {own, None} and 2 * found.count(own) > len(found)
     return {*found} == {own}
+
+
+def _knows_schema(log: RaftLog) -> bool:
+    """After a newer release has migrated the schema, this release's triggers would log too few columns."""
+    return int(log.metadata.note(VERSION_NOTE) or 0) <= SCHEMA_VERSION
 
 
 def _begin(log: RaftLog, now_ms: int, lag_max_bytes: int) -> None:
