@@ -39,6 +39,8 @@ def _upload(tier: Tier, timeline: str, blob: Blob) -> None:
     if _store(tier, blob):
         return
     with tier.hot.holding(blob, timeline):  # this process may be paused just before a delete (T9)
+        if tier.cold.has_blob(blob, reads=True):  # another node may have replaced and evicted it before the hold
+            return
         for attempts_left in reversed(range(READS_MAX)):
             tier.ownership.require(timeline)
             tier.cold.storage.delete(blob.ref)  # some services do not replace an object
