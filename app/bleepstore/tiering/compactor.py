@@ -92,7 +92,8 @@ class Compactor:
         if not old:
             return
         horizon = by_name[old[-1].name]
-        obsolete = [file for file in files if file[:2] <= horizon[:2] and file.name != horizon.name]
+        # Another checkpoint of the same position stays, because it may be the horizon of another node's compactor (T9).
+        obsolete = [file for file in files if (*file[:2], file.kind == CHECKPOINT) < (*horizon[:2], True)]
         # Checkpoints go first and blobs last, so that every state that can still be rebuilt is complete.
         for is_checkpoint in (True, False):
             tier.ownership.require(state.timeline)
