@@ -99,8 +99,8 @@ class Ownership:
         is_logged = newest.last <= state.hwm or self._log.committed_ms(newest.last) == newest.last_ms
         if newest.timeline == ours.timeline or (newest.timeline == state.timeline and is_logged):
             return
-        if self._log.state().timeline != ours.timeline:  # or a second shipper has finished this takeover
-            store = ours.store if state.timeline else ""  # the rival of a new store has another id
+        if (current := self._log.state().timeline) != ours.timeline:  # or a second shipper has finished this takeover
+            store = ours.store if current else ""  # the rival of a new store has another id
             theirs = OwnershipMarker("", store, newest.timeline, FORMAT + 1, metadata="another database")
             self._cold.storage.write_mark(dump(theirs._replace(timeline=newest.timeline)).encode())
         raise Overtaken(f"Another server has shipped to {self._cold.address} during the takeover.")
