@@ -205,6 +205,7 @@ class TieredStorage(Wrapper):
             for blob in found:
                 self._refills.repair(blob)
         except InternalError as error:
+            self._require_own_tier()
             _log.warning("tier.repair_failed", extra={"blob": ref, "reason": reason_of(error)})
             return False
         return bool(found)
@@ -242,9 +243,13 @@ class TieredStorage(Wrapper):
         try:
             return self._refills.read(found[0], start, length)
         except BlobMissing:
-            if log.state().fence or log.why_unused():
-                raise ServiceUnavailable("This cold tier lacks the object. See `bleepstore tier status`.") from None
+            self._require_own_tier()
             raise
+
+    def _require_own_tier(self) -> None:
+        """A blob is not lost just because a cold tier that may be the wrong one lacks it."""
+        if (log := self._active_log()) and (log.state().fence or log.why_unused()):
+            raise ServiceUnavailable("This cold tier lacks the object. See `bleepstore tier status`.") from None
 
     def _without_dropped(self, found: Iterator[BlobInfo]) -> Iterator[BlobInfo]:
         """A deleted blob that waits to be shipped is no orphan."""
