@@ -56,7 +56,10 @@ _CACHED_LEVELS: Final = ("bounded", "eventual")
 _CURRENT_LEVELS: Final = ("linearizable", "strong")
 _VIEWS: Final = f"SELECT name FROM sqlite_master WHERE type = 'view' AND name GLOB '{triggers.PREFIX}*'"  # noqa: S608
 
-_TIER_TRIGGERS: Final = "SELECT name FROM sqlite_master WHERE type = 'trigger' AND name GLOB 'tier_*'"
+# Those on `tier_hot` stay, because they add up its size, and other nodes go on evicting during a migration.
+_TIER_TRIGGERS: Final = """
+SELECT name FROM sqlite_master WHERE type = 'trigger' AND name GLOB 'tier_*' AND tbl_name <> 'tier_hot'
+"""
 _IS_TIERED: Final = ("SELECT 1 FROM sqlite_master WHERE name = 'tier_log'", "SELECT 1 FROM tier_log LIMIT 1")
 _NAMES: Final = re.compile(r":([a-z_]+)")
 _BINARY_PARAMETERS: Final = re.compile(r":(inline|payload)\b")
