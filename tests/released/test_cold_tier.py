@@ -4,6 +4,7 @@
 objects of the cold tier.
 """
 
+# ruff: noqa: F811 - imported fixtures
 from __future__ import annotations
 
 import tempfile
@@ -14,6 +15,7 @@ import pytest
 
 from tests.released.make import pack
 from tests.released.stores import unpack
+from tests.tiering.nodes import Cluster, clock, rqlite  # noqa: F401 - fixtures
 from tests.tiering.simulation import KEEP_MS, Clock, Machine, UnreliableService, rebuild_in
 
 NAMES = ("tier-v0.9/schema8-tiered", "tier-v0.11/schema8-tiered")
@@ -42,16 +44,38 @@ def make() -> Path:
 @pytest.mark.parametrize("is_machine_lost", [False, True])
 @pytest.mark.parametrize("name", NAMES)
 def test_a_released_tiered_store_goes_on_and_can_be_rebuilt(name: str, is_machine_lost: bool, tmp_path: Path) -> None:
-    data, service, clock = unpack(name, tmp_path).data_dir, UnreliableService(), Clock()
+    data, clock = unpack(name, tmp_path).data_dir, Clock()
+    service = service_with(data / "cold")
     clock.ms += KEEP_MS
-    cold = data / "cold"
-    service.objects = {str(path.relative_to(cold)): path.read_bytes() for path in cold.rglob("*") if path.is_file()}
     if not is_machine_lost:
         with closing(Machine(data, service, clock)) as machine:
             machine.flush()
     rebuild_in(tmp_path / "rebuilt", service)
     with closing(Machine(tmp_path / "rebuilt", service, clock)) as machine:
         assert machine.contents() == (SHIPPED if is_machine_lost else SHIPPED | UNSHIPPED)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("name", NAMES)
+def test_a_cluster_continues_a_released_cold_tier(name, tmp_path, rqlite, clock):
+    service = service_with(unpack(name, tmp_path).data_dir / "cold")
+    clock.ms += KEEP_MS
+    rebuild_in(tmp_path / "cluster", service)
+    with closing(Cluster(tmp_path / "cluster", service, clock, rqlite)) as cluster:
+        node = cluster.nodes[0]
+        assert node.contents() == SHIPPED
+        node.flush()
+        node.put("e", b"from the cluster")
+        node.flush()
+    rebuild_in(tmp_path / "rebuilt", service)
+    with closing(Machine(tmp_path / "rebuilt", service, clock)) as machine:
+        assert machine.contents() == SHIPPED | {"e": b"from the cluster"}
+
+
+def service_with(cold: Path) -> UnreliableService:
+    service = UnreliableService()
+    service.objects = {str(path.relative_to(cold)): path.read_bytes() for path in cold.rglob("*") if path.is_file()}
+    return service
 
 
 if __name__ == "__main__":

@@ -123,25 +123,34 @@ class Machine:
             "storage.backend": "tiered", "storage.tiered.hot.max_bytes": HOT_MAX_BYTES, "storage.tiered.keep_hours": 1,
             "storage.local.direct_writes": False, "storage.adopt": adopt,
         }  # fmt: skip
-        config = fill(Config(), settings)
-        self.metadata = SqliteStore(config.metadata.sqlite.path, now_ms=clock, synchronous="normal")
-        self.metadata.prepare = partial(startup.prepare, config, now_ms=clock)
-        self.metadata.migrate()
-        self.metadata.open()
-        self.storage = TieredStorage(config, ServiceStorage(service), HotDirectory(config))
-        self.log = self.storage.log = CommitLog(self.metadata)
-        self.storage.refills, self.storage.cold.address = True, ADDRESS
+        self._open(settings)
+        self.log, self.storage.cold.address = self.storage.log, ADDRESS
         self.storage.open()
-        store = Store(self.metadata, self.storage, clock, monotonic=lambda: clock.ms / 1_000, tiered=self.storage)
+        of_tasks, self.storage.refills = copy.copy(self.storage), True  # only workers refill
+        store = Store(self.metadata, of_tasks, clock, monotonic=lambda: clock.ms / 1_000, tiered=self.storage)
         self.tier = replace(Tier.of(store), transfers_max=1)
         self.restart_tasks()
 
     @classmethod
     def new(cls, directory, service, clock):
-        machine = cls(directory, service, clock)
-        machine.metadata.create_bucket(NewBucket(BUCKET, OWNER, "us-east-1", clock()), "create")
-        machine.later(0)
-        return machine
+        return cls(directory, service, clock).with_bucket()
+
+    def _open(self, settings):
+        config = fill(Config(), settings)
+        self.metadata = SqliteStore(config.metadata.sqlite.path, now_ms=self.clock, synchronous="normal")
+        self.metadata.prepare = partial(startup.prepare, config, now_ms=self.clock)
+        self.metadata.migrate()
+        self.metadata.open()
+        self.storage = TieredStorage(config, ServiceStorage(self.service), HotDirectory(config))
+        self.storage.log = CommitLog(self.metadata)
+
+    def with_bucket(self):
+        self.metadata.create_bucket(NewBucket(BUCKET, OWNER, "us-east-1", self.clock()), "create")
+        self.later(0)
+        return self
+
+    def has_hot(self, ref):
+        return self.tier.hot.has(ref)
 
     def restart_tasks(self):
         self.shipper, self.compactor = Shipper(self.tier), Compactor(self.tier, self.flush)
@@ -175,6 +184,11 @@ class Machine:
     def put(self, key, data):
         return self.publish(key, data, self.write(data))
 
+    def ship(self, key, data):
+        ref = self.put(key, data)
+        self.flush()
+        return ref
+
     def delete(self, key):
         self.metadata.remove(Removal(BUCKET, key, None, "marker", OWNER, self.clock()), None, str(self.clock()))
 
@@ -206,12 +220,12 @@ def rebuild_in(directory, service, time_ms=None, **options):
 
 
 class Simulation:
-    def __init__(self, directory: Path, seed: int):
+    def __init__(self, directory: Path, seed: int, clock=None):
         self.dice = random.Random(seed)
         self.counts = Counter()
         self._directories = (directory / str(number) for number in itertools.count())
-        self.service, self.clock = UnreliableService(), Clock()
-        self.machine = Machine.new(next(self._directories), self.service, self.clock)
+        self.service, self.clock = UnreliableService(), clock or Clock()
+        self.machine = self._start(next(self._directories)).with_bucket()
         self.machine.flush()
         self.former = None  # a machine that was taken for lost, but still runs
         self.second = Shipper(self.machine.tier)
@@ -227,6 +241,7 @@ class Simulation:
             self.put: 6, self.put_inline: 2, self.begin_put: 2, self.finish_put: 2, self.copy: 1, self.delete: 2,
             self.sweep: 3, self.evict: 3, self.read: 2, self.ship: 10, self.compact: 2, self.run_former: 2,
         }  # fmt: skip
+        self.rare = {self.pass_time: 1.5, self.restart: 0.3, self.lose_machine: 0.4, self.look_back: 0.4}  # no faults
         # The design tolerates a second shipper, or a service that stores wrong bytes, but not both at one moment.
         if seed % 2:
             self.service.spoil = self._spoil
@@ -235,18 +250,20 @@ class Simulation:
 
     def run(self, steps):
         try:
-            rare = {self.pass_time: 1.5, self.restart: 0.3, self.lose_machine: 0.4, self.look_back: 0.4}
             for _ in range(steps):
-                self._perform(self._choose(self.actions | rare))
+                self._perform(self._choose(self.actions | self.rare))
                 self.check()
-            self.machine.restart_tasks()
-            self.machine.flush()
+            self.settle()
             self.check()
             assert self.machine.contents() == self._data(self.objects), "T6"
             self.lose_machine()
         finally:
             for machine in filter(None, (self.machine, self.former)):
                 machine.close()
+
+    def settle(self):
+        self.machine.restart_tasks()
+        self.machine.flush()
 
     def check(self):
         machine, state = self.machine, self.machine.log.state()
@@ -259,10 +276,13 @@ class Simulation:
             raise AssertionError("T3") from gap
         for data, ref in self._at(state.hwm).values():
             assert not ref or self.service.blob(ref) == data, "T4"
-        for data, ref in (*self.objects.values(), *self.in_flight):
-            assert not ref or machine.tier.hot.has(ref) or self.service.blob(ref) == data, "T5"
+        self.check_copies("T5")
         kept = [position for (position,) in machine.metadata.rows("SELECT position FROM tier_log", {})]
         assert kept == list(range(state.hwm, state.lwm + 1)), "T8"
+
+    def check_copies(self, invariant):
+        for data, ref in (*self.objects.values(), *self.in_flight):
+            assert not ref or self.service.blob(ref) == data or self.machine.has_hot(ref), invariant
 
     def put(self):
         self.begin_put()
@@ -339,7 +359,7 @@ class Simulation:
         if self.former is not None:
             self.former.close()
         self.former = self.machine
-        self._use(Machine(directory, self.service, self.clock))
+        self._use(self._start(directory))
         self.objects = self._at(point.position)
         self.by_position = {0: self.objects}
         self.by_time = {ms: each for ms, each in self.by_time.items() if each[0] <= point.position}
@@ -358,6 +378,9 @@ class Simulation:
                 assert copy.contents() == self._data(self.by_time[time_ms][1]), "T7"
             finally:
                 copy.close()
+
+    def _start(self, directory):
+        return Machine(directory, self.service, self.clock)
 
     def _use(self, machine):
         self.machine, self.second, self.in_flight = machine, Shipper(machine.tier), []

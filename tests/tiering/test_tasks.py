@@ -38,9 +38,7 @@ class Scene:
         return self.start(name)
 
     def ship(self, key, data):
-        ref = self.machine.put(key, data)
-        self.machine.flush()
-        return ref
+        return self.machine.ship(key, data)
 
     def names(self, kind):
         return sorted(name for name in self.service.objects if name.endswith(kind))
