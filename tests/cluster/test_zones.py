@@ -110,7 +110,7 @@ def test_a_rebalance_moves_blobs_and_votes_while_clients_write(tmp_path: Path, m
             pids = dying.pids()
             kill_at("Pool.publish", last, *command)
             wait_until(lambda: have_ended(pids), "a node to die while it is outside Raft", 5 * PATIENCE_S)
-            cluster.start(dying)
+            dying.restart()
             wait_until(lambda: sum(each.is_voter for each in last.raft_members()) == 3, "three voters", 5 * PATIENCE_S)
             load.wait_for_writes(1)
         wait_for_spare_zone(last)

@@ -98,8 +98,9 @@ def hindrance(status: PoolStatus, node_id: str) -> str:
 def _has_advanced(before: PoolStatus, after: PoolStatus, *, is_hindered: bool) -> bool:
     if (before.survey and before.survey.cursor) != (after.survey and after.survey.cursor):
         return True
+    is_paced = (before.survey and before.survey.beats) != (after.survey and after.survey.beats)
     # While a disk is missing or full, clients' writes make the number rise and fall without end.
-    return after.waiting < before.waiting and not is_hindered
+    return (after.waiting < before.waiting or is_paced) and not is_hindered
 
 
 def _missing_advice(status: PoolStatus, disk: DiskStatus) -> str:

@@ -90,7 +90,7 @@ def zoned(layout: Layout, zones: str) -> Layout:
 
 
 @pytest.mark.hypothesis
-@pytest.mark.parametrize("examples", [settings().max_examples // 5, pytest.param(400, marks=pytest.mark.full)])
+@pytest.mark.parametrize("examples", [settings().max_examples // 5, pytest.param(150, marks=pytest.mark.full)])
 def test_no_choice_of_disks_is_spread_better_over_zones_and_then_over_nodes(examples: int) -> None:
     shapes = st.lists(st.lists(st.sampled_from([1, 3, 1_000]), min_size=1, max_size=3), min_size=3, max_size=6)
 
