@@ -1,7 +1,8 @@
 """Compare the tiered backend with the local one: PUT and hot GET, with a cold tier that answers 50 ms late.
 
-    python -m loadtests.storage.tiered [--rounds 3] [--duration 2] [--data-dir DIR]
+    python -m loadtests.storage.tiered [--cluster] [--setup plain] [--rounds 3] [--duration 2] [--data-dir DIR]
 
+With --cluster, a tiered and a plain cluster of three nodes are compared. The requests go to the node that leads Raft.
 The servers take turns, and a turn ends when everything is shipped. The cold tier is another BleepStore behind a proxy.
 It stands for a remote service, so it keeps its data in memory and runs at the lowest priority. The rate "until shipped"
 still includes its CPU time.
@@ -17,14 +18,16 @@ import statistics
 import sys
 import tempfile
 import time
-import urllib.request
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
+from dataclasses import replace
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from loadtests.support import cases, conditions, peers
+import requests
+
+from loadtests.support import cases, conditions, peers, setups
 from loadtests.support.interrupts import end_in_order
 from loadtests.support.measure import measure
 from loadtests.support.stage import Stage
@@ -34,6 +37,7 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
 DELAY_S = 0.05
+SCRAPE_PAUSE_S = 0.1  # scrapes take the processor from the shipper
 CLIENTS = 16
 CASES = (("PUT", "1MiB"), ("GET", "1MiB"), ("PUT", "1KiB"))
 SERVICE_FLAGS = (
@@ -48,14 +52,16 @@ SERVICE_FLAGS = (
 
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser("python -m loadtests.storage.tiered", description=__doc__)
+    parser.add_argument("--cluster", action="store_true")
+    parser.add_argument("--setup", type=setups.setup, default=setups.PLAIN, help=setups.HELP)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--duration", type=float, default=2, metavar="SECONDS")
     parser.add_argument("--data-dir", type=Path, help="directory on the disk to measure")
     options = parser.parse_args(arguments)
     end_in_order()
     with tempfile.TemporaryDirectory(dir=options.data_dir) as folder, ExitStack() as stack:
-        stages = _start(stack, Path(folder))
-        print("| Requests a second | local | tiered | Ratio | Until shipped |\n|---|---:|---:|---:|---:|")
+        stages = _start(stack, Path(folder), options.setup, is_cluster=options.cluster)
+        print("| Requests a second | plain | tiered | Ratio | Until shipped |\n|---|---:|---:|---:|---:|")
         for operation, size in CASES:
             rounds = defaultdict(list)
             for _ in range(options.rounds):
@@ -69,7 +75,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 0
 
 
-def _start(stack: ExitStack, folder: Path) -> list[Stage]:
+def _start(stack: ExitStack, folder: Path, setup: setups.Setup, *, is_cluster: bool) -> list[Stage]:
     ours, theirs = multiprocessing.Pipe()
     service = multiprocessing.Process(target=_serve, args=(folder, theirs))
     service.start()
@@ -79,7 +85,11 @@ def _start(stack: ExitStack, folder: Path) -> list[Stage]:
     stages = []
     for name, environ in (("local", {}), ("tiered", tiers.tiered(ours.recv()))):
         (folder / name).mkdir()
-        stages.append(Stage(stack.enter_context(peers.bleepstore(folder / name, environ=environ))))
+        if is_cluster:
+            server = stack.enter_context(peers.bleepstore_nodes(folder / name, environ=environ, setup=setup))[0]
+        else:
+            server = stack.enter_context(peers.bleepstore(folder / name, environ=environ, setup=setup))
+        stages.append(Stage(replace(server, directory=folder / name)))
     return stages
 
 
@@ -115,8 +125,12 @@ def _round(stage: Stage, case: cases.Case, duration_s: float) -> tuple[float, fl
 
 def _await_shipped(stage: Stage) -> None:
     def is_shipped() -> bool:
-        with urllib.request.urlopen(f"{stage.server.signer.endpoint}/metrics") as response:
-            return len(set(re.findall(rb"\nbleepstore_tier_[hl]wm (\S+)", response.read()))) <= 1
+        text = requests.get(
+            f"{stage.server.signer.endpoint}/metrics", verify=f"{stage.server.directory}/public.crt"
+        ).text
+        assert "bleepstore_" in text, text
+        time.sleep(SCRAPE_PAUSE_S)
+        return len(set(re.findall(r"\nbleepstore_tier_[hl]wm (\S+)", text))) <= 1
 
     wait_until(is_shipped, "the shipper", LONG_PATIENCE_S)
 

@@ -124,13 +124,29 @@ def bleepstore(
 
 
 @contextmanager
-def bleepstore_nodes(directory: Path, flags: Sequence[str] = (), workers: int = 1) -> Iterator[list[Server]]:
-    """Run a cluster of three BleepStore nodes with their defaults and the given flags."""
-    with Cluster(directory, args=flags, workers=workers).running() as cluster:
+def bleepstore_nodes(
+    directory: Path,
+    flags: Sequence[str] = (),
+    workers: int = 1,
+    environ: Mapping[str, str] | None = None,
+    *,
+    setup: Setup = PLAIN,
+) -> Iterator[list[Server]]:
+    """Run a cluster of three BleepStore nodes with their defaults and the given flags and environment variables."""
+    environ = {**setups.bleepstore_environ(setup, directory), **(environ or {})}
+    cluster = Cluster(directory, args=flags, workers=workers, environ=environ)
+    for node in cluster.nodes:
+        node.scheme = setup.scheme
+    with cluster.running():
         description = " ".join([f"BleepStore {__version__}", *flags])
-        yield [
-            _local(OURS, description, each.port, each.pid, each.access_key, each.secret_key) for each in cluster.nodes
+        servers = [
+            _local(OURS, description, each.port, each.pid, each.access_key, each.secret_key, setup=setup)
+            for each in cluster.nodes
         ]
+        user = setups.bleepstore_user(cluster.nodes[0]) if setup.policy else None
+        leader = servers[cluster.nodes.index(cluster.leader())]
+        servers.sort(key=lambda each: each is not leader)  # so that the first nodes of two clusters are comparable
+        yield [each.as_user(*user) if user else each for each in servers]
 
 
 @contextmanager

@@ -117,7 +117,7 @@ class RunningNode(RunningServer):
 
     def probe(self, path: str) -> int | None:
         """Return the status of a GET, or None if nothing responds."""
-        with closing(http.client.HTTPConnection(self.host, self.port, timeout=PATIENCE_S)) as client:
+        with closing(self._connection(PATIENCE_S)) as client:
             try:
                 client.request("GET", path)
                 return client.getresponse().status

@@ -181,12 +181,13 @@ class RunningServer:
         """Return a boto3 client for this server. `options` go to its Config. Retries are off by default."""
         return boto_client(self.endpoint, self.access_key, self.secret_key, **options)
 
+    def _connection(self, timeout_s: float) -> http.client.HTTPConnection:
+        if self.scheme == "http":
+            return http.client.HTTPConnection(self.host, self.port, timeout=timeout_s)
+        return http.client.HTTPSConnection(self.host, self.port, timeout=timeout_s, context=_unverified())
+
     def _answers(self) -> bool:
-        connection = (
-            http.client.HTTPConnection(self.host, self.port, timeout=2)
-            if self.scheme == "http"
-            else http.client.HTTPSConnection(self.host, self.port, timeout=2, context=_unverified())
-        )
+        connection = self._connection(2)
         try:
             connection.request("GET", "/healthz")
             return connection.getresponse().status > 0  # an error also counts, because health_check may be off
