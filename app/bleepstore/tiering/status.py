@@ -56,6 +56,9 @@ def read_status(tier: Tier) -> Status:
         "shipping fails": "" if state.fence else state.shipping_error,
         "compaction fails": "" if state.fence else state.compaction_error,
         "lag at its limit": "uploads get SlowDown" if state.lag_bytes >= state.lag_max_bytes else "",
+        "hot tier too small": "uploads get SlowDown until the whole store is shipped; raise hot.max_bytes meanwhile"
+        if not state.hwm and tier.hot.used_bytes >= tier.hot.max_bytes
+        else "",
         "blobs lost": f"{lost}; `bleepstore fsck` names their objects" if lost else "",
     }
     return Status(
