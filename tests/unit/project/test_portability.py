@@ -10,7 +10,14 @@ from tests.pythons.like_macos import LINUX_ONLY
 APP = ROOT / "app/bleepstore"
 DIFFERENT = {"os": "fsync|sendfile", "socket": "SOCK_SEQPACKET|SO_RCVLOWAT", "select": "POLLHUP", "sys": "platform"}
 # All but the first refuse to start on other systems.
-EXEMPT = ("util/syscalls.py", "cluster/", "runtime/lifetime.py", "server/grpc_process.py", "cli/privileges.py")
+EXEMPT = (
+    "util/syscalls.py",
+    "cluster/",
+    "runtime/lifetime.py",
+    "server/grpc_process.py",
+    "cli/privileges.py",
+    "storage/erasure/isa_l.py",
+)
 # These have a fallback, which tests/pythons exercises.
 READERS_OF_PROC = {
     "core/clock/store_clock.py",
