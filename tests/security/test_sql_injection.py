@@ -15,14 +15,17 @@ from tests.security.sql_sources import composed_at_run_time, sources
 # These functions put constant SQL or the names of tables, columns or views into statements, which a parameter cannot
 # do. No request calls them.
 NAMING_THE_SCHEMA = [
+    "bleepstore/metadata/engines/rqlite.py: drop_tier_triggers",
     "bleepstore/metadata/engines/rqlite.py: _upgrade",
     "bleepstore/metadata/kv/backup/to_sqlite.py: _insert",
     "bleepstore/metadata/sql/triggers.py: __init__",
-    "bleepstore/metadata/sqlite/commit_log.py: drop",
+    *(f"bleepstore/metadata/sqlite/commit_log.py: {name}" for name in ("register_blobs", "drop", "__init__")),
+    *(f"bleepstore/metadata/sqlite/row_log.py: {name}" for name in ("triggers", "apply")),
     "bleepstore/metadata/sqlite/rqlite_format.py: _remove_additions",
     "bleepstore/metadata/sqlite/rqlite_format.py: _copy_rows",
     "bleepstore/tiering/checkpoints.py: upload_checkpoint",
     *(f"bleepstore/tiering/log.py: {name}" for name in ("update", "swap", "commits", "mark", "forget", "add_strays")),
+    *(f"bleepstore/tiering/raft/startup.py: {name}" for name in ("detach", "_begin")),
 ]
 
 
