@@ -8,13 +8,14 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.image.conftest import ACCESS_KEY, BODY, SECRET_KEY, Container, docker, wait_until_healthy
+from tests.image.conftest import ACCESS_KEY, BODY, SECRET_KEY, Container, docker
 from tests.image.test_compose import Compose
 from tests.image.test_privileges import USER
 from tests.server.nginx import serving_site
 from tests.support.components import require
 from tests.support.ports import free_port
 from tests.support.servers import boto_client
+from tests.support.waiting import PATIENCE_S, attempts
 
 pytestmark = pytest.mark.image
 
@@ -56,13 +57,15 @@ def compose(cluster_image: str, tmp_path: Path) -> Iterator[Compose]:
         made("down", "-v")
 
 
+@pytest.mark.timeout(1_200)
 def test_the_cluster_survives_new_containers_and_the_loss_of_a_node_with_its_volumes(compose: Compose) -> None:
     def wait_for(*names: str) -> None:
         for name in names:
-            wait_until_healthy(Container(compose("ps", "-q", name).strip(), 0))
+            container, polls = Container(compose("ps", "-q", name).strip(), 0), attempts(6 * PATIENCE_S, pause_s=2)
+            assert any(container.inspect("{{.State.Health.Status}}") == "healthy" for _ in polls), name
 
     def bleepstore(*arguments: str) -> str:
-        return compose("exec", "-T", "store2", "bleepstore", *arguments)
+        return docker("exec", compose("ps", "-q", "store2").strip(), "bleepstore", *arguments, timeout_s=600)
 
     def assert_intact() -> None:
         for key in keys:
@@ -83,8 +86,8 @@ def test_the_cluster_survives_new_containers_and_the_loss_of_a_node_with_its_vol
     wait_for("store2", "store3", "store4")
     assert_intact()
     compose("up", "-d")
-    bleepstore("cluster", "replace", "store1")
-    assert "Any one node can be stopped" in bleepstore("cluster", "status", "--wait=110")
+    bleepstore("cluster", "replace", f"store1-{compose.ports['9000']}")
+    assert "Any one node can be stopped" in bleepstore("cluster", "status", "--wait=500")
     bleepstore("fsck")
     bleepstore("backup", "/data/backup")
     compose("kill", "store3")

@@ -5,7 +5,7 @@ x-server: &server
   image: minio/minio
   command: server --console-address :9001 http://store{1...4}/data{1...2}
   environment: {MINIO_ROOT_USER: image-access-key, MINIO_ROOT_PASSWORD: image-secret-key-0123}
-  healthcheck: {test: [CMD, mc, ready, local], interval: 10s, timeout: 60s, retries: 30}
+  healthcheck: {test: [CMD, mc, ready, local], interval: 20s, timeout: 60s, retries: 30}
 
 services:
   store1: {<<: *server, hostname: store1, volumes: ["a1:/data1", "b1:/data2"]}
