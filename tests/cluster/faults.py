@@ -5,8 +5,10 @@ When its block ends, a fault is repaired as an operator would repair it. It does
 
 from __future__ import annotations
 
+import os
 import random
 import shutil
+import signal
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import Any
@@ -14,6 +16,7 @@ from typing import Any
 from bleepstore.cluster import hello
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.namespaces import NetworkedCluster, NetworkedNode
+from tests.support.tiered_cluster import lease_holder
 from tests.support.waiting import PATIENCE_S, let_pass
 
 Victims = Iterator[list[RunningNode]]
@@ -122,6 +125,30 @@ def bits_flipped(cluster: Cluster) -> Victims:
     heal(cluster)
 
 
+@contextmanager
+def shipping_node_killed(cluster: Cluster) -> Victims:
+    yield from _killed([lease_holder(cluster.nodes)[0]])
+
+
+@contextmanager
+def shipping_node_frozen(cluster: Cluster) -> Victims:
+    node, _ = lease_holder(cluster.nodes)
+    node.freeze()
+    _await_takeover(cluster, node)
+    yield [node]
+    node.thaw()
+
+
+@contextmanager
+def shipper_paused(cluster: Cluster) -> Victims:
+    """Only the process with the lease stops. When it resumes, it reaches the disks and the metadata immediately."""
+    node, pid = lease_holder(cluster.nodes)
+    os.kill(pid, signal.SIGSTOP)
+    _await_takeover(cluster, node)
+    yield []
+    os.kill(pid, signal.SIGCONT)
+
+
 def heal(cluster: Cluster) -> None:
     operate(cluster.nodes[0], "scrub")
 
@@ -161,6 +188,11 @@ def _frozen(node: RunningNode) -> Victims:
     node.thaw()
 
 
+def _await_takeover(cluster: Cluster, former: RunningNode) -> None:
+    successor, _ = lease_holder([each for each in cluster.nodes if each is not former])
+    operate(successor, "tier", "flush")
+
+
 def _isolate(cluster: NetworkedCluster, node: RunningNode) -> RunningNode:
     assert isinstance(node, NetworkedNode)
     node.drop_packets(*(each for each in cluster.nodes if each is not node))
@@ -170,3 +202,4 @@ def _isolate(cluster: NetworkedCluster, node: RunningNode) -> RunningNode:
 PROCESS_FAULTS: tuple[Fault, ...] = (follower_killed, leader_killed, all_killed, follower_frozen, leader_frozen)
 NETWORK_FAULTS: tuple[Fault, ...] = (leader_cut_off, one_link_cut, leader_unplugged)
 DISK_FAULTS: tuple[Fault, ...] = (disk_wiped, node_wiped, bits_flipped)
+TIER_FAULTS: tuple[Fault, ...] = (leader_killed, shipping_node_killed, shipper_paused, shipping_node_frozen, node_wiped)

@@ -14,7 +14,7 @@ from urllib.parse import quote
 from tests.reliability.caller import Caller, CutOff, NotSent
 from tests.reliability.writers import Unexpected
 from tests.s3.raw import NAMESPACE, Reply
-from tests.support.cluster import RunningNode
+from tests.support.servers import RunningServer
 from tests.support.waiting import attempts
 
 BUCKET = "ledger"
@@ -53,7 +53,10 @@ class Ledger:
         """Return the acknowledged versions whose bytes are on the disks, and not in the metadata."""
         return [each for each in self.acknowledged if each.size_bytes > INLINE_MAX_BYTES]
 
-    def complaints_of_listing(self, node: RunningNode) -> list[str]:
+    def blobs_bytes(self) -> int:
+        return sum(each.size_bytes for each in self.blobs())
+
+    def complaints_of_listing(self, node: RunningServer) -> list[str]:
         """Compare the bucket's versions with the writes. A write without a response may have been applied, or not."""
         listed = list(_versions(node))
         counts = Counter(each.md5 for each in listed)
@@ -64,7 +67,7 @@ class Ledger:
         ]
 
 
-def complaints_of_reading(nodes: Sequence[RunningNode], entries: Sequence[Entry]) -> list[str]:
+def complaints_of_reading(nodes: Sequence[RunningServer], entries: Sequence[Entry]) -> list[str]:
     """Read each version through one of the nodes. A reader stops at its first complaint."""
 
     def read(number: int) -> str | None:
@@ -73,9 +76,9 @@ def complaints_of_reading(nodes: Sequence[RunningNode], entries: Sequence[Entry]
             for each in entries[number::READERS]:
                 reply = get(caller, f"/{BUCKET}/{each.key}?versionId={each.version_id}")
                 if reply.status != 200:
-                    return f"lost: {each} through {node.name}: {reply}"
+                    return f"lost: {each} through {node.data_dir.name}: {reply}"
                 if hashlib.md5(reply.body).hexdigest() != each.md5:
-                    return f"changed: {each} through {node.name}"
+                    return f"changed: {each} through {node.data_dir.name}"
         return None
 
     with ThreadPoolExecutor(READERS) as pool:
@@ -93,7 +96,7 @@ def get(caller: Caller, target: str) -> Reply:
     return reply
 
 
-def _versions(node: RunningNode) -> Iterator[Entry]:
+def _versions(node: RunningServer) -> Iterator[Entry]:
     markers = ""
     with Caller(node) as caller:
         while True:

@@ -24,7 +24,7 @@ CLIENTS = 16
 LEDGER_SHARE = 0.8  # the other requests overwrite, copy, delete and read objects, and so give the sweep work
 RETRY_S = 0.05
 BURST_WRITES = 10  # that each client makes at full speed after a wait, so that the next fault interrupts requests
-REST_S = 1.0  # between a client's later writes
+REST_S = 1.0  # between a client's later writes, and after SlowDown
 RESPONSE_MAX_S = 4 * PATIENCE_S  # longer than any node stays frozen
 UNAVAILABLE = "status=503"  # the only error that a fault excuses
 
@@ -109,6 +109,8 @@ class Load:
                 except Exception as error:
                     if not (isinstance(error, Unexpected) and UNAVAILABLE in str(error)):
                         tally.complain(f"unexpected: {error!r}")
+                    elif "SlowDown" in str(error):
+                        let_pass(REST_S)
                 if tally.writes > writes:
                     client.acknowledged_at.append(self.clock())
                     if len(client.acknowledged_at) > client.rests_after:

@@ -22,6 +22,7 @@ from tests.reliability.caller import Caller
 from tests.reliability.history import ABSENT, State
 from tests.reliability.ticks import tick
 from tests.support.cluster import Cluster, RunningNode
+from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
 
 # Nodes notice a silent peer through their timeouts. One that fires because the machine is slow only causes a 503.
@@ -65,10 +66,11 @@ class Storm:
         self.complaints: list[str] = []
         self._cluster = cluster
 
-    def run(self, plan: Sequence[Fault], writes_each: int, writes_min: int = 0) -> None:
+    def run(self, plan: Sequence[Fault], writes_each: int, writes_min: int = 0, blobs_min_bytes: int = 0) -> None:
         """Cause the faults in turn. Each client makes `writes_each` writes before, during and after each of them.
 
-        The faults are repeated until `writes_min` writes have been acknowledged.
+        The faults are repeated until `writes_min` writes have been acknowledged. The clients then go on until the
+        ledger has `blobs_min_bytes`.
         """
         with self.load:
             self.load.wait_for_writes(writes_each)
@@ -76,12 +78,18 @@ class Storm:
                 if self.complaints or (number >= len(plan) and self.load.writes >= writes_min):
                     break
                 self._endure(fault, writes_each)
+            while self.load.ledger.blobs_bytes() < blobs_min_bytes:
+                self.load.wait_for_writes(writes_each)
         self.complaints += self.load.complaints()
-        self.complaints += self.load.ledger.complaints_of_listing(self._cluster.nodes[0])
-        self.complaints += ledger.complaints_of_reading(self._cluster.nodes, self.load.ledger.acknowledged)
-        self._check_overwritten_keys()
+        self.check_writes(self._cluster.nodes)
         for node in self._cluster.nodes:  # a suspension lasts until an operator ends it
             self.complaints += [f"suspended: {line}" for line in node.log().splitlines() if "place.unsettled" in line]
+
+    def check_writes(self, servers: Sequence[RunningServer]) -> None:
+        """List and read every acknowledged write through these servers, which may have a rebuilt store."""
+        self.complaints += self.load.ledger.complaints_of_listing(servers[0])
+        self.complaints += ledger.complaints_of_reading(servers, self.load.ledger.acknowledged)
+        self._check_overwritten_keys(servers[0])
 
     def lose_each_node(self, *, has_copies: bool = True) -> None:
         """Heal the cluster, and check that any two nodes serve all acknowledged writes."""
@@ -124,9 +132,9 @@ class Storm:
         load.wait_for_writes(writes_each)
         self.episodes.append(Episode(fault.__name__.replace("_", " "), victims, began, repaired, load.clock()))
 
-    def _check_overwritten_keys(self) -> None:
+    def _check_overwritten_keys(self, server: RunningServer) -> None:
         history = self.load.history
-        with Caller(self._cluster.nodes[0]) as caller:
+        with Caller(server) as caller:
             for key in history.keys():  # noqa: SIM118 - not a dictionary
                 began, reply = tick(), ledger.get(caller, writers.path(key))
                 if reply.status not in (200, 404):

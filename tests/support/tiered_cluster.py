@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from typing import Any
 
+from bleepstore.metadata import properties
+from bleepstore.tiering.raft.tasks import LEASE
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
@@ -26,6 +29,16 @@ def shipping_node(cluster: Cluster, asked: RunningNode) -> RunningNode:
     """Return the node that last took the shipper's lease."""
     name = wait_until(lambda: status(asked)["shipper"], "a shipper")
     return next(node for node in cluster.nodes if node.name == name)
+
+
+def lease_holder(nodes: Sequence[RunningNode]) -> tuple[RunningNode, int]:
+    """Wait until a living process of one of these nodes has the shipper's lease. Return the node and the process id."""
+    sql = f"SELECT body ->> '$.holder[1]' FROM notes WHERE name = '{properties.LEASES.of(LEASE).name}'"
+    return wait_until(
+        lambda: [(node, pid) for node in nodes for (pid,) in node.query(sql) if pid in node.pids()],
+        "a holder of the lease",
+        LONG_PATIENCE_S,
+    )[0]
 
 
 def evicted(node: RunningNode) -> set[str]:

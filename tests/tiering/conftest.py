@@ -3,20 +3,27 @@ from __future__ import annotations
 import re
 import secrets
 import urllib.request
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
+from types import SimpleNamespace
 
 import pytest
 
-from tests.support import gateways, tiers
+from loadtests.support import peers
+from tests.support import gateways, tiered_cluster, tiers
+from tests.support.cluster import Cluster
+from tests.support.components import require
 from tests.support.fault_proxy import FaultProxy
-from tests.support.servers import RunningServer
-from tests.support.waiting import wait_until
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
 BUCKET = "tiered"
 
+in_a_cluster = pytest.mark.parametrize("site", ["cluster"], indirect=True)
+in_both_modes = pytest.mark.parametrize("site", ["machine", "cluster"], indirect=True)
+
 
 class Site:
-    """A cold tier on another BleepStore, behind a proxy that can inject faults, and the server that uses it."""
+    """A cold tier behind a proxy that can inject faults, and the server that uses it."""
 
     def __init__(self, service, folder, stack):
         self.folder, self.prefix, self._stack = folder, f"{secrets.token_hex(4)}/", stack
@@ -31,7 +38,7 @@ class Site:
 
     def use(self, server):
         self._stack.callback(server.kill9)
-        self.server, self.s3 = server, server.start().client()
+        self.servers, self.server, self.s3 = [server], server, server.start().client()
 
     def lose_machine(self, *flags):
         self.server.kill9()
@@ -68,7 +75,71 @@ class Site:
         return {name: float(value) for name, value in found}
 
     def settle(self):
-        wait_until(lambda: (now := self.metrics())["hwm"] == now["lwm"], "the shipper")
+        wait_until(lambda: (now := self.metrics())["hwm"] == now["lwm"], "the shipper", LONG_PATIENCE_S)
+
+    def assert_rebuilds_exactly(self):
+        """Ship everything, and continue with a rebuilt server."""
+        self.server.kill9()
+        self.run("tier", "flush")
+        before = tiers.tables(self.server.data_dir / "metadata.db")
+        copy = tiers.rebuilt(self.server, self.folder / "rebuilt")
+        assert tiers.tables(copy.data_dir / "metadata.db") == before
+        self.use(copy)
+
+
+class ClusterSite(Site):
+    """Three nodes use the cold tier. `server` is the first of them."""
+
+    def start(self, workers=1, **settings):
+        self.form(self.new_cluster(workers, **settings))
+        self.s3.create_bucket(Bucket=BUCKET)
+
+    def new_cluster(self, workers=1, **settings):
+        (folder := self.folder / secrets.token_hex(4)).mkdir()
+        return Cluster(folder, environ=tiers.tiered(self.gateway, **settings), workers=workers)
+
+    def form(self, cluster):
+        self.cluster = self._stack.enter_context(cluster.running())
+        self.servers, self.server, self.s3 = cluster.nodes, cluster.nodes[0], cluster.nodes[0].client()
+        tiered_cluster.lease_holder(cluster.nodes)
+
+    def hot_files(self, *nodes):
+        return [path for node in nodes or self.servers for path in node.disk.glob("fragments/*/*/*/*")]
+
+    def export(self):
+        self.run("export", "--with-secrets", str(file := self.folder / secrets.token_hex(4)))
+        return file.read_text().splitlines()
+
+    def wipe(self):
+        self.cluster.kill9()
+        for node in self.cluster.nodes:
+            node.wipe()
+
+    def rebuild_machine(self):
+        """Continue with a read-only machine, which leaves the cold tier unchanged for another rebuild."""
+        folder = self.folder / secrets.token_hex(4)
+        self.use(tiers.rebuilt(RunningServer(folder, environ=tiers.tiered(self.gateway)), folder, "--read-only"))
+
+    def rebuild_cluster(self, **settings):
+        self.form(self.new_cluster(**settings))
+        tiered_cluster.rebuild(self.cluster)
+
+    def assert_rebuilds_exactly(self):
+        self.settle()  # `tier flush` would mend a gap in the log
+        before = self.export()
+        self.wipe()
+        self.rebuild_machine()
+        assert self.export() == before
+
+
+@contextmanager
+def cluster_on_minio(folder):
+    (folder / "minio").mkdir()
+    with ExitStack() as stack:
+        signer = stack.enter_context(peers.minio(folder / "minio", require("minio"))).signer
+        s3 = boto_client(signer.endpoint, signer.access_key, signer.secret_key)
+        s3.create_bucket(Bucket=gateways.BUCKET)
+        yield ClusterSite(SimpleNamespace(**vars(signer), client=lambda: s3), folder, stack)
 
 
 @pytest.fixture(scope="session")
@@ -78,6 +149,10 @@ def service(server, s3):
 
 
 @pytest.fixture
-def site(service, tmp_path):
+def site(request, tmp_path):
+    """Provide one machine in front of another BleepStore, or a cluster in front of MinIO."""
     with ExitStack() as stack:
-        yield Site(service, tmp_path, stack)
+        if getattr(request, "param", "machine") == "cluster":
+            yield stack.enter_context(cluster_on_minio(tmp_path))
+        else:
+            yield Site(request.getfixturevalue("service"), tmp_path, stack)

@@ -1,4 +1,4 @@
-"""A real server with a cold tier that fails, and with kills (T-02 to T-04, T-07)."""
+"""A real server or cluster with a cold tier that fails, and with kills (T-02 to T-04, T-07)."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from tests.support.fault_proxy import ALWAYS, Fault
 from tests.support.jobs import client
 from tests.support.process_tree import tree
 from tests.support.waiting import PATIENCE_S, attempts, wait_until
-from tests.tiering.conftest import BUCKET
+from tests.tiering.conftest import BUCKET, in_both_modes
 
 pytestmark = pytest.mark.full
 
@@ -65,15 +65,6 @@ def put_unless_stuck(site, key, fault):
     pytest.fail("the shipper makes no room")
 
 
-def assert_rebuilds_exactly(site):
-    site.server.kill9()
-    site.run("tier", "flush")
-    before = tiers.tables(site.server.data_dir / "metadata.db")
-    copy = tiers.rebuilt(site.server, site.folder / "rebuilt")
-    assert tiers.tables(copy.data_dir / "metadata.db") == before
-    site.use(copy)
-
-
 @pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.nightly) for each in range(1, 20))])
 def test_a_kill_at_any_request_of_the_shipper_loses_nothing(site, seed):
     """T-02."""
@@ -95,7 +86,7 @@ def test_a_kill_at_any_request_of_the_shipper_loses_nothing(site, seed):
         wait_until(lambda: fault.met, f"{method} {target}")  # noqa: B023 - called at once
         site.server.kill9()
         site.proxy.clear()
-    assert_rebuilds_exactly(site)
+    site.assert_rebuilds_exactly()
     assert site.contents() == written
 
 
@@ -105,11 +96,12 @@ def test_a_kill_storm_loses_nothing(site):
     storm = Storm(site.server, Plan(uptime_s=(2.0, 3.0), cycles_min=4, writes_min=400))
     assert storm.run().tally.complaints == []
     site.run("sweep", *aftermath.NO_GRACE)
-    assert_rebuilds_exactly(site)
+    site.assert_rebuilds_exactly()
     assert aftermath.complaints_of_listing(site.server, storm.history) == []
     assert "errors 0" in site.run("fsck")
 
 
+@in_both_modes
 def test_writes_go_on_during_an_outage_until_the_lag_is_at_its_limit(site):
     """T-03."""
     site.start(hot_max_bytes=30 * MIB, lag_max_bytes=19 * MIB)
@@ -119,12 +111,12 @@ def test_writes_go_on_during_an_outage_until_the_lag_is_at_its_limit(site):
             site.settle()
             site.proxy.go_away()
         site.put(key, data)
+    assert site.metrics()["lag_bytes"] >= 19 * MIB
     for data in (bytes(MIB), b"inline"):
         with pytest.raises(ClientError, match="SlowDown.*cold tier"):
             site.put("refused", data)
     assert site.get("28") == written.pop("28")
     site.s3.delete_object(Bucket=BUCKET, Key="28")
-    assert site.metrics()["lag_bytes"] >= 19 * MIB
     site.run("healthcheck", "--port", str(site.server.port))
     assert "lag at its limit" in site.run("tier", "status", code=1)
     assert "are not shipped" in site.run("tier", "flush", "--timeout", "0", code=1)
@@ -188,6 +180,7 @@ def test_a_stop_that_leaves_writes_unshipped_says_so(site):
     assert "tier.not_flushed" in site.server.log()
 
 
+@in_both_modes
 def test_reads_from_a_hanging_service_do_not_hold_up_writes(site):
     site.start()
     keys = [str(number) for number in range(runtime.DISK_THREADS + 1)]
@@ -205,11 +198,13 @@ def test_reads_from_a_hanging_service_do_not_hold_up_writes(site):
             reads = pool.map(site.get, keys)
             wait_until(lambda: fault.met == len(keys), "more reads than the disk has threads")
             site.put("new", body("new"))
+            assert site.get("new") == body("new")
         finally:
             released.set()
         assert list(reads) == list(map(body, keys))
 
 
+@in_both_modes
 def test_no_wrong_byte_passes_a_service_that_spoils_a_fifth_of_its_transfers(site):
     """T-04."""
     dice = random.Random(1)
@@ -229,14 +224,15 @@ def test_no_wrong_byte_passes_a_service_that_spoils_a_fifth_of_its_transfers(sit
             assert site.get(key, Range="bytes=1-") == data[1:]
     site.proxy.clear()
     assert site.contents() == written
-    assert_rebuilds_exactly(site)
+    site.assert_rebuilds_exactly()
     assert site.contents() == written
 
 
+@in_both_modes
 def test_a_second_shipper_leaves_no_gap(site):
-    """T-07. This shipper ignores the lock that would exclude it."""
+    """T-07. This shipper ignores the lock or the lease that would exclude it."""
     site.start(ack="cold", ack_timeout_s=3_600)
-    store = build_store(load_config({"data_dir": str(site.server.data_dir)}, site.server.environ))
+    store = build_store(load_config({"data_dir": str(site.server.data_dir)}, site.server.environment()))
     store.metadata.open()
     store.storage.open()
     try:
@@ -254,7 +250,7 @@ def test_a_second_shipper_leaves_no_gap(site):
         store.storage.close()
         store.metadata.close()
     assert marks == sorted(marks)
-    assert_rebuilds_exactly(site)
+    site.assert_rebuilds_exactly()
     assert site.contents() == written
 
 

@@ -5,23 +5,27 @@ from __future__ import annotations
 import random
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from itertools import cycle
 
 import pytest
 
 from bleepstore.tiering.refills import REFILL_WAIT_MAX_BYTES
 from tests.support.disks import mount_tmpfs, unmount
 from tests.support.waiting import wait_until
+from tests.tiering.conftest import BUCKET, in_both_modes
 
 pytestmark = pytest.mark.full
 
 MIB = 1 << 20
 
 
+@in_both_modes
 @pytest.mark.parametrize("total_mib", [192, pytest.param(1_024, marks=pytest.mark.nightly)])
 def test_a_hot_tier_of_64_mib_keeps_its_size_while_far_more_passes_through(site, total_mib):
-    """T-05."""
+    """T-05. Each node of a cluster has a copy of the hot tier, and takes a share of the requests."""
     site.start(workers=2, hot_max_bytes="64MiB")
-    site.s3 = site.server.client(retries={"total_max_attempts": 100})  # the writers are faster than the service
+    # The writers are faster than the service.
+    clients = cycle([each.client(retries={"total_max_attempts": 100}) for each in site.servers])
     block = random.Random(1).randbytes(2 * MIB)
 
     def hot_bytes():
@@ -29,14 +33,14 @@ def test_a_hot_tier_of_64_mib_keeps_its_size_while_far_more_passes_through(site,
         for path in site.hot_files():  # the files that still exist after the listing have all existed at once
             with suppress(FileNotFoundError):
                 total += path.stat().st_size
-        return total
+        return total / len(site.servers)
 
     def write(number):
-        site.put(str(number), block[number : number + MIB])
+        next(clients).put_object(Bucket=BUCKET, Key=str(number), Body=block[number : number + MIB])
         return hot_bytes() if number % 8 == 0 else 0
 
     def read(number):
-        assert site.get(str(number)) == block[number : number + MIB]
+        assert next(clients).get_object(Bucket=BUCKET, Key=str(number))["Body"].read() == block[number : number + MIB]
         return hot_bytes() if number % 8 == 0 else 0
 
     with ThreadPoolExecutor(4) as pool:
