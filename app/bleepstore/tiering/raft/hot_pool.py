@@ -40,6 +40,7 @@ if TYPE_CHECKING:
 MEASURE_EVERY_S: Final = 2.0
 DATABASE_COPIES: Final = 2  # a disk keeps room for a checkpoint, and for the snapshot that a voter may receive
 DELETES_AT_ONCE: Final = 4
+REMOVAL_SHARE: Final = 64  # this fraction of the tier may count as free while its fragments are still being deleted
 SAVED_READS_MAX: Final = 2_000  # per process and `save_reads`, because they go through the Raft log
 
 _ADD: Final = f"""
@@ -109,7 +110,7 @@ class HotPool(HotTier):
             used, ref = page[-1]
 
     def remove(self, blobs: Iterable[Blob]) -> None:
-        if refs := [blob.ref for blob in blobs]:
+        for refs in _batches(blobs, self.max_bytes // REMOVAL_SHARE):
             self.log.write(_REMOVE, refs=json.dumps(refs))
             self.log.expire_view()
             kept = self._select(_LISTED, refs)
@@ -173,3 +174,17 @@ class HotPool(HotTier):
     def _select(self, sql: str, refs: Sequence[BlobRef]) -> set[BlobRef]:
         pages = (refs[start : start + PAGE_ROWS] for start in range(0, len(refs), PAGE_ROWS))
         return {ref for page in pages for (ref,) in self.log.read(sql, refs=json.dumps(page))}
+
+
+def _batches(blobs: Iterable[Blob], batch_bytes: int) -> Iterator[list[BlobRef]]:
+    """A batch ends with the blob at which it reaches `batch_bytes`."""
+    refs: list[BlobRef] = []
+    size_bytes = 0
+    for blob in blobs:
+        refs.append(blob.ref)
+        size_bytes += blob.size_bytes
+        if size_bytes >= batch_bytes:
+            yield refs
+            refs, size_bytes = [], 0
+    if refs:
+        yield refs
