@@ -23,7 +23,7 @@ DECIDED = (
     "storage.backend", "storage.local.root_dir", "storage.memory.snapshot_path", "storage.sqlite.",
     "storage.aws.", "storage.gcp.", "storage.azure.", "storage.erasure.disks", "storage.tiered.cold", "storage.origins",
     "cluster.node_id", "cluster.peers", "cluster.discovery", "cluster.expected_nodes", "cluster.bind_addr",
-    "cluster.advertise_addr", "cluster.data_dir", "cluster.secret", "cluster.secret_file",
+    "cluster.advertise_addr", "cluster.data_dir", "cluster.secret", "cluster.secret_file", "cluster.zone",
     "encryption.keys", "encryption.keys_file",
     "observability.health_check", "observability.metrics", "observability.metrics_bind", "observability.metrics_token",
     "observability.metrics_token_file",

@@ -62,8 +62,8 @@ metadata:
 
 # Where objects larger than storage.inline_max_bytes are stored. Smaller objects are stored in the metadata.
 storage:
-  backend: local # local, sqlite or memory in embedded mode; aws, gcp or azure in gateway mode. In cluster mode, the default stands for erasure
-  tiered: false # in gateway mode: use the pod's volume as a hot tier in front of the service; its settings are config.storage.tiered
+  backend: local # local, sqlite or memory in embedded mode; aws, gcp or azure in gateway mode, or with tiered. In cluster mode, the default stands for erasure
+  tiered: false # in gateway or cluster mode: use the volumes as a hot tier in front of the service; its settings are config.storage.tiered. A cluster's hot tier defaults to 70% of persistence.size
   aws:
     bucket: ""
     prefix: ""
@@ -97,6 +97,7 @@ cluster:
   existingSecretKey: secret # the entry in that Secret
   antiAffinity: required # whether pods must be in different topologyKey domains: required, preferred or none
   topologyKey: kubernetes.io/hostname # topology.kubernetes.io/zone puts each pod into another zone
+  zones: false # spread the pods over the machines' zones, and give each node the zone in which it runs. Needs Kubernetes 1.35
   disruptionBudget: true # create podDisruptionBudget even if that is not enabled
   networkPolicy: true # admit only the nodes to ports 9300 to 9302, even if networkPolicy is not enabled
 
@@ -198,7 +199,7 @@ networkPolicy:
   from: [] # who may reach the S3 port (NetworkPolicyPeer); if empty, everybody. The release's own pods are always allowed
   metricsFrom: [] # who may reach the separate metrics port
   adminFrom: [] # who may reach the administration API besides the release's own pods
-  egress: [] # additional egress rules. Embedded mode has no others, and a cluster allows its own pods and DNS. A gateway, or a cluster with an outside database, allows all egress unless rules are given
+  egress: [] # additional egress rules. Embedded mode has no others, and a cluster allows its own pods and DNS. A gateway, or a cluster with an outside database or a cold tier, allows all egress unless rules are given
 
 serviceAccount:
   create: true

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import copy
+import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
 
-from tests.helm.charts import Manifest, Rendered, rendered, with_values
+from tests.helm.charts import Manifest, Refused, Rendered, rendered, with_values
 
 pytestmark = pytest.mark.ci
 
 CLUSTER = {"mode": "cluster", "replicas": 3}
+TIERED = CLUSTER | {"storage": {"tiered": True, "backend": "aws", "aws": {"bucket": "cold", "existingSecret": "keys"}}}
+ZONE = "topology.kubernetes.io/zone"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 NODE_PORTS = {"peer", "rqlite", "raft"}
 
@@ -70,9 +74,10 @@ def test_each_seeded_fault_is_found(fault: str) -> None:
     assert fault in finding
 
 
-def test_scaling_restarts_no_node_but_another_setting_does() -> None:
+@pytest.mark.parametrize("values", [CLUSTER, TIERED], ids=["plain", "tiered"])
+def test_scaling_restarts_no_node_but_another_setting_does(values: dict[str, Any]) -> None:
     three, five, changed = (
-        with_values(4, CLUSTER | more) for more in ({}, {"replicas": 5}, {"config.server.workers": 2})
+        with_values(4, values | more) for more in ({}, {"replicas": 5}, {"config.server.workers": 2})
     )
     assert len(five.config["cluster"]["peers"]) == 5
     assert template(three) == template(five) != template(changed)
@@ -114,6 +119,7 @@ def test_restricted_egress_still_reaches_the_nodes_dns_and_the_database() -> Non
     assert {each["port"] for each in dns["ports"]} == {53}
     assert egress(rendered(4, "cluster-postgres")) == [nodes, dns, {"ports": [{"port": 5432, "protocol": "TCP"}]}]
     assert egress(with_values(4, closed | {"metadata.engine": "postgres"})) == [{}]
+    assert egress(with_values(4, closed | TIERED)) == [{}]
 
 
 def test_anti_affinity_is_added_to_the_given_affinity() -> None:
@@ -126,3 +132,37 @@ def test_anti_affinity_is_added_to_the_given_affinity() -> None:
         "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": added}],
     }
     assert "affinity" not in with_values(4, CLUSTER | {"cluster.antiAffinity": "none"}).pod
+
+
+def test_a_tiered_cluster_has_the_service_and_a_hot_tier_that_fits_its_volumes() -> None:
+    chart = with_values(3, TIERED | {"persistence.size": "1000Gi"})
+    tiered = {"cold": "aws", "hot": {"max_bytes": f"{700 * 1024}MiB"}}
+    assert chart.config["storage"] == {"backend": "tiered", "tiered": tiered, "aws": {"bucket": "cold"}}
+    assert "BLEEPSTORE_STORAGE_AWS_SECRET_ACCESS_KEY" in [each["name"] for each in chart.container["env"]]
+    chosen = with_values(4, TIERED | {"config.storage.tiered.hot.max_bytes": "1GiB"})
+    assert chosen.config["storage"]["tiered"]["hot"] == {"max_bytes": "1GiB"}
+
+
+def zoned(major: int = 4, **values: Any) -> Rendered:
+    return with_values(major, CLUSTER | {"cluster.zones": True} | values, kubernetes="1.35.0")
+
+
+def test_a_pod_starts_only_with_the_zone_that_kubernetes_gives_it() -> None:
+    chart = zoned(3)
+    (check,) = chart.pod["initContainers"]
+    (variable,) = check["env"]
+    assert variable["valueFrom"] == {"fieldRef": {"fieldPath": f"metadata.labels['{ZONE}']"}}
+    assert variable in chart.container["env"]
+    for zone, fails in (("", True), ("west", False)):
+        command = [sys.executable, *check["command"][1:]]
+        done = subprocess.run(command, env={variable["name"]: zone}, capture_output=True, text=True)
+        assert (done.returncode != 0) == (f"has no label {ZONE}" in done.stderr) == fails
+    with pytest.raises(Refused, match="a zone in which it does not run"):
+        zoned(podLabels={ZONE: "west"})
+
+
+@pytest.mark.parametrize(("key", "added"), [("rack", [(ZONE, "DoNotSchedule")]), (ZONE, [])])
+def test_pods_are_spread_over_zones_unless_the_values_say_how(key: str, added: list[tuple[str, str]]) -> None:
+    own = {"topologyKey": key, "maxSkew": 2, "whenUnsatisfiable": "ScheduleAnyway"}
+    found = zoned(topologySpreadConstraints=[own]).pod["topologySpreadConstraints"]
+    assert [(each["topologyKey"], each["whenUnsatisfiable"]) for each in found] == [(key, "ScheduleAnyway"), *added]

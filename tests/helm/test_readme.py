@@ -45,6 +45,7 @@ EXAMPLES = {
     "Objects in a storage service": set(),
     "A cluster": {"NetworkPolicy", "PodDisruptionBudget"},
     "Metadata in PostgreSQL": {"NetworkPolicy", "PodDisruptionBudget"},
+    "A cold tier": {"NetworkPolicy", "PodDisruptionBudget"},
     "Users": set(),
     "Pods without secret keys": set(),
     "Monitoring": {"ServiceMonitor", "PrometheusRule"},

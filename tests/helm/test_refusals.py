@@ -17,6 +17,7 @@ pytestmark = pytest.mark.ci
 PLUGIN = {"metadata.engine": "example", "metadata.plugin.enabled": True, "metadata.plugin.shared": True}
 AWS = {"mode": "gateway", "storage.backend": "aws", "storage.aws.bucket": "b"}
 CLUSTER = {"mode": "cluster", "replicas": 3}
+TIERED = AWS | CLUSTER | {"storage.tiered": True}
 SECRET = "a-long-random-text"
 POLICY = {"name": "photos", "statements": [{"actions": ["s3:GetObject"], "resources": ["*"]}]}
 
@@ -45,6 +46,11 @@ REASONED: list[tuple[dict[str, Any], str]] = [
     (CLUSTER | {"podDisruptionBudget.maxUnavailable": "50%"}, "only one pod of a cluster may be stopped"),
     (CLUSTER | {"podDisruptionBudget.minAvailable": 1}, "only one pod of a cluster may be stopped"),
     (CLUSTER | {"metrics.port": 9301}, "metrics.port: the nodes of a cluster use the ports 9300 to 9302"),
+    (AWS | CLUSTER, "set storage.tiered: true"),
+    (CLUSTER | {"storage.tiered": True}, "set storage.backend to the cold tier's service"),
+    (TIERED | {"metadata.engine": "postgres"}, "cannot use metadata.engine: postgres"),
+    (TIERED | {"config.storage.tiered.auto_rebuild": True}, "run `bleepstore tier rebuild`"),
+    (CLUSTER | {"cluster.zones": True}, "cannot tell a pod its zone"),
     ({"storage.backend": "erasure"}, "To use it, set mode: cluster"),
     ({"metadata.engine": "mysql"}, "rocksdb, local, memory. If a plug-in"),
     ({"metadata.engine": "etcd", **AWS}, "unknown engine etcd"),
@@ -168,6 +174,7 @@ UNKNOWN: list[tuple[dict[str, Any], str]] = [
     ({"storage.aws.secretAccessKey": "in plain text"}, "secretAccessKey"),
     ({"config.server.prot": 9000}, "prot"),
     ({"config.server.port": 9001}, "port"),
+    ({"config.cluster.zone": "the-same-for-all"}, "zone"),
     ({"config.server.log_level": "loud"}, "log_level"),
     ({"config.sever": {}}, "sever"),
     ({"replicas": "two"}, "replicas"),

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from tests.helm.charts import Refused
@@ -11,6 +13,13 @@ pytestmark = pytest.mark.image
 
 CLUSTER = "mode=cluster,replicas=3,cluster.antiAffinity=none"
 LAST = f"{NAME}-2"
+ZONE = "topology.kubernetes.io/zone"
+SERVICE = "service-bleepstore"  # another release, which is the storage service
+STORAGE = (
+    f"storage.backend=aws,storage.aws.endpointUrl=http://{SERVICE}:9000,storage.aws.usePathStyle=true,"
+    f"storage.aws.bucket=blobs,storage.aws.region=us-east-1,storage.aws.existingSecret={SERVICE}-auth,"
+    "storage.aws.accessKeyIdKey=access-key,storage.aws.secretAccessKeyKey=secret-key"
+)
 
 
 def wait_until_whole(release: Release) -> None:
@@ -61,9 +70,47 @@ def test_a_cluster_outlives_its_secrets(release: Release) -> None:
     release.assert_serves([])
 
 
+def test_a_cluster_gets_a_cold_tier_outlives_all_volumes_and_reports_only_true_zones(release: Release) -> None:
+    release.upgrade("--set=buckets[0].name=blobs", name="service")
+    release.values += [CLUSTER, "buckets[0].name=photos,state.buckets[0].name=films"]
+    release.upgrade()
+    keys = release.fill()
+    release.values += [STORAGE, "storage.tiered=true"]
+    with pytest.raises(Refused, match="above the size of the store"):
+        release.upgrade()
+    release.upgrade("--set=config.storage.tiered.hot.max_bytes=1GiB")
+    release.assert_serves(keys)
+    release.exec("bleepstore", "tier", "flush", pod=POD)
+
+    release.upgrade("--set=replicas=0")
+    release.kubectl("delete", "pvc", "--selector=app.kubernetes.io/instance=s3")
+    release.upgrade()
+    release.wait_for_rollout()
+    release.exec("bleepstore", "tier", "rebuild", pod=POD)
+    release.assert_serves(keys)
+    release.exec("bleepstore", "tier", "flush", pod=LAST)
+    assert_has_its_machines_zone_or_does_not_start(release)
+
+
+def assert_has_its_machines_zone_or_does_not_start(release: Release) -> None:
+    """Give the last pod a zone. The outcome depends on the machine's labels and on Kubernetes' feature gates."""
+    anywhere = [{"topologyKey": ZONE, "maxSkew": 1, "whenUnsatisfiable": "ScheduleAnyway"}]
+    zone = release.get(f"node/{release.get(f'pod/{LAST}')['spec']['nodeName']}")["metadata"]["labels"].get(ZONE)
+    release.upgrade(
+        "--set=cluster.zones=true,updateStrategy.type=RollingUpdate,updateStrategy.rollingUpdate.partition=2",
+        f"--set-json=topologySpreadConstraints={json.dumps([] if zone else anywhere)}",
+    )
+    release.wait(f"pod/{LAST}", "jsonpath={.status.initContainerStatuses[0].name}=zone")
+    if ZONE in release.get(f"pod/{LAST}")["metadata"]["labels"]:
+        release.until(zone, "exec", POD, "--", "bleepstore", "cluster", "status", "--json")
+    else:
+        release.until(f"this pod has no label {ZONE}", "logs", LAST, "--container=zone")
+        release.helm("rollback", "s3")
+        release.wait_for_rollout()
+
+
 def test_gateways_without_volumes_outlive_the_root_secret(release: Release) -> None:
     """Another release is the storage service, and its sidecar is the database."""
-    service = "service-bleepstore"
     release.upgrade(
         "--set=buckets[0].name=blobs",
         f"""--set-json=sidecars=[{{
@@ -73,13 +120,11 @@ def test_gateways_without_volumes_outlive_the_root_secret(release: Release) -> N
         }}]""",
         name="service",
     )
-    release.wait(f"pod/{service}-0", "condition=Ready")
+    release.wait(f"pod/{SERVICE}-0", "condition=Ready")
     release.kind = "deployment"
     release.values += [
-        f"mode=gateway,replicas=2,metadata.engine=raft,config.metadata.raft.urls=http://{service}-headless:4001",
-        f"storage.backend=aws,storage.aws.endpointUrl=http://{service}:9000,storage.aws.usePathStyle=true",
-        f"storage.aws.bucket=blobs,storage.aws.region=us-east-1,storage.aws.existingSecret={service}-auth",
-        "storage.aws.accessKeyIdKey=access-key,storage.aws.secretAccessKeyKey=secret-key",
+        f"mode=gateway,replicas=2,metadata.engine=raft,config.metadata.raft.urls=http://{SERVICE}-headless:4001",
+        STORAGE,
     ]
     release.upgrade("--set=auth.secretKey=the-first-secret-of-root")
     keys = release.fill()

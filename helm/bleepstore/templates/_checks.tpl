@@ -2,6 +2,7 @@
 {{- define "bleepstore.check" -}}
 {{- include "bleepstore.checkMode" . -}}
 {{- include (ternary "bleepstore.checkCluster" "bleepstore.checkReplicas" (eq .Values.mode "cluster")) . -}}
+{{- if include "bleepstore.hasZones" . }}{{ include "bleepstore.checkZones" . }}{{ end -}}
 {{- include "bleepstore.checkStorage" . -}}
 {{- include "bleepstore.checkOrigins" . -}}
 {{- include "bleepstore.checkAccess" . -}}
@@ -57,8 +58,8 @@
 {{- $backend := .Values.storage.backend -}}
 {{- $local := include "bleepstore.localStorages" . | fromJsonArray -}}
 {{- $remote := include "bleepstore.remoteStorages" . | fromJsonArray -}}
-{{- if or (eq $backend "tiered") (and .Values.storage.tiered (or (ne .Values.mode "gateway") (ne .Values.metadata.engine "sqlite"))) -}}
-{{- fail "storage.tiered: true selects the tiered backend. It needs mode: gateway, metadata.engine: sqlite, and the cold tier's service as storage.backend" -}}
+{{- if or (eq $backend "tiered") (and .Values.storage.tiered (ne .Values.mode "cluster") (or (ne .Values.mode "gateway") (ne .Values.metadata.engine "sqlite"))) -}}
+{{- fail "storage.tiered: true selects the tiered backend. It needs mode: gateway with metadata.engine: sqlite, or mode: cluster. Set storage.backend to the cold tier's service" -}}
 {{- end -}}
 {{- if and (ne .Values.mode "cluster") (has $backend (include "bleepstore.clusterStorages" . | fromJsonArray)) -}}
 {{- fail (printf "storage.backend: %s needs several volumes. To use it, set mode: cluster" $backend) -}}

@@ -5,7 +5,9 @@
 {{- define "bleepstore.engine" -}}
 {{- ternary "raft" .Values.metadata.engine (and (eq .Values.mode "cluster") (eq .Values.metadata.engine "sqlite")) -}}
 {{- end -}}
-{{- define "bleepstore.backend" -}}{{ ternary "erasure" .Values.storage.backend (eq .Values.mode "cluster") }}{{- end -}}
+{{- define "bleepstore.backend" -}}
+{{- ternary (ternary "erasure" "tiered" (empty .Values.storage.tiered)) .Values.storage.backend (eq .Values.mode "cluster") -}}
+{{- end -}}
 
 {{/* "true" if each pod runs rqlited. */}}
 {{- define "bleepstore.runsRqlite" -}}
@@ -87,8 +89,10 @@ restarts no other node.
 {{- if .Values.autoscaling.enabled -}}
 {{- fail "autoscaling.enabled: a cluster's pods hold data, and must be added with `bleepstore cluster join` and removed with `bleepstore cluster leave`" -}}
 {{- end -}}
-{{- if not (has .Values.storage.backend (append (include "bleepstore.clusterStorages" . | fromJsonArray) "local")) -}}
-{{- fail (printf "storage.backend: a cluster stores objects on its pods' volumes, and cannot use %s. Leave the value out" .Values.storage.backend) -}}
+{{- if .Values.storage.tiered -}}
+{{- include "bleepstore.checkTieredCluster" . -}}
+{{- else if not (has .Values.storage.backend (append (include "bleepstore.clusterStorages" . | fromJsonArray) "local")) -}}
+{{- fail (printf "storage.backend: a cluster stores objects on its pods' volumes, and cannot use %s. Leave the value out, or name a storage service and set storage.tiered: true" .Values.storage.backend) -}}
 {{- end -}}
 {{- with .Values.persistence -}}
 {{- if not .enabled }}{{ fail "persistence.enabled: a cluster's pods need volumes, because a node that restarts without its data cannot rejoin by itself" }}{{ end -}}
@@ -105,5 +109,18 @@ restarts no other node.
 {{- if has (int ($section).port) (list 9300 9301 9302) -}}
 {{- fail (printf "%s.port: the nodes of a cluster use the ports 9300 to 9302. Choose another port" $name) -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "bleepstore.checkTieredCluster" -}}
+{{- $remote := include "bleepstore.remoteStorages" . | fromJsonArray -}}
+{{- if not (has .Values.storage.backend $remote) -}}
+{{- fail (printf "storage.tiered: set storage.backend to the cold tier's service (%s)" (join ", " $remote)) -}}
+{{- end -}}
+{{- if ne (include "bleepstore.engine" .) "raft" -}}
+{{- fail (printf "storage.tiered: a tiered cluster keeps its log in Raft, so it cannot use metadata.engine: %s" .Values.metadata.engine) -}}
+{{- end -}}
+{{- if dig "storage" "tiered" "auto_rebuild" false .Values.config -}}
+{{- fail "config.storage.tiered.auto_rebuild: a cluster's empty pod gets its data from the other pods, so leave the value out. If all volumes are lost, run `bleepstore tier rebuild`" -}}
 {{- end -}}
 {{- end -}}

@@ -39,7 +39,7 @@
 {{- end -}}
 {{- end -}}
 {{- $storage := dict "backend" (include "bleepstore.backend" .) -}}
-{{- if eq .Values.mode "gateway" -}}
+{{- if or (eq .Values.mode "gateway") .Values.storage.tiered -}}
 {{- $_ := set $storage .Values.storage.backend (include "bleepstore.remoteStorage" . | fromJson) -}}
 {{- if .Values.storage.tiered -}}
 {{- $storage = merge (dict "backend" "tiered" "tiered" (dict "cold" .Values.storage.backend)) $storage -}}
@@ -76,7 +76,13 @@
 {{- define "bleepstore.defaults" -}}
 {{- $limit := include "bleepstore.bytes" (default 0 ((.Values.resources).limits).memory) | int64 -}}
 {{- $isSmall := and (gt $limit 0) (lt $limit (include "bleepstore.bytes" "4Gi" | int64)) -}}
-{{- toJson (ternary (dict "select" (dict "memory_bytes" "512MiB" "queries_max" 1)) (dict) $isSmall) -}}
+{{- $defaults := ternary (dict "select" (dict "memory_bytes" "512MiB" "queries_max" 1)) (dict) $isSmall -}}
+{{- if and (include "bleepstore.isCluster" .) .Values.storage.tiered -}}
+{{- /* This fits with any code. It ignores `replicas`, so that adding a pod restarts no other. */ -}}
+{{- $hotMiB := div (mul 70 (include "bleepstore.bytes" .Values.persistence.size)) (mul 100 1024 1024) -}}
+{{- $_ := set $defaults "storage" (dict "tiered" (dict "hot" (dict "max_bytes" (printf "%dMiB" $hotMiB)))) -}}
+{{- end -}}
+{{- toJson $defaults -}}
 {{- end -}}
 
 {{/* An IPv6 address needs brackets when a port follows it. */}}
@@ -157,6 +163,9 @@
     fieldRef: {fieldPath: metadata.name}
 - name: BLEEPSTORE_CLUSTER_ADVERTISE_ADDR
   value: {{ include "bleepstore.nodeAddress" (list . "$(BLEEPSTORE_CLUSTER_NODE_ID)") | quote }}
+{{- end }}
+{{- if include "bleepstore.hasZones" . }}
+{{ include "bleepstore.zoneVariable" . }}
 {{- end }}
 {{- if eq .Values.storage.backend "aws" }}
 {{- with .Values.storage.aws }}

@@ -15,7 +15,7 @@
 
 {{/* "true" if the pods need a storage service or a database, whose addresses the chart does not know. */}}
 {{- define "bleepstore.usesServices" -}}
-{{- if and (ne .Values.mode "embedded") (not (include "bleepstore.runsRqlite" .)) -}}true{{- end -}}
+{{- if or .Values.storage.tiered (and (ne .Values.mode "embedded") (not (include "bleepstore.runsRqlite" .))) -}}true{{- end -}}
 {{- end -}}
 
 {{/* "true" if the pod stores data on its own volume. */}}

@@ -33,6 +33,12 @@ Parallel
 {{- if ne $wasCluster (eq $.Values.mode "cluster") -}}
 {{- fail "mode: an existing release cannot become a cluster, or stop being one. Install another release, and restore a backup there" -}}
 {{- end -}}
+{{- if and $wasCluster $.Values.storage.tiered (ne .storage.backend "tiered") -}}
+{{- $tiered := dig "storage" "tiered" (dict) $.Values.config -}}
+{{- if or (not ($tiered.hot).max_bytes) (eq (toString $tiered.ack) "cold") -}}
+{{- fail "storage.tiered: writes could fail until the cluster's data is uploaded. For this upgrade, set config.storage.tiered.hot.max_bytes above the size of the store, and leave out ack: cold" -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 {{- $address := dig "spec" "clusterIP" "" (lookup "v1" "Service" .Release.Namespace $name) -}}
 {{- if and $address .Values.service.clusterIP (ne $address .Values.service.clusterIP) -}}

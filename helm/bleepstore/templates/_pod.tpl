@@ -24,14 +24,18 @@ spec:
   serviceAccountName: {{ include "bleepstore.serviceAccount" . }}
   automountServiceAccountToken: {{ .Values.serviceAccount.automountToken }}
   enableServiceLinks: false
-  {{- /* rqlited stops after the S3 server, and gets ten seconds to hand over its leadership. */}}
+  {{- /* The S3 server and the shipper share timeoutSeconds. rqlited stops after them, and gets ten seconds to hand over its leadership. */}}
   terminationGracePeriodSeconds: {{ add (int .Values.shutdown.drainSeconds) (int .Values.shutdown.timeoutSeconds) (ternary 5 20 (empty (include "bleepstore.runsRqlite" .))) }}
   {{- with include "bleepstore.securityContext" .Values.podSecurityContext }}
   securityContext:
     {{- . | nindent 4 }}
   {{- end }}
   {{- include "bleepstore.placement" . | nindent 2 }}
-  {{- with .Values.initContainers }}
+  {{- $initContainers := default (list) .Values.initContainers }}
+  {{- if include "bleepstore.hasZones" . }}
+  {{- $initContainers = concat (include "bleepstore.zoneCheck" . | fromYamlArray) $initContainers }}
+  {{- end }}
+  {{- with $initContainers }}
   initContainers:
     {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -66,7 +70,7 @@ tolerations:
 affinity:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with .Values.topologySpreadConstraints }}
+{{- with include "bleepstore.spreadConstraints" . | fromJsonArray }}
 topologySpreadConstraints:
   {{- range . }}
   - {{- toYaml (merge (deepCopy .) (dict "labelSelector" (dict "matchLabels" (include "bleepstore.selector" (list $ "server") | fromYaml)))) | nindent 4 }}

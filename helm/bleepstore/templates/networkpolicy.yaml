@@ -68,7 +68,7 @@ spec:
   egress:
     {{- toYaml $policy.egress | nindent 4 }}
   {{- else if include "bleepstore.usesServices" . }}
-  # All egress is allowed, because the chart does not know the {{ ternary "storage service" "database" (empty $nodePorts) }}'s addresses.
+  # All egress is allowed, because the chart does not know the {{ ternary "database" "storage service" (eq (include "bleepstore.backend" .) "erasure") }}'s addresses.
   egress: [{}]
   {{- else }}
   egress: []
