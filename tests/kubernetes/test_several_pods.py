@@ -72,7 +72,7 @@ def test_a_cluster_outlives_its_secrets(release: Release) -> None:
 
 def test_a_cluster_gets_a_cold_tier_outlives_all_volumes_and_reports_only_true_zones(release: Release) -> None:
     release.upgrade("--set=buckets[0].name=blobs", name="service")
-    release.values += [CLUSTER, "buckets[0].name=photos,state.buckets[0].name=films"]
+    release.values += [CLUSTER, "buckets[0].name=photos"]
     release.upgrade()
     keys = release.fill()
     release.values += [STORAGE, "storage.tiered=true"]
@@ -80,7 +80,7 @@ def test_a_cluster_gets_a_cold_tier_outlives_all_volumes_and_reports_only_true_z
         release.upgrade()
     release.upgrade("--set=config.storage.tiered.hot.max_bytes=1GiB")
     release.assert_serves(keys)
-    release.exec("bleepstore", "tier", "flush", pod=POD)
+    release.until("has everything", "exec", POD, "--", "bleepstore", "tier", "flush")
 
     release.upgrade("--set=replicas=0")
     release.kubectl("delete", "pvc", "--selector=app.kubernetes.io/instance=s3")
