@@ -153,13 +153,21 @@ def test_a_waiting_node_stops_on_a_signal(unformed: Cluster, number: int) -> Non
     assert "Traceback" not in node.log()
 
 
-def test_the_launcher_runs_three_nodes_until_ctrl_c(tmp_path: Path) -> None:
-    port, cluster_port = free_range(23), free_range(23)
+@pytest.mark.parametrize("is_tiered", [False, True])
+def test_the_launcher_runs_three_nodes_until_ctrl_c(tmp_path: Path, is_tiered: bool) -> None:
+    port, cluster_port = free_range(31), free_range(23)
     nodes = [RunningNode(tmp_path / "unused", port=port + 10 * number) for number in range(3)]
     environ = {name: value for name, value in nodes[0].environment().items() if "_CLUSTER_" not in name}
     assert (environ["BLEEPSTORE_AUTH_ACCESS_KEY"], environ["BLEEPSTORE_AUTH_SECRET_KEY"]) == (ACCESS_KEY, SECRET_KEY)
     command = [sys.executable, "-m", "bleepstore.cli.local_cluster", "--rqlited", require_database("rqlited")]
-    command += ["--port", str(port), "--cluster-port", str(cluster_port)]
+    command += [
+        "--port",
+        str(port),
+        "--cluster-port",
+        str(cluster_port),
+        *(["--tiered", "--zones"] if is_tiered else []),
+    ]
+    flush = [sys.executable, "-m", "bleepstore", "tier", "flush", "--config", "data/cluster/node2.yaml"]
     for is_first in (True, False):
         with subprocess.Popen(command, cwd=tmp_path, env=environ, start_new_session=True) as launcher:
             try:
@@ -168,10 +176,13 @@ def test_the_launcher_runs_three_nodes_until_ctrl_c(tmp_path: Path) -> None:
                 if is_first:
                     nodes[0].store_sample()
                 nodes[2].assert_intact()
+                if is_tiered:
+                    subprocess.run(flush, cwd=tmp_path, env=environ, check=True, timeout=3 * PATIENCE_S)
                 pids = tree(launcher.pid)
                 os.killpg(launcher.pid, signal.SIGINT)
                 assert launcher.wait(STOP_TIMEOUT_S) == 0
             finally:
                 launcher.kill()
         wait_until(lambda: have_ended(pids), "all processes to end")  # noqa: B023
-    assert (tmp_path / "data/cluster/secret").stat().st_mode & 0o077 == 0
+    for name in ("secret", "node1.yaml"):
+        assert (tmp_path / "data/cluster" / name).stat().st_mode & 0o077 == 0
