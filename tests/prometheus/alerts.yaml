@@ -355,6 +355,20 @@ tests:
       - {series: 'bleepstore_tolerated_failures{job="bleepstore", instance="s3:9000"}', values: '1x10 0x20 1x40'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasNoRedundancy", alertstate="firing"})', eval_time: 45m, exp_samples: []}
+  - name: BleepStoreCannotLoseZone fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_cluster_can_lose_zone{job="bleepstore", instance="a:9000", pod="a"}', values: '0x70'}
+      - {series: 'bleepstore_cluster_can_lose_zone{job="bleepstore", instance="b:9000", pod="b"}', values: '0x70'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreCannotLoseZone", alertstate="firing"})', eval_time: 65m, exp_samples: [{labels: '{alertname="BleepStoreCannotLoseZone", severity="warning"}', value: 1}]}
+  - name: BleepStoreCannotLoseZone is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_cluster_can_lose_zone{job="bleepstore", instance="a:9000", pod="a"}', values: '1x10 0x60'}
+      - {series: 'bleepstore_cluster_can_lose_zone{job="bleepstore", instance="b:9000", pod="b"}', values: '1x10 0x60'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreCannotLoseZone", alertstate="firing"})', eval_time: 65m, exp_samples: []}
   - name: BleepStoreHealingStands fires
     interval: 1m
     input_series:
@@ -385,20 +399,36 @@ tests:
     interval: 1m
     input_series:
       - {series: 'bleepstore_tier_lag_seconds{job="bleepstore", instance="s3:9000"}', values: '0+60x30'}
+      - {series: 'bleepstore_tier_lag_bytes{job="bleepstore", instance="s3:9000"}', values: '70x30'}
+      - {series: 'bleepstore_tier_lag_max_bytes{job="bleepstore", instance="s3:9000"}', values: '100x30'}
+      - {series: 'bleepstore_cluster_nodes{job="bleepstore", instance="a:9000", pod="a", state="up"}', values: '3x30'}
+      - {series: 'bleepstore_cluster_nodes{job="bleepstore", instance="b:9000", pod="b", state="up"}', values: '3x30'}
+      - {series: 'bleepstore_tier_lag_seconds{job="bleepstore", instance="a:9000", pod="a"}', values: '1x30'}
+      - {series: 'bleepstore_tier_lag_seconds{job="bleepstore", instance="b:9000", pod="b"}', values: '1x30'}
+      - {series: 'bleepstore_tier_lag_bytes{job="bleepstore", instance="a:9000", pod="a"}', values: '90x30'}
+      - {series: 'bleepstore_tier_lag_bytes{job="bleepstore", instance="b:9000", pod="b"}', values: '90x30'}
+      - {series: 'bleepstore_tier_lag_max_bytes{job="bleepstore", instance="a:9000", pod="a"}', values: '100x30'}
+      - {series: 'bleepstore_tier_lag_max_bytes{job="bleepstore", instance="b:9000", pod="b"}', values: '100x30'}
     promql_expr_test:
-      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreColdTierIsBehind", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="BleepStoreColdTierIsBehind", severity="warning", instance="s3:9000"}', value: 1}]}
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreColdTierIsBehind", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="BleepStoreColdTierIsBehind", severity="warning", instance="s3:9000"}', value: 1}, {labels: '{alertname="BleepStoreColdTierIsBehind", severity="warning"}', value: 1}]}
   - name: BleepStoreColdTierIsBehind is silent
     interval: 1m
     input_series:
       - {series: 'bleepstore_tier_lag_seconds{job="bleepstore", instance="s3:9000"}', values: '0+60x12 0x18'}
+      - {series: 'bleepstore_tier_lag_bytes{job="bleepstore", instance="s3:9000"}', values: '70x30'}
+      - {series: 'bleepstore_tier_lag_max_bytes{job="bleepstore", instance="s3:9000"}', values: '100x30'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreColdTierIsBehind", alertstate="firing"})', eval_time: 20m, exp_samples: []}
   - name: BleepStoreTierHasProblems fires
     interval: 1m
     input_series:
       - {series: 'bleepstore_tier_problems{job="bleepstore", instance="s3:9000"}', values: '1x30'}
+      - {series: 'bleepstore_cluster_nodes{job="bleepstore", instance="a:9000", pod="a", state="up"}', values: '3x30'}
+      - {series: 'bleepstore_cluster_nodes{job="bleepstore", instance="b:9000", pod="b", state="up"}', values: '3x30'}
+      - {series: 'bleepstore_tier_problems{job="bleepstore", instance="a:9000", pod="a"}', values: '1x30'}
+      - {series: 'bleepstore_tier_problems{job="bleepstore", instance="b:9000", pod="b"}', values: '1x30'}
     promql_expr_test:
-      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreTierHasProblems", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="BleepStoreTierHasProblems", severity="critical", instance="s3:9000"}', value: 1}]}
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreTierHasProblems", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="BleepStoreTierHasProblems", severity="critical", instance="s3:9000"}', value: 1}, {labels: '{alertname="BleepStoreTierHasProblems", severity="critical"}', value: 1}]}
   - name: BleepStoreTierHasProblems is silent
     interval: 1m
     input_series:

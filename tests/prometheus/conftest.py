@@ -72,7 +72,11 @@ def running_scene(directory: Path) -> Iterator[Scene]:
         for server in (gateway, tiered):
             stack.callback(server.kill9)
             server.start()
-        cluster = stack.enter_context(Cluster(directory, args=token).running())
+        cold_tier = aws_environment(upstream.endpoint, upstream, prefix="cluster/")
+        cluster = Cluster(directory, environ=tiers.tiered(cold_tier))
+        for node in cluster.nodes:
+            node.args = (*token, "--cluster.zone", node.name)
+        stack.enter_context(cluster.running())
         targets = [f"127.0.0.1:{each}" for each in (port, gateway.port, tiered.port, cluster.nodes[0].port)]
         running = stack.enter_context(prometheus(directory, targets, rules=RULES, token=TOKEN))
         load = stack.enter_context(Load(embedded, gateway, proxy))

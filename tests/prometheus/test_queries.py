@@ -18,6 +18,7 @@ VARIABLES = {
     "$__rate_interval": "20s", "$__interval": "5s", "$__range": "1m", "$job": JOB, "$instance": ".*", "$bucket": ".*",
 }  # fmt: skip
 COMPARISON = re.compile(r"\s*(==|>|<)\s*[\d.* ]+$")
+PROGRESS = re.compile(r"(unless .*increase.*) > 0")
 
 
 def filled(expr: str) -> str:
@@ -52,10 +53,21 @@ def test_every_panel_query_returns_data(scene: Scene, expr: str) -> None:
 
 @pytest.mark.parametrize("expr", list(rule_expressions()))
 def test_every_rule_queries_series_that_exist(scene: Scene, expr: str) -> None:
-    """The rule's comparison is removed, because it should not be true under this load."""
+    """The rule's comparison is removed, because it should not be true under this load.
+
+    A condition that hides the series while a counter rises is made false, because that depends on the scrapes' timing.
+    """
     looked_at = COMPARISON.sub("", expr)
     assert looked_at != expr or ":" in scene_name(expr), expr
-    assert scene.prometheus.ask_until_answered(looked_at), looked_at
+    assert scene.prometheus.ask_until_answered(PROGRESS.sub(r"\1 < 0", looked_at)), looked_at
+
+
+@pytest.mark.parametrize("expr", [each for each in rule_expressions() if "Tier" in each.id])
+def test_the_alerts_of_a_tier_name_a_single_machine_but_no_node_of_a_cluster(scene: Scene, expr: str) -> None:
+    def are_named() -> list[bool]:
+        return sorted("instance" in labels for labels, _ in scene.prometheus.query(COMPARISON.sub("", expr)))
+
+    assert eventually(lambda: are_named() == [False, True]), are_named()
 
 
 def scene_name(expr: str) -> str:

@@ -1,5 +1,6 @@
 # Prometheus alerts for BleepStore, and the recording rules that they share. This is an ordinary Prometheus rule file.
-# specs/alerts.md explains what to do about each alert. Every alert keeps its target's labels (job, instance, pod, …).
+# specs/alerts.md explains what to do about each alert. Every alert keeps its target's labels (job, instance, pod, …),
+# except that those about a cluster's zones and cold tier drop instance and pod, so that they fire once for all nodes.
 groups:
   - name: bleepstore-rates
     rules:
@@ -247,6 +248,14 @@ groups:
           summary: BleepStore at {{ $labels.instance }} would not survive the loss of another disk or node
           description: For half an hour, the blobs or the metadata have had no redundancy to rely on. One more failure may make objects unreadable.
           runbook: specs/alerts.md#bleepstorehasnoredundancy
+      - alert: BleepStoreCannotLoseZone
+        expr: min without (instance, pod) (bleepstore_cluster_can_lose_zone) == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The BleepStore cluster {{ $labels.job }} may not survive the loss of a zone
+          description: For an hour, reads or writes have depended on a single zone. `bleepstore cluster status` gives the reasons.
+          runbook: specs/alerts.md#bleepstorecannotlosezone
       - alert: BleepStoreHealingStands
         expr: (bleepstore_erasure_blobs_waiting unless on (job) sum by (job) (increase(bleepstore_background_actions_total{action="blobs_healed"}[30m])) > 0) > 0
         for: 1h
@@ -265,20 +274,30 @@ groups:
 
   - name: bleepstore-tier
     rules:
+      - record: bleepstore:tier_lag:thresholds_exceeded
+        expr: (bleepstore_tier_lag_seconds > bool 600) + (bleepstore_tier_lag_bytes / bleepstore_tier_lag_max_bytes > bool 0.8)
       - alert: BleepStoreColdTierIsBehind
-        expr: bleepstore_tier_lag_seconds > 600 or bleepstore_tier_lag_bytes / bleepstore_tier_lag_max_bytes > 0.8
+        expr: |-
+          (
+            max without (instance, pod) (bleepstore:tier_lag:thresholds_exceeded and ignoring (state) bleepstore_cluster_nodes)
+            or (bleepstore:tier_lag:thresholds_exceeded unless ignoring (state) bleepstore_cluster_nodes)
+          ) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The cold tier of BleepStore at {{ $labels.instance }} is far behind
-          description: "Writes have waited for over ten minutes, or the lag is near its limit. Only the local disk has them."
+          summary: The cold tier of BleepStore at {{ or $labels.instance $labels.job }} is far behind
+          description: "Writes have waited for over ten minutes, or the lag is near its limit. Only the hot tier has them."
           runbook: specs/alerts.md#bleepstorecoldtierisbehind
       - alert: BleepStoreTierHasProblems
-        expr: bleepstore_tier_problems > 0
+        expr: |-
+          (
+            max without (instance, pod) (bleepstore_tier_problems and ignoring (state) bleepstore_cluster_nodes)
+            or (bleepstore_tier_problems unless ignoring (state) bleepstore_cluster_nodes)
+          ) > 0
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: The tiered backend of BleepStore at {{ $labels.instance }} needs attention
+          summary: The tiered backend of BleepStore at {{ or $labels.instance $labels.job }} needs attention
           description: "`bleepstore tier status` reports {{ $value }} problems."
           runbook: specs/alerts.md#bleepstoretierhasproblems
 
