@@ -1,5 +1,6 @@
 """T-01: the invariants hold in a seeded simulation, which catches each of a list of bugs."""
 
+# ruff: noqa: F811 - imported fixtures
 from __future__ import annotations
 
 import inspect
@@ -12,6 +13,7 @@ from functools import partial
 
 import pytest
 
+from bleepstore.healing.repairs import Repairs
 from bleepstore.tiering import compactor, uploads
 from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.cold import ColdTier
@@ -19,11 +21,15 @@ from bleepstore.tiering.compactor import Compactor
 from bleepstore.tiering.evictor import Evictor
 from bleepstore.tiering.history import Gap
 from bleepstore.tiering.log import CommitLog
+from bleepstore.tiering.ownership import Ownership
+from bleepstore.tiering.raft.hot_pool import HotPool
 from bleepstore.tiering.shipper import Shipper
+from tests.tiering.cluster_simulation import ClusterSimulation
+from tests.tiering.nodes import clock, rqlite  # noqa: F401 - fixtures
 from tests.tiering.simulation import Simulation
 
 SEEDS, STEPS, SEEDS_PER_TEST = 600, 80, 20
-NIGHTLY_FROM_SEED = 80
+NIGHTLY_FROM_SEED, CLUSTER_NIGHTLY_FROM_SEED = 80, 8
 
 SEAL = "tier.cold.put_segment(state.timeline, commits)"
 MUTANTS = {
@@ -48,26 +54,42 @@ MUTANTS = {
         "SELECT min(:hwm + 1, (SELECT max(position) FROM tier_log)) FROM",
     ),
 }
+# Each has a seed that catches it, at which the search begins.
+CLUSTER_MUTANTS = {
+    "a paused holder sets HWM": (2, *MUTANTS["HWM is set without a comparison"]),
+    "a late marker fences the cluster": (3, Ownership._is_late, "self._log.is_shared", "False"),
+    "a cold blob is deleted without a hold": (1, uploads._upload, "tier.hot.holding(blob, timeline)", "suppress()"),
+    "a blob on absent disks is lost": (1, uploads._open_hot, "except InternalError", "except S3Error"),
+    "healing brings evicted blobs back": (3, Repairs._evicted, "self._tiered is None", "True"),
+    "healing ignores the cold tier": (3, Repairs._heal, "self._tiered is None", "True"),
+    "healing skips unshipped blobs": (1, HotPool.evicted, "self._select(_EVICTED, refs)", "set(refs)"),
+    "a recount overlooks remnants": (3, HotPool.recount, "if page[ref]]", "if False]"),
+}
 
 
 @pytest.fixture
 def simulate(tmp_path, monkeypatch):
     monkeypatch.setattr(compactor, "MERGE_MIN", 3)
 
-    def run(seeds):
+    def run(seeds, create=Simulation):
         counts = Counter()
         for seed in seeds:
             print(f"seed {seed}")
             monkeypatch.setattr(
                 secrets, "token_hex", partial(lambda dice, n: dice.randbytes(n).hex(), random.Random(seed))
             )
-            simulation = Simulation(tmp_path / str(seed), seed)
+            simulation = create(tmp_path / str(seed), seed)
             simulation.run(STEPS)
             counts += simulation.counts
             shutil.rmtree(tmp_path / str(seed))
         return counts
 
     return run
+
+
+@pytest.fixture
+def simulate_cluster(simulate, rqlite, clock):
+    return partial(simulate, create=partial(ClusterSimulation, rqlite=rqlite, clock=clock))
 
 
 @pytest.mark.ci
@@ -92,11 +114,35 @@ def test_the_invariants_hold(simulate, first):
 @pytest.mark.full
 @pytest.mark.parametrize("bug", MUTANTS)
 def test_the_simulation_catches_a_mutant(simulate, monkeypatch, bug):
-    function, right, wrong = MUTANTS[bug]
+    mutate(monkeypatch, *MUTANTS[bug])
+    with pytest.raises((AssertionError, Gap), match=r"^T\d|^The cold tier"):
+        simulate(range(SEEDS))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(seed, marks=pytest.mark.nightly if seed >= CLUSTER_NIGHTLY_FROM_SEED else ())
+        for seed in range(SEEDS)
+    ],
+)
+def test_the_invariants_hold_in_a_cluster(simulate_cluster, seed):
+    simulate_cluster([seed])
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("bug", CLUSTER_MUTANTS)
+def test_the_simulation_of_a_cluster_catches_a_mutant(simulate_cluster, monkeypatch, bug):
+    seed, *change = CLUSTER_MUTANTS[bug]
+    mutate(monkeypatch, *change)
+    with pytest.raises(AssertionError, match=r"^(T\d|Pool)"):
+        simulate_cluster(range(seed, SEEDS))
+
+
+def mutate(monkeypatch, function, right, wrong):
     source = textwrap.dedent(inspect.getsource(function))
     assert source.count(right) == 1
     names = dict(function.__globals__)
     exec(f"class Mutant:\n{textwrap.indent(source.replace(right, wrong), ' ')}", names)
     monkeypatch.setattr(function, "__code__", vars(names["Mutant"])[function.__name__].__code__)
-    with pytest.raises((AssertionError, Gap), match=r"^T\d|^The cold tier"):
-        simulate(range(SEEDS))
