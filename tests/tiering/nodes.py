@@ -21,9 +21,9 @@ from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from bleepstore.metadata.sqlite import rqlite_format
 from bleepstore.storage.erasure.backend import ErasureStorage
 from bleepstore.storage.erasure.code import Code
-from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.evictor import Evictor
 from bleepstore.tiering.raft import hot_pool, log, startup
+from bleepstore.tiering.two_tiers import TwoTiers
 from tests.contract.patience import lift, lift_common_timeouts, set_default
 from tests.contract.storage_contract import put
 from tests.contract.test_metadata_raft import empty
@@ -124,7 +124,7 @@ class Node(Machine):
         self.config = config = fill(Config(), settings | own | {"storage.reserve_bytes": 0})
         self.metadata = RqliteStore(RqliteClient(config.metadata.raft.urls), config=config)
         hot = hot_pool.HotPool(config, ErasureStorage(self.cluster.another_pool()))
-        self.storage = TieredStorage(config, ServiceStorage(self.service), hot)
+        self.storage = TwoTiers(config, ServiceStorage(self.service), hot)
         self.storage.cold.address = ADDRESS
         startup.connect(self.storage, self.metadata)
 

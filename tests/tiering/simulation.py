@@ -31,7 +31,6 @@ from bleepstore.tiering.cold import ColdTier
 from bleepstore.tiering.compactor import Compactor
 from bleepstore.tiering.evictor import Evictor
 from bleepstore.tiering.history import Gap, route
-from bleepstore.tiering.hot_directory import HotDirectory
 from bleepstore.tiering.log import CommitLog
 from bleepstore.tiering.rebuild import rebuild
 from bleepstore.tiering.shipper import Shipper
@@ -141,7 +140,7 @@ class Machine:
         self.metadata.prepare = partial(startup.prepare, config, now_ms=self.clock)
         self.metadata.migrate()
         self.metadata.open()
-        self.storage = TieredStorage(config, ServiceStorage(self.service), HotDirectory(config))
+        self.storage = TieredStorage(config, ServiceStorage(self.service))
         self.storage.log = CommitLog(self.metadata)
 
     def with_bucket(self):

@@ -15,7 +15,6 @@ import pytest
 
 from bleepstore.healing.repairs import Repairs
 from bleepstore.tiering import compactor, uploads
-from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.cold import ColdTier
 from bleepstore.tiering.compactor import Compactor
 from bleepstore.tiering.evictor import Evictor
@@ -24,6 +23,7 @@ from bleepstore.tiering.log import CommitLog
 from bleepstore.tiering.ownership import Ownership
 from bleepstore.tiering.raft.hot_pool import HotPool
 from bleepstore.tiering.shipper import Shipper
+from bleepstore.tiering.two_tiers import TwoTiers
 from tests.tiering.cluster_simulation import ClusterSimulation
 from tests.tiering.nodes import clock, rqlite  # noqa: F401 - fixtures
 from tests.tiering.simulation import Simulation
@@ -47,7 +47,7 @@ MUTANTS = {
         "safe = {",
         "[self._tier.hot.storage.delete(ref) for ref in refs if not self._tier.log.blobs([ref])]; safe = {",
     ),
-    "the sweep deletes an unshipped blob": (TieredStorage.delete, "found[0].is_shipped", "True"),
+    "the sweep deletes an unshipped blob": (TwoTiers.delete, "found[0].is_shipped", "True"),
     "the log is trimmed past HWM": (
         CommitLog.swap,
         "SELECT :hwm FROM",

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from bleepstore.metadata.base import MetadataStore
     from bleepstore.observe.metrics.registry import Metrics, NoMetrics
     from bleepstore.storage.base import ObjectStorage
-    from bleepstore.tiering.backend import TieredStorage
+    from bleepstore.tiering.two_tiers import TwoTiers
 
 DEFAULT_REGION = "us-east-1"
 
@@ -197,7 +197,7 @@ def _origins(config: Config) -> OriginAccess:
     return Origins(config)
 
 
-def _tiered(config: Config, metadata: MetadataStore, metrics: Metrics | None) -> TieredStorage | None:
+def _tiered(config: Config, metadata: MetadataStore, metrics: Metrics | None) -> TwoTiers | None:
     if config.storage.backend != "tiered":
         return None
     from bleepstore.tiering.backend import TieredStorage
@@ -217,7 +217,7 @@ def _tiered(config: Config, metadata: MetadataStore, metrics: Metrics | None) ->
     return storage
 
 
-def _why_read_only(config: Config, tiered: TieredStorage | None) -> Callable[[], str]:
+def _why_read_only(config: Config, tiered: TwoTiers | None) -> Callable[[], str]:
     if config.server.read_only:
         return lambda: "This server is read-only, because server.read_only is set."
     return str if tiered is None else tiered.why_fenced

@@ -28,10 +28,10 @@ from bleepstore.tiering.compactor import Compactor
 from bleepstore.tiering.history import Gap, route
 from bleepstore.tiering.log import Blob
 from bleepstore.tiering.ownership import Overtaken
-from bleepstore.tiering.refills import Refills
 from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.status import read_status
 from bleepstore.tiering.tier import Tier
+from bleepstore.tiering.two_tiers import TwoTiers
 from bleepstore.util.sizes import binary_size
 
 POLL_S: Final = 0.05
@@ -169,7 +169,8 @@ def _detach(invocation: Invocation) -> int:
 
 def _fetch_all(tier: Tier) -> int:
     """Give the hot tier a verified copy of every blob, and return the number of those that neither tier can supply."""
-    refills, monitor = Refills(tier.hot, tier.cold), tier.store.delete_gate
+    backend, monitor = tier.store.tiered, tier.store.delete_gate
+    assert isinstance(backend, TwoTiers)
     assert isinstance(monitor, OwnershipMonitor)
     monitor.recognise(MAIN)
     if not (health := tier.store.storage.members()[MAIN].check()).ok:
@@ -177,7 +178,7 @@ def _fetch_all(tier: Tier) -> int:
 
     def is_missing(blob: Blob) -> bool:
         try:
-            refills.fetch(blob, repairs=True)
+            backend.fetch(blob, repairs=True)
         except InternalError:
             return True
         return False

@@ -29,6 +29,7 @@ from bleepstore.tiering.cold import ColdTier
 from bleepstore.tiering.log import CommitLog
 from bleepstore.tiering.ownership import read_marker
 from bleepstore.tiering.rebuild import Point, rebuild
+from bleepstore.tiering.two_tiers import TwoTiers
 
 
 def run(invocation: Invocation) -> int:
@@ -53,7 +54,7 @@ def report(text: str) -> None:
 
 @contextmanager
 def _into_directory(
-    config: Config, backend: TieredStorage, create: Callable[[str], Point], *, is_read_only: bool
+    config: Config, backend: TwoTiers, create: Callable[[str], Point], *, is_read_only: bool
 ) -> Iterator[str]:
     """Create the database, and yield its path."""
     path, address = config.metadata.sqlite.path, backend.cold.address
@@ -75,7 +76,7 @@ def _into_directory(
 
 @contextmanager
 def _into_cluster(
-    config: Config, backend: TieredStorage, create: Callable[[str], Point], *, is_read_only: bool
+    config: Config, backend: TwoTiers, create: Callable[[str], Point], *, is_read_only: bool
 ) -> Iterator[str]:
     """Create the database in a temporary file, load it into rqlite as a restore does, and yield the file's path."""
     parent, shown = config.cluster.data_dir, set[str]()

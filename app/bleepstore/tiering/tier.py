@@ -9,11 +9,11 @@ from typing import Self, TypeVar
 
 from bleepstore.config.tiered import Tiered
 from bleepstore.core.store import Store
-from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier
 from bleepstore.tiering.hot import HotTier
 from bleepstore.tiering.log import CommitLog
 from bleepstore.tiering.ownership import Ownership
+from bleepstore.tiering.two_tiers import TwoTiers
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -33,7 +33,7 @@ class Tier:
     @classmethod
     def of(cls, store: Store) -> Self:
         backend = store.tiered
-        assert isinstance(backend, TieredStorage)
+        assert isinstance(backend, TwoTiers)
         assert backend.log is not None
         ownership = Ownership(backend.log, backend.cold, backend.seen_as, store.now_ms)
         return cls(

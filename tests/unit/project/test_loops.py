@@ -28,7 +28,7 @@ ENDS = {
         "origins/runner.run_forever",
         "runtime/greenlet_pool._serve",
         "server/worker._follow_renewals",
-        "tiering/backend.save_reads",
+        "tiering/two_tiers.save_reads",
         "tiering/tasks._compact",
         "tiering/tasks._evict",
         "tiering/tasks.run",

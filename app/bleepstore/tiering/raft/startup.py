@@ -13,12 +13,12 @@ from bleepstore.metadata.engines.rqlite import VERSION_NOTE, RqliteStore
 from bleepstore.metadata.sql.mutation import Mutation, Step, Value
 from bleepstore.metadata.sql.schema import SCHEMA_VERSION
 from bleepstore.metadata.sqlite import commit_log, row_log
-from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.log import PAGE_ROWS
 from bleepstore.tiering.raft.hot_pool import HotPool
 from bleepstore.tiering.raft.log import DETACHED, RaftLog
 from bleepstore.tiering.startup import ADD_BARRIER
 from bleepstore.tiering.tier import Tier
+from bleepstore.tiering.two_tiers import TwoTiers
 
 REGISTER_ROWS: Final = 10_000  # per commit, because nothing else commits meanwhile
 
@@ -43,7 +43,7 @@ _ADOPT: Final = (
 _DETACH: Final = f"REPLACE INTO notes (name, body) VALUES ('{properties.COLD_TIER.name}', '{DETACHED}')"
 
 
-def connect(backend: TieredStorage, metadata: MetadataStore) -> None:
+def connect(backend: TwoTiers, metadata: MetadataStore) -> None:
     """Give a node's backend its log."""
     assert isinstance(backend.hot, HotPool)
     assert isinstance(metadata, RqliteStore)

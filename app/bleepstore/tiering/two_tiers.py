@@ -1,0 +1,265 @@
+"""A `local` or `erasure` backend whose missing blobs are read from the cold tier."""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, suppress
+from itertools import islice
+from logging import getLogger
+from typing import TYPE_CHECKING, Final
+
+from bleepstore import runtime
+from bleepstore.config.locations import describe_locations
+from bleepstore.core.objects.read import chunks
+from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable, SlowDown
+from bleepstore.domain.types import BlobRef, Body, FileSpan, Health
+from bleepstore.metadata.sqlite.commit_log import Fenced
+from bleepstore.storage.base import MAIN, BlobInfo, BlobWriter, PlaceGone, Wrapper, name_in
+from bleepstore.storage.local import files
+from bleepstore.storage.remote.backend import RemoteStorage
+from bleepstore.tiering.acknowledgement import await_cold
+from bleepstore.tiering.cold import ColdTier, reason_of
+from bleepstore.tiering.hot import HotTier
+from bleepstore.tiering.log import PAGE_ROWS, Blob, CommitLog
+from bleepstore.tiering.refills import Refills
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+EVICTION_WAIT_MAX_S: Final = 5.0
+EVICTION_POLL_S: Final = 0.01
+SAVE_READS_EVERY_S: Final = 2.0
+
+_log = getLogger("bleepstore.tier")
+
+
+class TwoTiers(Wrapper):
+    """The ownership marker, the health check and `scan` concern the hot tier, so none of them waits for the service.
+
+    `log` is None while a backup is being restored, because the metadata comes last.
+    """
+
+    def __init__(self, config: Config, cold: RemoteStorage, hot: HotTier) -> None:
+        super().__init__(hot.storage)
+        self.settings = config.storage.tiered
+        self.is_read_only = config.server.read_only
+        database = config.metadata.path or f"the cluster of {config.cluster.node_id}"
+        self.seen_as = f"{database} on {socket.gethostname()}"  # in the errors that other servers show
+        self.hot = hot
+        self.cold = ColdTier(cold, describe_locations(config)["cold_tier"])
+        self.log: CommitLog | None = None
+        self.refills = False  # only workers refill, so that a backup or fsck does not displace what clients read
+        self._refills = Refills(hot, self.cold)
+        self._is_open = False
+
+    def open(self) -> None:
+        self._below.open()
+        self._is_open = True
+
+    def close(self) -> None:
+        self._is_open = False
+        self._below.close()
+
+    def is_current(self) -> bool:
+        return self._below.is_current()
+
+    def check(self) -> Health:
+        return self._below.check()
+
+    def clean_up(self) -> int:
+        return self._below.clean_up()
+
+    def start_serving(self) -> None:
+        def save_reads() -> None:
+            while True:
+                time.sleep(SAVE_READS_EVERY_S)
+                self.hot.save_reads()
+
+        self.refills = True
+        runtime.start_thread(save_reads)
+
+    def acknowledge(self) -> None:
+        if log := self._confirming_log():
+            await_cold(log, self.settings.ack_timeout_s)
+
+    def begin_write(self, bucket: str | None, key: str | None) -> Callable[[], None]:
+        log = self._confirming_log()
+        if log is None:
+            return self.acknowledge
+        before = log.last_commit()
+
+        def acknowledge() -> None:
+            self.acknowledge()
+            if log.has_lost_since(before, bucket, key):  # the high-water mark passes lost blobs too
+                raise ServiceUnavailable(
+                    "The cold tier cannot confirm this write, because stored data was lost. Please upload it again."
+                )
+
+        return acknowledge
+
+    def why_fenced(self) -> str:
+        """Return a message for clients, or "" if the store is not fenced."""
+        try:
+            return Fenced.default if (log := self._active_log()) and log.is_fenced() else ""
+        except S3Error as error:  # in doubt, change nothing
+            return error.message
+
+    def create(self, size_hint: int | None = None) -> BlobWriter:
+        log = self._active_log()
+        if log is None:
+            return self._below.create(size_hint)
+        log.require_room()
+        until_s = time.monotonic() + EVICTION_WAIT_MAX_S
+        while self.hot.used_bytes >= self.hot.max_bytes:
+            if time.monotonic() > until_s:
+                raise SlowDown(
+                    "The hot tier is full of data that the cold tier lacks. Please reduce your request rate."
+                )
+            runtime.sleep(EVICTION_POLL_S)
+        return self.hot.create(size_hint)
+
+    def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
+        """Write directly to the cold tier, because a backup may be much larger than the hot one."""
+        return self.cold.storage.restore(ref, size_hint)
+
+    def threads_for(self, ref: BlobRef) -> runtime.Threads:
+        if not self.hot.seems_to_have(ref):
+            return self.cold.threads
+        self._note_read(ref)
+        return self.threads
+
+    def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
+        body = self._below.read_at_once(ref, start, length)
+        if body is not None:
+            self._note_read(ref)
+        return body
+
+    def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
+        try:
+            return self._read_hot(ref, start, length)
+        except (InternalError, ServiceUnavailable) as error:
+            if not self._is_open or isinstance(error, PlaceGone):
+                raise  # the check of ownership wants to know what the disks have
+            with suppress(BlobMissing):
+                return self._read_cold(ref, start, length, refills=self.refills and isinstance(error, BlobMissing))
+            raise
+
+    def delete(self, ref: BlobRef) -> None:
+        """Remove the hot copy, unless the shipper still needs it. The compactor deletes the cold copy."""
+        found = self._blobs([ref])
+        if not found:
+            self._below.delete(ref)
+        elif found[0].is_shipped:
+            with files.as_s3_errors():
+                self.hot.remove(found)
+
+    def scan(self, before_ms: int) -> Iterator[BlobInfo]:
+        return self._without_dropped(self._below.scan(before_ms))
+
+    def scan_roughly(self, before_ms: int) -> Iterator[BlobInfo]:
+        return self._without_dropped(self._below.scan_roughly(before_ms))
+
+    def fetch(self, blob: Blob, *, repairs: bool = False) -> None:
+        self._refills.fetch(blob, repairs=repairs)
+
+    def is_hot(self, ref: BlobRef) -> bool:
+        return name_in(ref) == MAIN and self._active_log() is not None and self.hot.has(ref)
+
+    def evicted(self, refs: Sequence[BlobRef]) -> set[BlobRef]:
+        return self.hot.evicted(refs) if refs and self._active_log() else set()
+
+    def read_hot(self, ref: BlobRef) -> Body | None:
+        if not self._is_open:
+            raise ServiceUnavailable("The hot tier is not available.")
+        try:
+            return self._below.read(ref)
+        except BlobMissing:
+            found = self._blobs([ref])
+            if not found or found[0].is_lost or not (found[0].is_shipped or self.cold.has_blob(found[0], reads=False)):
+                raise
+        return None
+
+    def repair(self, ref: BlobRef) -> bool:
+        try:
+            return self.cold.threads.offload(lambda: self.is_hot(ref) and self.refetch(ref))
+        except (S3Error, OSError) as error:  # the caller reports the damage
+            _log.warning("tier.repair_failed", extra={"blob": ref, "reason": reason_of(error)})
+            return False
+
+    def refetch(self, ref: BlobRef) -> bool:
+        found = [blob for blob in self._blobs([ref]) if not blob.is_dropped]
+        try:
+            for blob in found:
+                self._refills.repair(blob)
+        except InternalError as error:
+            self._require_own_tier()
+            _log.warning("tier.repair_failed", extra={"blob": ref, "reason": reason_of(error)})
+            return False
+        return bool(found)
+
+    def _read_hot(self, ref: BlobRef, start: int, length: int | None) -> Body:
+        body = (self.hot if self._is_open and self._active_log() else self._below).read(ref, start, length)
+        self._note_read(ref)
+        return body if isinstance(body, bytes | FileSpan) else self._outlasting_eviction(body, ref, start, length)
+
+    def _outlasting_eviction(
+        self, body: Iterator[bytes], ref: BlobRef, start: int, length: int | None
+    ) -> Iterator[bytes]:
+        """A pool's reader holds no file open, so the rest of a download may have to come from the cold tier."""
+        done_bytes = 0
+        try:
+            for chunk in body:
+                done_bytes += len(chunk)
+                yield chunk
+        except (InternalError, ServiceUnavailable):
+            rest = start + done_bytes, None if length is None else length - done_bytes
+            with suppress(BlobMissing), closing(chunks(self._read_cold(ref, *rest, refills=False))) as cold:
+                yield from cold
+                return
+            raise
+
+    def _read_cold(self, ref: BlobRef, start: int, length: int | None, *, refills: bool) -> Body:
+        log = self._active_log()
+        if log is None:
+            return self.cold.storage.read(ref, start, length)
+        if not (found := log.blobs([ref])):
+            raise BlobMissing
+        if refills and self._refills.refill(found[0]):
+            with suppress(S3Error):
+                return self._read_hot(ref, start, length)
+        try:
+            return self._refills.read(found[0], start, length)
+        except BlobMissing:
+            self._require_own_tier()
+            raise
+
+    def _require_own_tier(self) -> None:
+        """A blob is not lost just because a cold tier that may be the wrong one lacks it."""
+        if (log := self._active_log()) and (log.state().fence or log.why_unused()):
+            raise ServiceUnavailable("This cold tier lacks the object. See `bleepstore tier status`.") from None
+
+    def _without_dropped(self, found: Iterator[BlobInfo]) -> Iterator[BlobInfo]:
+        """A deleted blob that waits to be shipped is no orphan."""
+        while page := list(islice(found, PAGE_ROWS)):
+            dropped = {blob.ref for blob in self._blobs([each.ref for each in page]) if blob.is_dropped}
+            yield from (each for each in page if each.ref not in dropped)
+
+    def _note_read(self, ref: BlobRef) -> None:
+        if self.refills:
+            self.hot.note_read(ref)
+
+    def _blobs(self, refs: Sequence[BlobRef]) -> list[Blob]:
+        return log.blobs(refs) if (log := self._active_log()) else []
+
+    def _active_log(self) -> CommitLog | None:
+        return self.log if self.log is not None and self.log.is_active else None
+
+    def _confirming_log(self) -> CommitLog | None:
+        """Return the log if writes wait for the cold tier. Raises: ServiceUnavailable if they would wait in vain."""
+        if self.settings.ack == "hot" or self.log is None:
+            return None
+        if not self.log.is_active:
+            raise ServiceUnavailable("No cold tier can confirm this write yet. See `bleepstore tier status`.")
+        return self.log
