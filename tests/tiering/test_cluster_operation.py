@@ -85,6 +85,7 @@ def assert_read_only(node):
         return "read-only" in str(refusal.value)
 
     wait_until(is_refused, "the refusal")
+    assert "does not own its cold tier" in command(node, "cluster", "status", code=None)
     return fence
 
 

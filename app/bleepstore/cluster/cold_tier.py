@@ -7,7 +7,10 @@ from typing import TYPE_CHECKING
 from bleepstore import managed_rqlite
 from bleepstore.cluster import hello
 from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.runtime.may_hang import in_parallel
+from bleepstore.tiering.log import CommitLog
 from bleepstore.tiering.raft import startup
 from bleepstore.tiering.tier import Tier
 
@@ -29,3 +32,7 @@ def prepare(config: Config, tier: Tier) -> None:
         return list(in_parallel(ask, [node.address for node in layout.nodes] if layout else []).values())
 
     startup.prepare(tier, config.storage.adopt, ask_all)
+
+
+def is_fenced(metadata: MetadataStore) -> bool:
+    return isinstance(metadata, RqliteStore) and metadata.is_tiered and CommitLog(metadata).is_fenced()

@@ -38,6 +38,9 @@ CLOCK_OFFSET_MAX_MS: Final = 5_000
 
 _NO_QUORUM: Final = "The metadata has no quorum, so requests fail."
 _RESTORING: Final = "A restore has not finished, so no requests are served. If it was interrupted, run it again."
+_FENCED: Final = (
+    "The cluster is read-only and heals nothing, because it does not own its cold tier. See `bleepstore tier status`."
+)
 _NODE_DOWN: Final = "Its node is down."
 
 
@@ -46,6 +49,7 @@ class ClusterStatus:
     nodes: Nodes
     pool: PoolStatus
     metadata_disk: str = ""  # the disk of the pool that holds the only copy of the metadata, if one does
+    is_fenced: bool = False
 
     @property
     def spare(self) -> int | None:
@@ -108,7 +112,7 @@ class ClusterStatus:
     @property
     def warnings(self) -> list[str]:
         """Problems that stopping a node would not make worse."""
-        reports, found = self.nodes.reports, []
+        reports, found = self.nodes.reports, [_FENCED] if self.is_fenced else []
         if len(self._releases) > 1:
             found.append(f"The nodes run different releases: {', '.join(self._releases)}.")
         greetings = [each.greeting for each in reports if each.greeting]
@@ -231,11 +235,16 @@ def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -
         blobs = pool_status(pool, metadata if nodes.has_quorum else None)
     except (ServiceUnavailable, SlowDown):
         blobs = pool_status(pool, None)
+    is_fenced = False
     if metadata is not None and blobs.survey is not None:
         with suppress(ServiceUnavailable, SlowDown):
             faults += [_RESTORING] if properties.RESTORING.text(metadata) or properties.LOADING.text(metadata) else []
+            if config.storage.backend == "tiered":
+                from bleepstore.cluster import cold_tier
+
+                is_fenced = cold_tier.is_fenced(metadata)
     nodes = replace(nodes, faults=tuple(faults))
-    return ClusterStatus(nodes, without_down_nodes(blobs, nodes), _metadata_disk(config, blobs))
+    return ClusterStatus(nodes, without_down_nodes(blobs, nodes), _metadata_disk(config, blobs), is_fenced)
 
 
 def _metadata_disk(config: Config, blobs: PoolStatus) -> str:
