@@ -159,7 +159,7 @@ def combine_crcs(algorithm: str, parts: Iterable[tuple[str, int]]) -> str:
 
     `parts` are (base64 checksum, size in bytes), in order. Raises: KeyError for an algorithm that is not a CRC.
     """
-    combine = _combine_function(algorithm)
+    combine = combine_function(algorithm)
     total = 0
     for value, size_bytes in parts:
         total = combine(total, int.from_bytes(base64.b64decode(value), "big"), size_bytes)
@@ -251,7 +251,7 @@ def crc_function(algorithm: str) -> Crc:
 
 
 @cache
-def _combine_function(algorithm: str) -> Callable[[int, int, int], int]:
+def combine_function(algorithm: str) -> Callable[[int, int, int], int]:
     """Return a function that computes the CRC of two concatenated byte strings, A and B, from their CRCs.
 
     The function takes the CRC of A, the CRC of B and the size of B in bytes. Raises: KeyError.

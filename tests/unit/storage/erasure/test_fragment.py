@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import os
 import random
+import struct
 
 import pytest
+from awscrt.checksums import crc32c
 from hypothesis import given, strategies as st
 
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, Fragment, FragmentDamaged
 from bleepstore.storage.erasure.disks import fragment
-from tests.fuzz.erasure import CODE, fragment_file, read_file
+from tests.fuzz.erasure import CODE, REF, fragment_file, read_file
 
 BLOCKS = random.Random(0).randbytes(2 * BLOCK_BYTES)
 TABLE_START = len(BLOCKS)
@@ -45,6 +47,18 @@ def test_a_block_in_the_wrong_place_is_damage_even_with_its_checksum() -> None:
     for body in (swapped, *(each[: -fragment.FOOTER_BYTES] for each in others)):
         with pytest.raises(FragmentDamaged, match="block 0"):
             read_file(body + footer)
+
+
+@pytest.mark.parametrize("first", [0, 1])
+def test_several_blocks_are_verified_together_and_damage_in_any_is_named(first: int) -> None:
+    content = BLOCKS * 2 + b"short"
+    stored, rest = fragment_file(content), content[first * BLOCK_BYTES :]
+    entries = struct.unpack_from(">5I", stored, len(content))[first:]
+    assert fragment._combined(entries, fragment._seed(REF, CODE, 1), first, len(rest)) == crc32c(rest)
+    for block in range(first, 5):
+        for at in (block * BLOCK_BYTES, len(content) + 4 * block):  # in the block, and in its entry
+            with pytest.raises(FragmentDamaged, match=f"block {block}"):
+                read_file(stored[:at] + bytes([stored[at] ^ 1]) + stored[at + 1 :], first_block=first, count=5)
 
 
 def test_a_file_under_the_wrong_name_is_damage() -> None:

@@ -17,9 +17,10 @@ from __future__ import annotations
 import io
 import os
 import struct
+from collections.abc import Sequence
 from typing import Final
 
-from bleepstore.domain.digests import crc_function
+from bleepstore.domain.digests import combine_function, crc_function
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, Fragment, FragmentDamaged
@@ -148,10 +149,24 @@ def _parse_footer(footer: bytes, ref: BlobRef, code: Code) -> Fragment:
 
 
 def _verify(blocks: memoryview, table: bytes | bytearray, seed: int, first_block: int) -> None:
-    crc32c = crc_function("CRC32C")
-    for index, (expected,) in enumerate(struct.iter_unpack(">I", table)):
+    crc32c, entries = crc_function("CRC32C"), struct.unpack(f">{len(table) // _CRC_BYTES}I", table)
+    if len(entries) > 1 and crc32c(blocks, 0) == _combined(entries, seed, first_block, len(blocks)):
+        return
+    for index, expected in enumerate(entries):
         if crc32c(blocks[index * BLOCK_BYTES : (index + 1) * BLOCK_BYTES], seed ^ (first_block + index)) != expected:
             raise FragmentDamaged(f"block {first_block + index} does not match its checksum")
+
+
+def _combined(entries: Sequence[int], seed: int, first_block: int, size_bytes: int) -> int:
+    """Return the CRC that consecutive blocks have together if each matches its entry in the table.
+
+    Each call that computes a CRC releases the GIL. With several threads, that costs more than checking a block.
+    """
+    combine, crc = combine_function("CRC32C"), 0
+    for index, entry in enumerate(entries):
+        # A CRC is linear, so this replaces the value from which the block's CRC started by the CRC so far.
+        crc = combine(crc ^ seed ^ (first_block + index), entry, min(BLOCK_BYTES, size_bytes - index * BLOCK_BYTES))
+    return crc
 
 
 def _seed(ref: BlobRef, code: Code, position: int) -> int:
