@@ -113,7 +113,7 @@ def test_a_store_moves_from_one_machine_into_a_cluster_and_back(site, settings, 
     (node,) = cluster.nodes
     rebuild(cluster)
     assert_holds(node.client(), BUCKET, filled)
-    assert "has buckets or users already" in command(node, "tier", "rebuild", code=1)
+    assert "it has loaded everything" in command(node, "tier", "rebuild", code=1)
     filled = fill(node, "later/")
     command(node, "tier", "flush")
     cluster.kill9()
@@ -219,10 +219,13 @@ def test_a_backup_has_the_evicted_blobs_and_is_restored_into_a_tiered_cluster(si
     filled, place = fill(old), str(site.folder / "backup")
     command(old, "backup", place)
     old.wipe()
+    cluster = start(settings, 1)
+    (node,) = cluster.nodes
+    assert "give the nodes an unused prefix" in command(node, "restore", place, code=1)
     settings |= {PREFIX: f"new-{site.prefix}"}
-    (node,) = start(settings, 1).nodes
+    restart(cluster, settings)
     command(node, "tier", "flush")
-    assert "Check the bucket and the prefix" in command(node, "tier", "rebuild", code=1)
+    assert "check the bucket and the prefix" in command(node, "tier", "rebuild", code=1)
     command(node, "restore", place)
     node.wait_until_ready(LONG_PATIENCE_S)
     assert_holds(node.client(), BUCKET, filled)

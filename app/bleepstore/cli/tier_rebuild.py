@@ -12,12 +12,13 @@ from bleepstore import registry
 from bleepstore.cli.backup import engines
 from bleepstore.cli.backup.repo_factory import scratch
 from bleepstore.cli.exclusive import exclusive_use
+from bleepstore.cli.failures import reason_in
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.config import Config
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
-from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.server.recovery import run_recovery
@@ -102,15 +103,22 @@ def _into_cluster(
 
 
 def _require_new_cluster(config: Config, metadata: MetadataStore, cold: ColdTier) -> None:
-    engines.require_unused(config, metadata)
+    marker = read_marker(cold)
+    try:
+        metadata.migrate()
+    except MetadataUnavailable as error:
+        raise ServiceUnavailable(reason_in(config, error)) from error
     if properties.LOADING.text(metadata) is not None:  # an interrupted rebuild
         return
+    if marker is not None and marker.store == properties.STORE_ID.read(metadata):
+        raise ServiceUnavailable(
+            f"This cluster already has the store that is in {cold.address}, and a rebuild needs a new cluster. If you "
+            "expected other data, check the bucket and the prefix. If an earlier rebuild was interrupted, it has "
+            "loaded everything, and `bleepstore tier flush` repeats its check of the blobs."
+        )
+    engines.require_unused(config, metadata)
     if (agreed := properties.COLD_TIER.read(metadata)) not in ("", cold.address):
         raise ServiceUnavailable(f"The nodes run with {agreed}. Restart them with {cold.address} first.")
-    if (marker := read_marker(cold)) is not None and marker.store == properties.STORE_ID.read(metadata):
-        raise ServiceUnavailable(
-            f"{cold.address} has only the state of this cluster, which is empty. Check the bucket and the prefix."
-        )
 
 
 def _announce(place: str, point: Point) -> None:

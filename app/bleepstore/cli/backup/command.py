@@ -240,9 +240,15 @@ def _require_own_cold_tier(config: Config, metadata: MetadataStore, manifest: Ma
     cold = TieredStorage.from_config(config).cold
     marker = read_marker(cold)
     if config.is_cluster and writes:
-        own = properties.STORE_ID.read(metadata)
-        if marker is None or marker.store == own != manifest.store:
+        is_loading = properties.LOADING.text(metadata) is not None  # the metadata may have the backup's id already
+        if marker is None or marker.store == properties.STORE_ID.read(metadata) != manifest.store:
             return True
+        if is_loading and properties.RESTORING.text(metadata) == manifest.id:
+            return False
+        raise BackupError(
+            f"{cold.address} holds a store. Get its state with `bleepstore tier rebuild`, or give the nodes an unused "
+            "prefix for the restore."
+        )
     if marker is not None and marker.store != manifest.store:
         raise BackupError(f"{cold.address} belongs to another store. Restore to an empty prefix.")
     if marker is not None and writes and config.server.read_only:
