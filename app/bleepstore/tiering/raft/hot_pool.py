@@ -151,7 +151,8 @@ class HotPool(HotTier):
         found = self.storage.scan_roughly(FAR_FUTURE_MS)
         while page := {each.ref: each.is_remnant for each in islice(found, PAGE_ROWS)}:
             unlisted = sorted(self._select(_UNLISTED, list(page)))
-            if whole := [ref for ref in unlisted if not page[ref]]:
+            # The disks are asked again, because the evictor has gone on during the scan.
+            if whole := [ref for ref in unlisted if not page[ref] and locate(self.storage.calls, ref).fragments]:
                 self.log.write(_ADD, refs=json.dumps(whole), is_used=0)
                 self.log.expire_view()
             yield [ref for ref in unlisted if page[ref]]
