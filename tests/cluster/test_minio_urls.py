@@ -109,6 +109,7 @@ def test_a_second_drive_is_replaced_and_commands_need_only_the_first(nodes, tmp_
     assert not list(lost.iterdir())
     succeeds(third, "disk", "replace", str(lost), "--data-dir", str(third.data_dir / "d1"))
     healthy(third)
+    wait_until((lost / FILE).exists, "the secret on the new drive")
     first.terminate()
     for drive in ("d1", "d2"):
         (second.data_dir / drive / "fragments").rename(tmp_path / drive)

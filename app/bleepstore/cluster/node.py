@@ -68,7 +68,7 @@ class ClusterNode:
         self._seen = dict(self._file.state.seen)
         self._is_admitted = self._is_replaceable = False
         self._is_checked = False  # whether the nodes that answer have nothing against this data directory
-        self._is_secret_proven = False  # whether another member has accepted it
+        self._secret_version = 0  # of the layout on whose disks the secret is stored
         self._tick_due_s = 0.0
         self._lock = threading.Lock()  # held by `step`, and to change the node's incarnation
         self.server = PeerServer(config, self._identity)
@@ -280,8 +280,8 @@ class ClusterNode:
                 self._voter.stamp()
 
     def _take_part(self, layout: Layout, peers: Sequence[Hello]) -> None:
-        if peers and not self._is_secret_proven:
-            self._is_secret_proven = True
+        if peers and self._secret_version != layout.version:  # another member has accepted the secret
+            self._secret_version = layout.version
             derived_secret.store(self._config)
         if self._voter is not None:
             self._voter.step(layout, peers)
