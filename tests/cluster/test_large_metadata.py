@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import io
+import json
+import shutil
 import signal
 import urllib.request
 from collections.abc import Iterator
@@ -15,6 +17,7 @@ import pytest
 
 from bleepstore.cli.backup import engines
 from bleepstore.cluster import hello
+from bleepstore.cluster.voters.rqlite_files import SNAPSHOTS
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sqlite import rqlite_format
@@ -83,6 +86,34 @@ def test_one_voter_serves_while_the_second_lacks_the_database_or_dies_in_its_pro
     assert [each.is_voter for each in first.raft_members()] == [True, True]
     assert second.log().count("rqlited.started") == 2  # a promotion needs no restart
     assert_serves(second, objects | before.written | seen.written)
+
+
+def test_a_joining_node_whose_snapshot_does_not_list_it_still_gets_its_vote(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 1).running() as cluster, ThreadPoolExecutor() as threads:
+        first, second = cluster.nodes[0], cluster.add_node()
+        objects = fill(first, "kept")
+        python, _, _, *arguments = second.command()
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(
+                second, "command", lambda: [python, "-m", "tests.cluster.killed", "Joiner._rejoin", *arguments]
+            )
+            second.start(wait=False).wait_for(hello.WAITING, "not a member")
+        joining = threads.submit(first.run, "cluster", "join", second.address)
+        assert second.process.wait(4 * PATIENCE_S) == -signal.SIGKILL
+        second.kill9()
+        first.client().create_bucket(Bucket="later")
+        first.take_raft_snapshot()
+        shutil.rmtree(snapshots := second.directory / "raft" / SNAPSHOTS)
+        shutil.copytree(first.directory / "raft" / SNAPSHOTS, snapshots)
+        (path,) = snapshots.glob("*/meta.json")
+        description = json.loads(path.read_text())
+        del description["Configuration"]["Servers"][1]
+        path.write_text(json.dumps(description))
+
+        cluster.start(second)
+        joining.result()
+        assert [each.is_voter for each in first.raft_members()] == [True, True]
+        assert_serves(second, objects)
 
 
 def test_a_restore_may_be_killed_at_any_step(unformed: Cluster, backup: Backup) -> None:
