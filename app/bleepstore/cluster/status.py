@@ -87,7 +87,7 @@ class ClusterStatus:
         """The reasons why no node should be stopped now. If there are none, any one node can be stopped."""
         if not self.nodes.reports:
             return []  # the disks are in one machine, whose operator expects an outage
-        return [*self._node_obstacles(), *self._pool_obstacles()]
+        return [*self._node_obstacles(), *self._pool_obstacles(), *self._survey_obstacles()]
 
     @property
     def zone_obstacles(self) -> list[str]:
@@ -207,6 +207,9 @@ class ClusterStatus:
             yield "So many disks are missing that some blobs cannot be read."
         if pool.waiting:
             yield f"Blobs that wait for healing: {pool.waiting}."
+
+    def _survey_obstacles(self) -> Iterator[str]:
+        pool = self.pool
         if pool.survey is None:
             if self.nodes.has_quorum:
                 yield "The metadata does not answer."
@@ -221,6 +224,8 @@ class ClusterStatus:
         elif any(each.is_draining_and_missing for each in pool.disks):
             # If another node lost its disk first, both disks would stay until the operator gave them up.
             yield "The healer has yet to remove a replaced disk from the layout."
+        elif any(each.condition == "rebuilding" for each in pool.disks):
+            yield "The healer has yet to fill a disk that was away."
 
 
 def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -> ClusterStatus:
