@@ -332,6 +332,12 @@ class Wrapper(ObjectStorage):
         self.stand_before(below)
         self._below = below
 
+    def check(self) -> Health:
+        return self._below.check()
+
+    def clean_up(self) -> int:
+        return self._below.clean_up()
+
     def read_mark(self) -> bytes | None:
         return self._below.read_mark()
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from bleepstore import runtime
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
-from bleepstore.domain.types import BlobRef, Body, Health
+from bleepstore.domain.types import BlobRef, Body
 from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage, Wrapper
 
 if TYPE_CHECKING:
@@ -46,12 +46,6 @@ class Measured(Wrapper):
 
     def is_current(self) -> bool:
         return self._below.is_current()
-
-    def check(self) -> Health:
-        return self._below.check()
-
-    def clean_up(self) -> int:
-        return self._below.clean_up()
 
     def create(self, size_hint: int | None = None) -> BlobWriter:
         return self._start_blob(lambda: self._below.create(size_hint))

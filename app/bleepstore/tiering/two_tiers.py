@@ -14,7 +14,7 @@ from bleepstore import runtime
 from bleepstore.config.locations import describe_locations
 from bleepstore.core.objects.read import chunks
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable, SlowDown
-from bleepstore.domain.types import BlobRef, Body, FileSpan, Health
+from bleepstore.domain.types import BlobRef, Body, FileSpan
 from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.storage.base import MAIN, BlobInfo, BlobWriter, PlaceGone, Wrapper, name_in
 from bleepstore.storage.local import files
@@ -64,12 +64,6 @@ class TwoTiers(Wrapper):
 
     def is_current(self) -> bool:
         return self._below.is_current()
-
-    def check(self) -> Health:
-        return self._below.check()
-
-    def clean_up(self) -> int:
-        return self._below.clean_up()
 
     def start_serving(self) -> None:
         def save_reads() -> None:

@@ -13,8 +13,8 @@ from bleepstore.config.cluster_checks import DISKS_MAX, VOTERS, expand_ranges
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.model import PORT_MAX
 from bleepstore.managed_rqlite import joined
+from bleepstore.storage.erasure.layout import NODES_MAX
 
-NODES_MAX: Final = 64
 USUAL_PORT: Final = 9000
 PEER_PORTS: Final = 3  # the peer protocol, rqlite's API and Raft
 PEER_PORT_DISTANCE: Final = 300

@@ -186,7 +186,7 @@ def _has_room(disk: Disk) -> bool:
 
 
 def _describe(condition: str, members: Sequence[Member]) -> str:
-    names = [f"{member.node}:{member.path}" if member.node else member.path for member in members]
+    names = [member.name for member in members]
     more = f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else ""
     return f"{condition}: {', '.join(names[:NAMED_MAX])}{more}"
 
