@@ -79,13 +79,15 @@ class _Healing:
         self._positions = {each: index if self._target.data > 1 else 0 for index, each in enumerate(places)}
         holders = {member for member, _ in listed or ()}
         asked = [each for each in disks.ready if listed is None or each in places or each in holders]
-        found = locate(disks.calls, ref, asked)
+        wanted = {(each, self._target.stored) for each in places}
+        # A listing may be out of date, so the disks are searched if something may have to be deleted.
+        found = locate(disks.calls, ref, asked, dict(listed) if listed and wanted.issuperset(listed) else None)
         self._answered = {*asked} - {*found.silent}
         self._damaged = {*found.damaged}
         self._sources = list(found.fragments)
         files = {*(listed or ()), *((each.member, each.fragment.code) for each in found.fragments)}
         files |= {(each, code) for each in found.damaged for code in (COPY, disks.layout.code.stored)}
-        self._surplus = files - {(each, self._target.stored) for each in places}
+        self._surplus = files - wanted
 
     def run(self) -> Outcome:
         # Only a file without checksums can be truncated without showing damage.
@@ -180,9 +182,9 @@ class _Healing:
             self._damaged |= {each.member for each in reader.damaged if self._is_in_place(each)}
             before_commit()
 
-        versions = (
-            rebuild(calls, self._ref, code, sources, wanted, before_commit, self._spend) if code.data > 1 else None
-        )
+        versions = None
+        if code.data > 1:
+            versions = rebuild(calls, self._disks.window, self._ref, code, sources, wanted, before_commit, self._spend)
         if versions is None:
             if code.data > 1:
                 self._verify()  # the rebuild may have failed because of damage that the reader will not meet

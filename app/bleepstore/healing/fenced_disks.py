@@ -7,6 +7,7 @@ from typing import Final, TypeVar
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
+from bleepstore.healing.rebuild import Window
 from bleepstore.storage.erasure.calls import Batch, DiskCalls
 from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable, Listed
 from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout, set_of
@@ -34,6 +35,7 @@ class FencedDisks:
     def __init__(self, calls: DiskCalls, layout: Layout) -> None:
         self.calls = calls
         self.layout = layout
+        self.window = Window()
         self._text = layout.dump()
         self.ready = self.confirm(layout.disks)
 

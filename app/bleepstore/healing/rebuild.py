@@ -6,8 +6,9 @@ reads the blob through `BlobReader` and encodes it again, which takes several ti
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from functools import cached_property, partial
 from typing import Final
 
 from bleepstore.domain.types import BlobRef
@@ -20,10 +21,26 @@ from bleepstore.storage.erasure.layout import Member
 from bleepstore.storage.erasure.locate import Located, read_blocks
 
 WINDOW_BLOCKS: Final = 64  # read at once, from all sources together
+AHEAD_BYTES_MAX: Final = 4 << 20  # of one blob, computed while its disks write or sync
+
+
+class Window:
+    """The buffer for sources that are in the page cache. All blobs of a batch take turns to use it.
+
+    That is faster than a buffer for each: the threads would hand each other the GIL at every system call.
+    """
+
+    def __init__(self) -> None:
+        self.lock = threading.Lock()
+
+    @cached_property
+    def buffer(self) -> memoryview:
+        return memoryview(bytearray(WINDOW_BLOCKS * BLOCK_BYTES))
 
 
 def rebuild(
     calls: DiskCalls,
+    window: Window,
     ref: BlobRef,
     code: Code,
     sources: Sequence[Located],
@@ -47,23 +64,30 @@ def rebuild(
     blob_bytes = chosen[0].fragment.blob_bytes
     size_bytes = code.fragment_bytes(blob_bytes)
     count = min(READ_BLOCKS_MAX, WINDOW_BLOCKS // len(chosen))
-    window = memoryview(bytearray(len(chosen) * min(count * BLOCK_BYTES, size_bytes)))
     starts = range(0, code.blocks(blob_bytes) or 1, count)
+    unsent: list[dict[int, bytes]] = []
+
+    def compute(blocks: Mapping[int, bytes | memoryview] | None) -> dict[int, bytes] | None:
+        if blocks is None:
+            return None
+        return {at: bytes(blocks[at]) if at in blocks else codec.rebuild(code, blocks, at) for at in wanted.values()}
+
     fan_out = FanOut(calls, ref, code, wanted, blob_bytes)
     try:
         for first in starts:
-            piece_bytes = min(count * BLOCK_BYTES, size_bytes - first * BLOCK_BYTES)
+            piece_bytes, is_last = min(count * BLOCK_BYTES, size_bytes - first * BLOCK_BYTES), first == starts[-1]
             spend(piece_bytes * (len(chosen) + len(wanted)))
-            blocks = _read(calls, ref, chosen, first, piece_bytes, window)
-            if blocks is None:
+            with window.lock:
+                pieces = compute(_read_cached(calls, ref, chosen, first, piece_bytes, window.buffer))
+            if not (pieces := pieces or compute(_read(calls, ref, chosen, first, count))):
                 return None
-            # A piece must not refer to the window, which is filled again while the disks write.
-            pieces = {
-                at: bytes(blocks[at]) if at in blocks else codec.rebuild(code, blocks, at) for at in wanted.values()
-            }
-            if first == starts[-1]:
-                before_commit()
-            fan_out.send_pieces(pieces, blob_bytes if first == starts[-1] else None)
+            unsent.append(pieces)
+            if is_last or len(unsent) * len(wanted) * piece_bytes >= AHEAD_BYTES_MAX:
+                fan_out.wait()
+                if is_last:
+                    before_commit()
+                pieces_by_position, unsent = {at: [each[at] for each in unsent] for at in pieces}, []
+                fan_out.send_pieces(pieces_by_position, blob_bytes if is_last else None)
         return fan_out.wait()
     finally:
         fan_out.discard()
@@ -81,26 +105,26 @@ def _choose(node: str, code: Code, sources: Sequence[Located], wanted: Mapping[M
     return list(by_position.values())[: code.data]
 
 
-def _read(
-    calls: DiskCalls, ref: BlobRef, sources: Sequence[Located], first: int, size_bytes: int, window: memoryview
-) -> dict[int, bytes | memoryview] | None:
-    """Return `size_bytes` from the block `first` on, by position, or None if a source has failed or changed.
-
-    Only this thread writes to `window`. A disk's thread could still do so after its call was given up.
-    """
-    blocks: dict[int, bytes | memoryview] = {}
-    others = {}
+def _read_cached(
+    calls: DiskCalls, ref: BlobRef, sources: Sequence[Located], first: int, size_bytes: int, buffer: memoryview
+) -> dict[int, memoryview] | None:
+    """Return `size_bytes` from the block `first` on, by position, or None unless all are in the page cache."""
+    if any(each.member.node != calls.pool.node for each in sources):
+        return None
+    blocks = {}
     for index, (member, fragment) in enumerate(sources):
-        buffer = window[index * size_bytes : (index + 1) * size_bytes]
-        if calls.pool.disk(member).read_at_once_into(ref, fragment, first, buffer):
-            blocks[fragment.position] = buffer
-        else:
-            others[member] = fragment
-    read = partial(read_blocks, ref, sources[0].fragment.code, first, -(-size_bytes // BLOCK_BYTES))
-    answers = successes(calls.each(others, read)) if others else {}
-    for member, fragment in others.items():
-        found = answers.get(member)
-        if found is None or found[0] != fragment:
+        blocks[fragment.position] = part = buffer[index * size_bytes : (index + 1) * size_bytes]
+        if not calls.pool.disk(member).read_at_once_into(ref, fragment, first, part):
             return None
-        blocks[fragment.position] = found[1]
     return blocks
+
+
+def _read(
+    calls: DiskCalls, ref: BlobRef, sources: Sequence[Located], first: int, count: int
+) -> dict[int, bytes] | None:
+    """Return up to `count` blocks from the block `first` on, by position, or None if a source has failed or changed."""
+    expected = dict(sources)
+    answers = successes(calls.each(expected, partial(read_blocks, ref, sources[0].fragment.code, first, count)))
+    if {member: fragment for member, (fragment, _) in answers.items()} != expected:
+        return None
+    return {fragment.position: blocks for fragment, blocks in answers.values()}

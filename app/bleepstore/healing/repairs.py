@@ -23,7 +23,7 @@ from bleepstore.storage.base import MAIN
 from bleepstore.storage.erasure.calls import DiskCalls
 from bleepstore.storage.erasure.pool import Pool
 
-BLOBS_AT_ONCE: Final = 4
+BLOBS_AT_ONCE: Final = 8
 BATCH_BLOBS_MAX: Final = 128
 
 

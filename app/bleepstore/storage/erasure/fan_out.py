@@ -54,7 +54,7 @@ class FanOut:
         self._send(data, is_last=True)
         return self.wait()
 
-    def send_pieces(self, pieces: Sequence[bytes] | Mapping[int, bytes], blob_bytes: int | None = None) -> None:
+    def send_pieces(self, pieces: Mapping[int, Sequence[bytes]], blob_bytes: int | None = None) -> None:
         """Start to append encoded blocks, given by position. If `blob_bytes` is given, also start to commit."""
         self.wait()
         for member, position in self.targets.items():
@@ -79,7 +79,7 @@ class FanOut:
             self._drop(member)
 
     def _send(self, data: bytes | memoryview, *, is_last: bool) -> None:
-        pieces = codec.encode(self.code, data)
+        pieces = {position: [piece] for position, piece in enumerate(codec.encode(self.code, data))}
         self._blob_bytes += len(data)
         self.send_pieces(pieces, self._blob_bytes if is_last else None)
 
@@ -137,14 +137,14 @@ class _Stream:
     def is_open(self) -> bool:
         return self._writer is not None
 
-    def write(self, piece: bytes, blob_bytes: int | None, disk: Disk) -> int:
+    def write(self, pieces: Sequence[bytes], blob_bytes: int | None, disk: Disk) -> int:
         """Append to the fragment. If `blob_bytes` is given, also commit it and return the disk's layout version."""
         with self._lock:
             if self.is_dropped:
                 return 0
             try:
                 writer = self._writer = self._writer or disk.create(*self._arguments)
-                if piece:
+                for piece in filter(None, pieces):
                     writer.write(piece)
                 if blob_bytes is None or self.is_dropped:
                     return 0

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
@@ -26,10 +26,21 @@ class Found(NamedTuple):
     silent: list[Member]  # the disks that did not answer
 
 
-def locate(calls: DiskCalls, ref: BlobRef, members: Iterable[Member] | None = None) -> Found:
-    """Ask disks for their fragments of a blob, without verifying the blocks. By default, all disks are asked."""
-    found = Found([], [], [])
-    results = calls.each(calls.pool.layout.disks if members is None else members, lambda disk: disk.find(ref))
+def locate(
+    calls: DiskCalls, ref: BlobRef, members: Iterable[Member] | None = None, listed: Mapping[Member, Code] | None = None
+) -> Found:
+    """Ask disks for their fragments of a blob, without verifying the blocks. By default, all disks are asked.
+
+    `listed` has the disks that are known to have only one file of the blob. They need not search if that is cached.
+    """
+    found, searched = Found([], [], []), []
+    for member in calls.pool.layout.disks if members is None else members:
+        code = listed.get(member) if listed and calls.pool.is_up(member) else None
+        if code and (cached := calls.pool.disk(member).read_at_once(ref, code, 0, 0)):
+            found.fragments.append(Located(member, cached[0]))
+        else:
+            searched.append(member)
+    results = calls.each(searched, lambda disk: disk.find(ref))
     for member, result in results.items():
         if not isinstance(result, Exception):
             found.fragments.extend(Located(member, fragment) for fragment in result)
