@@ -60,6 +60,14 @@ def test_a_healthy_cluster_fits_on_one_screen(cluster: Cluster) -> None:
     assert max(map(len, lines)) <= 120
 
 
+def test_a_command_with_the_wrong_secret_does_not_blame_the_quorum(shared: Cluster, monkeypatch) -> None:
+    node = shared.nodes[0]
+    monkeypatch.setitem(node.environ, "BLEEPSTORE_CLUSTER_SECRET", "the-secret-of-another-cluster-0123456789")
+    said = fails(node, "cluster", "status")
+    assert "No node accepts this command's secret" in said
+    assert "no quorum" not in said
+
+
 def test_the_admin_api_answers_as_documented(admin: Admin) -> None:
     assert wait_until(lambda: admin.ask("GET", "/admin/cluster/status").body["can_lose_node"], "a healthy status")
     nodes = admin.ask("GET", "/admin/cluster/nodes").body["nodes"]
@@ -126,6 +134,7 @@ def test_every_report_follows_the_loss_of_one_node_and_of_the_quorum(
     assert json.loads(mc("--json", "admin", "info", "b"))["info"]["mode"] == "offline"
     wait_until(lambda: first.probe("/minio/health/cluster") == 503, "the probe to fail")
     assert "no quorum" in gives_up(first, "cluster", "replace", "node3")
+    assert "needs a majority of its voters" in fails(first, "fsck", status=2)
 
     cluster.start(second, third)
     assert healthy(first)["storage"]["blobs_waiting"] == 0

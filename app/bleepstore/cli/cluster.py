@@ -16,7 +16,7 @@ from bleepstore import registry
 from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.cli import tables
 from bleepstore.cli.disk import FOLLOW as FOLLOW_DISKS, opened_pool, summary
-from bleepstore.cli.failures import print_error
+from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.progress import LINE_EVERY_S
 from bleepstore.cli.store import opened
@@ -36,7 +36,7 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing.layout_changes import synchronise
-from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.recovery import run_recovery
 from bleepstore.server.supervised import LOCK_NAME as SUPERVISOR_LOCK
@@ -60,6 +60,8 @@ def run(invocation: Invocation) -> int:
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     try:
         return _COMMANDS[action](config, invocation.options)
+    except MetadataUnavailable as error:
+        return print_error(Refusal(reason_in(config, error)))
     except (Refusal, RemoteError, S3Error, DataLocked, OSError) as error:
         return print_error(error)
 

@@ -35,7 +35,9 @@ def reason_of(error: Exception) -> str:
 
 
 def reason_in(config: Config, error: Exception) -> str:
-    """Like `reason_of`, but add that the server must be running if the metadata is in that server's rqlite."""
-    if config.manages_rqlite and not config.is_cluster and isinstance(error, MetadataUnavailable):
-        return f"{reason_of(error)}; the metadata is on the disks, so the server must be running and ready"
-    return reason_of(error)
+    """Like `reason_of`, but add what must be running if the metadata is in the server's own rqlite."""
+    if not config.manages_rqlite or not isinstance(error, MetadataUnavailable):
+        return reason_of(error)
+    if config.is_cluster:
+        return f"{reason_of(error)}; the metadata needs a majority of its voters, see `bleepstore cluster status`"
+    return f"{reason_of(error)}; the metadata is on the disks, so the server must be running and ready"

@@ -29,6 +29,7 @@ from bleepstore.storage.erasure.disk import PoolRefused
 from bleepstore.storage.erasure.layout import Layout
 from bleepstore.storage.erasure.placement import zone_shortfall
 from bleepstore.storage.erasure.pool import Pool
+from bleepstore.storage.peers.handshake import WRONG_SECRET
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
 CLOCK_OFFSET_MAX_MS: Final = 5_000
 
 _NO_QUORUM: Final = "The metadata has no quorum, so requests fail."
+_REJECTED: Final = "No node accepts this command's secret, so their state is unknown. Run it with a node's settings."
 _RESTORING: Final = "A restore has not finished, so no requests are served. If it was interrupted, run it again."
 _FENCED: Final = (
     "The cluster is read-only and heals nothing, because it does not own its cold tier. See `bleepstore tier status`."
@@ -67,7 +69,7 @@ class ClusterStatus:
         members = [each.node for each in nodes.reports]
         wanted = max(len(nodes.voters), len(zones.voters_of(members))) if nodes.reports else VOTERS
         if not nodes.has_quorum:
-            return [_NO_QUORUM, *nodes.faults]
+            return [self._no_quorum, *nodes.faults]
         if nodes.has_raft and len(nodes.following) < wanted:
             return [f"Only {len(nodes.following)} of the metadata's {wanted} voters are in the quorum.", *nodes.faults]
         return list(nodes.faults)
@@ -116,8 +118,12 @@ class ClusterStatus:
         if len(self._releases) > 1:
             found.append(f"The nodes run different releases: {', '.join(self._releases)}.")
         greetings = [each.greeting for each in reports if each.greeting]
-        if names := {name for each in greetings for name in differences(greetings[0], each)}:
-            found.append(f"The nodes differ in {', '.join(sorted(names))}. Give all nodes the same settings.")
+        for name in sorted({name for each in greetings for name in differences(greetings[0], each)}):
+            ids: dict[object, list[str]] = {}
+            for each in greetings:
+                ids.setdefault(each.settings.get(name), []).append(each.node)
+            sides = " against ".join(map(", ".join, ids.values()))
+            found.append(f"The nodes differ in {name}: {sides}. Give all nodes the same settings.")
         found += [
             f"The clock of {each.node.id} differs from this machine's by {abs(each.clock_offset_ms) // 1_000} seconds."
             for each in reports
@@ -156,6 +162,12 @@ class ClusterStatus:
     def _releases(self) -> list[str]:
         return sorted({each.greeting.release for each in self.nodes.reports if each.greeting})
 
+    @property
+    def _no_quorum(self) -> str:
+        reports = self.nodes.reports
+        is_rejected = any(WRONG_SECRET in each.reason for each in reports)
+        return _REJECTED if is_rejected and not any(each.greeting for each in reports) else _NO_QUORUM
+
     def _limited(self, tolerated: int | None) -> int | None:
         """Limit the blobs' tolerance by the metadata's. Any node may be a voter, and any disk may hold a voter's log."""
         nodes = self.nodes
@@ -181,7 +193,7 @@ class ClusterStatus:
     def _node_obstacles(self) -> Iterator[str]:
         nodes = self.nodes
         if not nodes.has_quorum:
-            yield _NO_QUORUM
+            yield self._no_quorum
         yield from nodes.faults
         if nodes.has_raft and not nodes.spare_voters and not nodes.faults:
             yield f"The quorum needs all of the running voters ({len(nodes.following)} of {len(nodes.voters)})."

@@ -146,7 +146,7 @@ def test_members_with_different_keys_are_shown_but_do_not_stop_a_rotation() -> N
     )
     status = ClusterStatus(Nodes(reports, True), healed(THREE))
     assert status.obstacles == []
-    assert status.warnings == ["The nodes differ in encryption.keys. Give all nodes the same settings."]
+    assert status.warnings == ["The nodes differ in encryption.keys: a, b against c. Give all nodes the same settings."]
 
 
 @pytest.mark.parametrize(
