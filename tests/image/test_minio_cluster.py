@@ -38,7 +38,10 @@ def compose(cluster_image: str, tmp_path: Path) -> Iterator[Compose]:
     """Start the file with the changes that the host's network requires: free ports, and an address for each node."""
     document = yaml.safe_load((Path(__file__).parent / "minio/distributed.yaml").read_text())
     s3, console, peer = (free_port() for _ in range(3))
+    # With this driver, all containers together would get as much of a busy CPU as one thread of another test.
+    shares_cpu = docker("info", "--format={{.CgroupDriver}}").strip() == "cgroupfs"
     for name, service in document["services"].items():
+        service |= {"cgroup_parent": "/", "cpu_shares": 4_096} if shares_cpu else {}
         service |= {"image": cluster_image, "network_mode": "host", "extra_hosts": HOSTS}
         addresses = f"{name}:{console} --address {name}:{s3} --cluster.bind_addr {name}:{peer} --workers 1"
         service["command"] = service["command"].replace(":9001", addresses)
