@@ -112,6 +112,9 @@ class RunningNode(RunningServer):
 
         assert eventually(works), self.log()[-8000:]
 
+    def wait_until_ready(self, timeout_s: float = 3 * PATIENCE_S) -> None:
+        super().wait_until_ready(timeout_s)  # the supervisor, rqlite and Gunicorn start one after another
+
     def is_ready(self) -> bool:
         return self.probe("/readyz") == 200
 
@@ -255,7 +258,7 @@ class Cluster:
         for node in nodes or self.nodes:
             node.start(wait=False)
         for node in nodes or self.nodes:
-            node.wait_until_ready(2 * PATIENCE_S)
+            node.wait_until_ready()
         return self
 
     @contextmanager
