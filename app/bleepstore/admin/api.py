@@ -24,6 +24,7 @@ from bleepstore.admin import (
     credentials,
     events,
     groups,
+    history,
     monitoring,
     origins,
     policies,
@@ -45,7 +46,7 @@ from bleepstore.s3.routing.service_paths import ADMIN_METHODS, path_of
 
 BLUEPRINTS: Final = (
     monitoring.bp, cluster.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp, replication.bp, events.bp, reports.bp,
-    access.bp, audit.bp, declared.bp, origins.bp,
+    access.bp, audit.bp, declared.bp, origins.bp, history.bp,
 )  # fmt: skip
 _FALLBACK: Final = "nothing_here"
 

@@ -67,6 +67,11 @@ class Call:
         """
         return Fields.read(self.body, known)
 
+    def log_options(self, bucket: str, *options: str) -> None:
+        """Record the options of a change to a bucket, which the request's own line in the audit log lacks."""
+        operation = self.outcome.operation.removeprefix("Admin")
+        self.identities.log(self.by, operation, " ".join([f"bucket/{bucket}", *options]))
+
     def query(self, *known: str) -> Fields:
         """Return the request's query parameters. Raises: ValidationError if a parameter's name is not in `known`."""
         return Fields(flask.request.args.to_dict(), known, "parameter")

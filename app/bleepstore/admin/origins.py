@@ -62,7 +62,7 @@ def attach_origin(bucket: str) -> dict[str, Any]:
     copy = fields.choice("copy", known.copy)
     scan_every_s = fields.number("scan_every_s") if fields.has("scan_every_s") else known.scan_every_s
     found = commands.attach(store, BucketSpec(bucket, call().principal.id), origin, copy, scan_every_s)
-    _log(bucket, f"origin={origin}", f"copy={copy}")
+    call().log_options(bucket, f"origin={origin}", f"copy={copy}")
     return _described(report.of_bucket(store, found))
 
 
@@ -109,16 +109,10 @@ def _submit(name: str, action: status.Action, *known: str) -> Accepted:
     bucket = lookup.bucket(store, name)
     found = report.of_bucket(store, bucket)._replace(pending=action, refusal=None)
     commands.submit(store, bucket, request)
-    _log(name, *([f"scan={request.depth}"] if "scan" in known else []), *accepted)
+    call().log_options(name, *([f"scan={request.depth}"] if "scan" in known else []), *accepted)
     with suppress(NoSuchBucket):  # a discard may have ended already
         found = report.of_bucket(store, bucket)
     return _described(found), 202
-
-
-def _log(bucket: str, *options: str) -> None:
-    """Record the options, which the request's own line in the audit log lacks."""
-    operation = call().outcome.operation.removeprefix("Admin")
-    call().identities.log(call().by, operation, " ".join([f"bucket/{bucket}", *options]))
 
 
 def _described(found: report.Report) -> dict[str, Any]:

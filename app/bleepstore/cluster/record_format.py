@@ -15,7 +15,8 @@ from bleepstore import runtime
 ARRIVALS: Final = 1  # replicas have a time of arrival
 GUARDS: Final = 2  # buckets can be read-only, and can have origins
 ZONES: Final = 3  # the layout can have zones
-NEWEST: Final = ZONES
+FORKS: Final = 4  # buckets can be forks, and jobs can pause their lifecycle rules
+NEWEST: Final = FORKS
 
 
 class RecordFormat:

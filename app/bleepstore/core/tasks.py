@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 FEED: Final = "feed"  # the task that runs the consumers of the change feed
 REPORTS: Final = "reports"
 ORIGINS: Final = "origins"
+HISTORY: Final = "history"
 CHECK_EVERY_S: Final = 5.0
 
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from bleepstore.domain.config.names import FIRST_SCAN, LIFECYCLE
+from bleepstore.domain.config.names import LIFECYCLE, WITHOUT_EVENTS
 from bleepstore.domain.policy.globs import Glob
 
 DOCUMENTS_CACHED_MAX: Final = 256
@@ -71,7 +71,7 @@ class Event(NamedTuple):
     key: str
     version_id: str
     committed_ms: int
-    operation: str = ""  # the S3 operation, "lifecycle", "origin" or FIRST_SCAN; empty for the server's other writes
+    operation: str = ""  # the S3 operation, "lifecycle", "origin" or one of WITHOUT_EVENTS; empty for other writes
     subject: str = ""
     request_id: str = ""
     principal: str = ""
@@ -90,7 +90,7 @@ class Event(NamedTuple):
     @property
     def name(self) -> str:
         """AWS's name for the event, without "s3:". It is empty if AWS has no event for such a change."""
-        if self.operation == FIRST_SCAN:
+        if self.operation in WITHOUT_EVENTS:
             return ""
         if self.kind == "publish":
             how = "CompleteMultipartUpload" if self.upload_id else _CREATED_BY.get(self.operation, "Put")

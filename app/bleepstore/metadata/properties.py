@@ -83,6 +83,10 @@ REPORTS_CHANGED = _declare("reports/changed", _DATABASE, "the generation of repo
 ORIGINS = _declare("origins/bucket/*", Transfer.CONVERSION, "the status of a bucket's origin")  # without it, no scans
 ORIGINS_CHANGED = _declare("origins/changed", _DATABASE, "the generation of origins")
 
+# A job that a restore revived would undo a later day's work.
+HISTORY_JOBS = _declare("history/jobs", Transfer.CONVERSION, "the list of rewinds and forks")
+HISTORY_JOB = _declare("history/job/*", Transfer.CONVERSION, "the record of a rewind or fork")
+
 # Engines write these themselves, and convert or remove them when they copy their database.
 _declare("schema_version", _DATABASE, "the version of rqlite's schema")
 _declare("schema_oldest", _DATABASE, "the oldest schema version that may write to rqlite")

@@ -27,6 +27,7 @@ LAYERS = (
     ("jobs", "tiering"),
     ("cluster",),
     ("s3", "cli"),
+    ("history",),
     ("iam", "admin", "grpc_api"),
     ("console",),
     ("bootstrap",),

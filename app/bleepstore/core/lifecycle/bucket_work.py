@@ -38,6 +38,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.names import new_version_id
 from bleepstore.domain.types import Bucket, Premise, Removal, Removed, Version, Versioning
+from bleepstore.metadata import properties
 from bleepstore.metadata.features.lifecycle import Reminder
 from bleepstore.util.lazy_import import LazyModule
 
@@ -93,7 +94,7 @@ class DueMove(NamedTuple):
 
 
 class RulesChanged(Exception):
-    """The bucket's lifecycle rules changed while they were being applied."""
+    """The bucket's lifecycle rules changed while they were being applied, or a rewind or fork has paused them."""
 
 
 class MovesPostponed(Exception):
@@ -260,6 +261,8 @@ class BucketWork:
             return
         bucket = self._metadata.bucket(self._bucket.name)
         if (bucket.id, bucket.documents.get(DOCUMENT)) != (self._bucket.id, self._bucket.documents.get(DOCUMENT)):
+            raise RulesChanged
+        if bucket.name in properties.HISTORY_JOBS.as_json().read(self._metadata).values():
             raise RulesChanged
         # The generation must come from the same read as the rules compared above, or a rule change could be missed.
         removals = [self._removal(deletion, bucket.generation) for deletion in deletions]

@@ -16,9 +16,11 @@ REPLICATION: Final = "replication"
 REMOTE_TARGETS: Final = "replication_targets"
 LIFECYCLE: Final = "lifecycle"
 ORIGIN: Final = "origin"
+FORK: Final = "fork"
 READ_ONLY: Final = "read_only"  # its text says why, after "The bucket is read-only, because"
 
-FIRST_SCAN: Final = "origin-index"  # the operation in the change feed for an origin's first scan, which has no events
+FIRST_SCAN: Final = "origin-index"  # the operation in the change feed for an origin's first scan
+WITHOUT_EVENTS: Final = (FIRST_SCAN, FORK)
 
 # The elements with which MinIO exempts keys or deletions from versioning. This server has no such exceptions.
 MINIO_VERSIONING_ELEMENTS: Final = ("ExcludedPrefixes", "ExcludeFolders", "PurgeOnDelete")

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from bleepstore.domain.config.names import FIRST_SCAN
+from bleepstore.domain.config.names import WITHOUT_EVENTS
 from bleepstore.domain.dates import exact_time
 from bleepstore.metadata import properties
 
@@ -102,7 +102,7 @@ def envelopes(changes: Sequence[Event]) -> list[Envelope]:
 
 def type_of(change: Event) -> str:
     """Return the type of a change's event, or "" if it has none."""
-    if change.version_id == _IMPORT_PLACEHOLDER or change.operation == FIRST_SCAN:
+    if change.version_id == _IMPORT_PLACEHOLDER or change.operation in WITHOUT_EVENTS:
         return ""
     if change.upload_id:  # the uploads that appends and imports use internally are recorded without their id
         return _OF_UPLOADS.get(change.kind, "")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.authz.requirements import OWNER_ONLY
 from bleepstore.core import lookup
-from bleepstore.domain.config.names import ORIGIN
+from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.errors import (
     AccessDenied,
     InvalidArgument,
@@ -175,7 +175,7 @@ def _denial(request: S3Request, action: str, bucket: Bucket | None) -> S3Error:
 
 def _require_indexed_for_reader(request: S3Request, action: str, bucket: Bucket, key: str) -> None:
     """A reader who may not list gets AccessDenied for a missing key, which is as wrong as NoSuchKey while indexing."""
-    if ORIGIN in bucket.documents and access.allows(request.principal, action, bucket, key, PolicyContext(request)):
+    if READ_ONLY in bucket.documents and access.allows(request.principal, action, bucket, key, PolicyContext(request)):
         lookup.require_indexed(bucket)
 
 

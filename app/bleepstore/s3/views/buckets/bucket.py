@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from bleepstore.core.buckets import crud as buckets
 from bleepstore.core.buckets.crud import BucketSpec
-from bleepstore.core.lookup import origin_rules
-from bleepstore.domain.config.names import ORIGIN
+from bleepstore.core.lookup import fork_rules, origin_rules
+from bleepstore.domain.config.names import FORK, ORIGIN
 from bleepstore.domain.errors import BucketAlreadyOwnedByYou, BucketNotEmpty, InvalidArgument
 from bleepstore.domain.names import shown
 from bleepstore.s3 import xml
@@ -57,6 +57,8 @@ def create_bucket(request: S3Request) -> S3Response:
 def delete_bucket(request: S3Request) -> S3Response:
     if ORIGIN in request.bucket.documents:
         origin_rules.require_deletable(request.bucket)
+    elif FORK in request.bucket.documents:
+        fork_rules.require_thawed(request.bucket, "delete it")
     try:
         buckets.delete_bucket(request.store, request.bucket.name)
     except BucketNotEmpty as error:

@@ -1,0 +1,144 @@
+"""Admin API views that rewind and fork buckets, and follow those jobs."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any, Final
+
+import flask
+
+from bleepstore.admin.call import allowed, call
+from bleepstore.admin.errors import NotFound
+from bleepstore.admin.fields import Fields
+from bleepstore.domain import past_times
+from bleepstore.domain.dates import exact_time
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.identity_errors import ValidationError
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.cluster import record_format
+    from bleepstore.history import commands, jobs
+else:
+    commands = LazyModule("bleepstore.history.commands")
+    jobs = LazyModule("bleepstore.history.jobs")
+    record_format = LazyModule("bleepstore.cluster.record_format")
+
+bp = flask.Blueprint("history", __name__)
+
+REWIND: Final = "admin:RewindBucket"
+FORK: Final = "admin:ForkBucket"
+THAW: Final = "admin:ThawBucket"
+
+_FLAGS: Final = {  # the API's names for the fields of an `Order`
+    "delete": "deletes",
+    "read_only": "is_read_only",
+    "dry_run": "is_dry_run",
+    "accept_gaps": "accepts_gaps",
+    "skip_denied": "skips_denied",
+    "trust_replica_times": "trusts_replicas",
+}
+_COMMON: Final = ("time", "prefix", "dry_run", "accept_gaps", "skip_denied", "trust_replica_times")
+
+Accepted = tuple[dict[str, Any], int]
+
+
+@bp.post("/buckets/<bucket>/rewind")
+@allowed(REWIND)
+def rewind_bucket(bucket: str) -> Accepted:
+    fields = call().fields(*_COMMON, "delete")
+    fields.need("time")
+    return _submit(jobs.Kind.REWIND, bucket, "", fields)
+
+
+@bp.post("/buckets/<bucket>/fork")
+@allowed(FORK)
+def fork_bucket(bucket: str) -> Accepted:
+    fields = call().fields(*_COMMON, "target", "read_only")
+    return _submit(jobs.Kind.FORK, bucket, fields.need("target"), fields)
+
+
+@bp.post("/buckets/<bucket>/discard")
+@allowed(FORK)
+def discard_fork(bucket: str) -> Accepted:
+    return _submit(jobs.Kind.DISCARD, bucket, bucket, call().fields())
+
+
+@bp.post("/buckets/<bucket>/thaw")
+@allowed(THAW)
+def thaw_bucket(bucket: str) -> dict[str, Any]:
+    call().fields()
+    commands.thaw(call().store, bucket)
+    return {"bucket": bucket, "read_only": False}
+
+
+@bp.get("/bucket-jobs")
+@allowed(REWIND, FORK)
+def list_bucket_jobs() -> dict[str, Any]:
+    call().query()
+    return {"jobs": [_described(each) for each in jobs.newest_first(call().store) if _is_visible(each)]}
+
+
+@bp.get("/bucket-jobs/<job_id>")
+@allowed(REWIND, FORK)
+def get_bucket_job(job_id: str) -> dict[str, Any]:
+    return _described(_job(job_id))
+
+
+@bp.post("/bucket-jobs/<job_id>/cancel")
+@allowed(REWIND, FORK)
+def cancel_bucket_job(job_id: str) -> Accepted:
+    call().fields()
+    return _described(commands.cancel(call().store, _job(job_id).id)), 202
+
+
+def _submit(kind: jobs.Kind, bucket: str, target: str, fields: Fields) -> Accepted:
+    config, time = call().server.config, fields.text("time")
+    if config.is_cluster and not record_format.RecordFormat(config.cluster.data_dir, record_format.FORKS).is_shared():
+        raise ServiceUnavailable("Buckets can be rewound and forked once all nodes have been upgraded.")
+    try:
+        at_ms = None if time is None else past_times.moment_ms(time, call().store.now_ms())
+    except ValueError as error:
+        raise ValidationError(f"time: {error}.") from None
+    flags = {field: bool(fields.flag(name)) for name, field in _FLAGS.items()}
+    order = jobs.Order(kind, bucket, target, at_ms, fields.text("prefix") or "", **flags)
+    found = _described(commands.submit(call().permissions.request, order))
+    options = [f"{name}={found[name]}" for name in ("id", "target", "time", "prefix") if found[name]]
+    call().log_options(bucket, *options, *(name for name in _FLAGS if found[name]))
+    return found, 202
+
+
+def _job(job_id: str) -> jobs.Job:
+    found = jobs.read(call().store, job_id) if re.fullmatch("[0-9a-f]{16}", job_id) else None
+    if found is None or not _is_visible(found):
+        raise NotFound(f"You have no such job. The server keeps the last {jobs.ENDED_MAX}, and none after a restore.")
+    return found
+
+
+def _is_visible(job: jobs.Job) -> bool:
+    """A job names keys that others may not list, not even with another access key of the same user."""
+    return call().permissions.is_root or job.caller.access_key == call().principal.access_key
+
+
+def _described(job: jobs.Job) -> dict[str, Any]:
+    order = job.order
+    return {
+        "id": job.id,
+        "kind": order.kind,
+        "bucket": order.bucket,
+        "target": order.target or None,
+        "time": None if order.at_ms is None else exact_time(order.at_ms),
+        "prefix": order.prefix,
+        **{name: getattr(order, field) for name, field in _FLAGS.items()},
+        "by": job.caller.name,
+        "began": exact_time(job.began_ms),
+        "ended": exact_time(job.ended_ms) if job.has_ended else None,
+        "state": job.state,
+        "cancelled": job.is_cancelled,
+        "total": job.total,
+        "counts": {name: job.progress.of(name) for name in jobs.COUNTS},
+        "examples": [each._asdict() for each in job.progress.examples],
+        "warnings": job.warnings,
+        "obstacles": job.obstacles,
+        "error": job.error or None,
+    }

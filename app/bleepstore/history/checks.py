@@ -1,0 +1,122 @@
+"""What must hold before a job writes, and what its caller should know."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bleepstore.core import lookup
+from bleepstore.core.buckets import object_lock
+from bleepstore.core.lifecycle import rules as lifecycle
+from bleepstore.core.store import Store
+from bleepstore.domain import quotas
+from bleepstore.domain.config.lifecycle import Rule, due_after
+from bleepstore.domain.config.names import LIFECYCLE
+from bleepstore.domain.config.origins import State, attachment_of
+from bleepstore.domain.dates import exact_time
+from bleepstore.domain.object_lock import lock_for_new_object
+from bleepstore.domain.types import Bucket, Versioning
+from bleepstore.history.batches import Batch
+from bleepstore.history.jobs import Kind, Order, Outcome, Progress, Refused
+from bleepstore.util.sizes import binary_size
+
+
+def require_suitable(order: Order, source: Bucket) -> None:
+    """Check the bucket's settings, which can change at any time. Raises: Refused, BucketReadOnly."""
+    name = source.name
+    if (attachment := attachment_of(source)) and attachment.state is not State.DETACHED:
+        raise Refused(f"The bucket {name} needs its origin. Run `bleepstore admin origin detach {name}` first.")
+    lookup.fork_rules.require_finished(source)
+    if order.kind is Kind.REWIND:
+        lookup.require_writable(source)
+    if order.at_ms is not None and source.versioning is Versioning.UNVERSIONED:
+        raise Refused(f"The bucket {name} has never had versioning, so it has no history.")
+    if order.at_ms is not None and source.versioning is Versioning.SUSPENDED:
+        raise Refused(
+            f"Versioning is suspended in the bucket {name}. Enable it first. Versions with the id null that were "
+            "replaced meanwhile are lost."
+        )
+
+
+def gaps(store: Store, order: Order, source: Bucket) -> Iterator[str]:
+    """Yield the reasons why the bucket may lack its history of that time."""
+    if order.at_ms is None:
+        return
+    if order.at_ms < source.created_ms and not order.trusts_replicas:
+        yield f"The bucket {source.name} was only created at {exact_time(source.created_ms)}."
+    for rule in _expiring(order, source):
+        days = rule.noncurrent_days
+        if days is None or due_after(order.at_ms, days, store.limits.lifecycle_day_s * 1_000) <= store.now_ms():
+            yield (
+                f"The lifecycle rule {rule.id!r} may have deleted versions of that time. Their keys look as if they "
+                "had been absent, or had an older version."
+            )
+
+
+def gap_obstacles(store: Store, order: Order, source: Bucket) -> list[str]:
+    found = () if order.accepts_gaps else gaps(store, order, source)
+    return [f"{each} To go on regardless, add --accept-gaps." for each in found]
+
+
+def denials(order: Order, progress: Progress) -> list[str]:
+    example = next((each for each in progress.examples if each.outcome is Outcome.DENIED), None)
+    if example is None or order.skips_denied:
+        return []
+    return [
+        f"Access is denied to {progress.of(Outcome.DENIED):,} of the keys, such as {example.key!r}: {example.reason} "
+        "To leave them out, add --skip-denied."
+    ]
+
+
+def obstacles(batch: Batch, checked: Progress) -> Iterator[str]:
+    """Yield the reasons not to write, once all keys have been checked."""
+    store, order = batch.store, batch.job.order
+    yield from gap_obstacles(store, order, batch.source)
+    yield from denials(order, checked)
+    if not store.metadata.has_quotas:
+        return
+    limited = {}
+    if quotas.DOCUMENT in batch.target.documents:
+        limited[f"the bucket {batch.target.name}"] = store.metadata.bucket_quota(batch.target)
+    if user_id := quotas.counted(batch.principal.writer_id, batch.principal.id):
+        limited[f"the user {batch.principal.origin.user}"] = store.metadata.user_quota(user_id)
+    size_bytes, objects = checked.of("size_bytes"), checked.of(Outcome.UNDELETED) + checked.of(Outcome.COPIED)
+    for whose, quota in limited.items():
+        if size_bytes and quota.max_bytes is not None and (needed := quota.size_bytes + size_bytes) > quota.max_bytes:
+            yield (
+                f"The quota of {whose} is {binary_size(quota.max_bytes)}, but must be at least {needed:,} bytes. "
+                "Versions count in full, even if they share their bytes."
+            )
+        if objects and quota.max_objects is not None and (needed := quota.objects + objects) > quota.max_objects:
+            yield f"The quota of {whose} is {quota.max_objects:,} objects, but must be at least {needed:,}."
+
+
+def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
+    store, order, source = batch.store, batch.job.order, batch.source
+    if order.accepts_gaps:
+        yield from gaps(store, order, source)
+    if not progress.of("keys"):
+        yield f"The bucket has no keys{f' that begin with {order.prefix!r}' if order.prefix else ''}."
+    if count := progress.of("late_replicas"):
+        yield (
+            f"Replicas of {count:,} of the keys are dated before that time, but arrived after it. They are ignored, and "
+            "their keys are not deleted. If you trust their sender, as after a migration, add --trust-replica-times."
+        )
+    if count := progress.of("narrowed_acls"):
+        yield f"The ACLs of {count:,} of the objects lose grants, which are blocked or which a later version lacks."
+    if order.kind is Kind.FORK and source.versioning is not Versioning.ENABLED:
+        yield f"Versioning is not enabled in {source.name}, so the fork is exact only if nobody writes there meanwhile."
+    if order.kind is Kind.REWIND and any(map(progress.of, (Outcome.RESTORED, Outcome.UNDELETED, Outcome.DELETED))):
+        lock = lock_for_new_object(None, object_lock.configuration(source), store.now_ms())
+        if lock is not None and lock.until_ms is not None:
+            yield f"New versions get the default retention: {lock.mode} until about {exact_time(lock.until_ms)[:10]}."
+        for rule in _expiring(order, source):
+            yield f"The rewind supersedes versions, so the lifecycle rule {rule.id!r} will delete more of the history."
+
+
+def _expiring(order: Order, bucket: Bucket) -> Iterator[Rule]:
+    """Yield the lifecycle rules that can delete noncurrent versions of the job's keys."""
+    for rule in lifecycle.configuration(bucket).enabled if LIFECYCLE in bucket.documents else ():
+        prefix = rule.filter.prefix or ""
+        overlaps = prefix.startswith(order.prefix) or order.prefix.startswith(prefix)
+        if overlaps and (rule.noncurrent_days is not None or rule.newer_noncurrent is not None):
+            yield rule

@@ -1,0 +1,80 @@
+"""The caller's requests. They check what needs no walk over the keys, and leave the rest to the background task."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from contextlib import suppress
+
+from bleepstore.core.buckets.fork_rules import Fork, fork_of, require_finished
+from bleepstore.core.store import Store
+from bleepstore.domain.dates import exact_time
+from bleepstore.domain.errors import ConditionalRequestConflict, InvalidArgument, S3NotImplemented
+from bleepstore.domain.names import check_bucket_name, check_key
+from bleepstore.domain.types import Bucket
+from bleepstore.history import checks, fork, jobs
+from bleepstore.history.callers import Caller
+from bleepstore.history.jobs import Job, Kind, Order, Refused, State
+from bleepstore.history.rounds import batch_for
+from bleepstore.metadata.base import attempts_at
+from bleepstore.s3.request import S3Request
+
+
+def submit(request: S3Request, order: Order) -> Job:
+    """Start a job in the name of the request's caller, unless they have the same one running. Raises: S3Error."""
+    store, metadata = request.store, request.store.metadata
+    if not (metadata.checks_guards and metadata.deletes_notes and metadata.keeps_identities):
+        raise S3NotImplemented(f"The metadata engine {metadata.name} cannot rewind or fork buckets.")
+    bucket = metadata.bucket(order.bucket)
+    job = Job(secrets.token_hex(8), order, Caller.of(request, int(time.time())), bucket.id, store.now_ms())
+    if running := jobs.running_like(store, job):
+        return running
+    if order.kind is not Kind.DISCARD:
+        _check(store, job)
+    elif _require_fork(bucket).is_finished:
+        raise Refused(f"The fork {bucket.name} has finished. Thaw it, then empty and delete it like any other bucket.")
+    else:
+        job = job._replace(state=State.WRITING, total=0)
+    jobs.add(store, job)
+    return job
+
+
+def cancel(store: Store, job_id: str) -> Job:
+    """Make a job fail after its current batch."""
+    return jobs.change(store, job_id, lambda old: old._replace(is_cancelled=True))
+
+
+def thaw(store: Store, name: str) -> None:
+    """Make a fork writable. Raises: NoSuchBucket, InvalidBucketState."""
+    for _ in attempts_at("the bucket"):
+        bucket = store.metadata.bucket(name)
+        _require_fork(bucket)
+        require_finished(bucket)
+        with suppress(ConditionalRequestConflict):
+            fork.thaw(store, bucket)
+            return
+
+
+def _check(store: Store, job: Job) -> None:
+    order = job.order
+    if order.at_ms is not None and order.at_ms > job.began_ms:
+        raise InvalidArgument(
+            f"{exact_time(order.at_ms)} is in the future. The server's time is {exact_time(job.began_ms)}."
+        )
+    if order.prefix:
+        check_key(order.prefix)
+    batch = batch_for(job, job.caller.request(store, job.id))
+    batch.require_listing()
+    if order.kind is Kind.FORK:
+        check_bucket_name(order.target)
+        batch.rights.require_creation()
+        fork.require_free(store, order.target)
+    if not order.is_dry_run and (gaps := checks.gap_obstacles(store, order, batch.source)):
+        raise Refused(gaps[0])
+
+
+def _require_fork(bucket: Bucket) -> Fork:
+    found = fork_of(bucket)
+    if found is None:
+        raise Refused(f"The bucket {bucket.name} is not a fork.")
+    return found

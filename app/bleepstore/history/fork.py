@@ -1,0 +1,137 @@
+"""A fork is a new bucket whose rows share the bytes of another bucket's versions."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import takewhile
+from math import inf
+from typing import Final
+
+from bleepstore.core import iterate, placement
+from bleepstore.core.buckets.crud import BucketSpec, create_bucket
+from bleepstore.core.buckets.fork_rules import Fork, fork_of
+from bleepstore.core.feed.describe import removal_op_id
+from bleepstore.core.store import Store
+from bleepstore.domain import encryption
+from bleepstore.domain.config import public_access
+from bleepstore.domain.config.names import FORK, READ_ONLY
+from bleepstore.domain.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket
+from bleepstore.domain.names import new_op_id
+from bleepstore.domain.principals import Principal
+from bleepstore.domain.types import Bucket, Guard, ListQuery, Removal, Versioning
+from bleepstore.history.batches import PAGE_ROWS, Batch, Step, require_committed
+from bleepstore.history.jobs import Job, Outcome, Refused
+from bleepstore.history.rights import private_policy
+from bleepstore.history.timeline import Cut, KeyHistory
+from bleepstore.runtime import paced
+
+CLOCKS_APART_MAX_MS: Final = 60_000
+WHY_FROZEN: Final = "it is a frozen fork. An administrator can thaw it"
+WHY_UNFINISHED: Final = "it is a fork that has not finished"
+
+
+class ForkBatch(Batch):
+    @property
+    def cut(self) -> Cut:
+        order = self.job.order
+        if order.at_ms is not None:
+            return Cut(order.at_ms, order.trusts_replicas)
+        if self.source.versioning is not Versioning.ENABLED:
+            return Cut(inf)
+        return Cut(self.job.began_ms, order.trusts_replicas, self.now_ms() + CLOCKS_APART_MAX_MS)
+
+    def decide(self, history: KeyHistory) -> Step:
+        if history.then is None:
+            return Step(history, Outcome.UNCHANGED)
+        return self.copying(history, Outcome.COPIED, self.target.owner_id, None)
+
+    def write(self, steps: Sequence[Step]) -> None:
+        copies = [each.copy for each in steps if each.copy is not None]
+        if not copies:
+            return
+        query = ListQuery(self.target.name, after=self.job.progress.after, limit=PAGE_ROWS)
+        rows = takewhile(
+            lambda row: row.key <= copies[-1].key, iterate.entries(self.store.metadata.list_current, query)
+        )
+        earlier = {row.key: row for row in rows}  # from an attempt that did not finish
+        pairs = [(copy, earlier.get(copy.key)) for copy in copies]
+        self.publish([(copy, row) for copy, row in paced(pairs) if row is None or not self.is_same(row, copy)], FORK)
+
+
+def planned(store: Store, job: Job, source: Bucket, creator: Principal) -> Bucket:
+    """Return the bucket that a job is going to create, without its policy."""
+    order, blocked = job.order, public_access.PublicAccessBlock(True, True, True, True)
+    documents = {
+        FORK: Fork(source.name, job.began_ms if order.at_ms is None else order.at_ms, job.id).dump(),
+        READ_ONLY: WHY_FROZEN if order.is_read_only else WHY_UNFINISHED,
+        public_access.DOCUMENT: public_access.dump(blocked),
+    }
+    if encryption.DOCUMENT in source.documents:
+        documents[encryption.DOCUMENT] = source.documents[encryption.DOCUMENT]
+    bucket = Bucket(0, order.target, creator.id, source.region, job.began_ms, documents=documents)
+    if store.placement is not None and store.placement.name_for(bucket) != store.placement.name_for(source):
+        documents[placement.DOCUMENT] = placement.document(store.placement.name_for(source))
+    return bucket
+
+
+def create(store: Store, new: Bucket, creator: Principal) -> None:
+    """Create a planned bucket, unless the name is taken. `own_bucket` then tells by whom."""
+    location = None if store.region else new.region
+    spec = BucketSpec(new.name, new.owner_id, location, policy=private_policy(new.name, creator))
+    with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):
+        create_bucket(store, spec, new.documents)
+
+
+def require_free(store: Store, name: str) -> None:
+    """Raise Refused if a bucket has this name."""
+    with suppress(NoSuchBucket):
+        raise _taken(store.metadata.bucket(name))
+
+
+def own_bucket(store: Store, job: Job) -> tuple[Bucket, Fork]:
+    """Return the bucket that a job has created. Raises: NoSuchBucket, Refused."""
+    bucket = store.metadata.bucket(job.order.target)
+    found = fork_of(bucket)
+    if found is None or found.job_id != job.id:
+        raise _taken(bucket)
+    return bucket, found
+
+
+def amend(store: Store, bucket: Bucket, fork: Fork) -> None:
+    """Rewrite the bucket's document, which rejects all commits with an earlier guard."""
+    store.metadata.put_document(bucket.name, FORK, fork.dump(), new_op_id(), bucket.generation)
+
+
+def thaw(store: Store, bucket: Bucket) -> None:
+    if READ_ONLY in bucket.documents:
+        store.metadata.put_document(bucket.name, READ_ONLY, None, new_op_id(), bucket.generation)
+
+
+def remove_page(store: Store, bucket: Bucket) -> int:
+    """Remove some rows of an unfinished fork, and return their number."""
+    rows, now_ms = store.metadata.list_current(ListQuery(bucket.name, limit=PAGE_ROWS)).entries, store.now_ms()
+    removals = [
+        (
+            Removal(
+                bucket.name, row.key, None, "", "", now_ms, guard=Guard(bucket.id, bucket.generation, row.sequence)
+            ),
+            None,
+            removal_op_id(store, bucket, row.key, None, FORK),
+        )
+        for row in paced(rows)
+    ]
+    for row, outcome in zip(rows, store.metadata.remove_all(removals) if rows else (), strict=True):
+        require_committed(row.key, outcome)
+    return len(rows)
+
+
+def _taken(bucket: Bucket) -> Refused:
+    found, name = fork_of(bucket), bucket.name
+    if found is not None and not found.is_finished:
+        return Refused(
+            f"The bucket {name} is an unfinished fork of {found.source}. If its job is not running, delete it with "
+            f"`bleepstore admin buckets discard {name}`."
+        )
+    what = "" if found is None else f", as a fork of {found.source}"
+    return Refused(f"The bucket {name} already exists{what}. A fork needs a new name.")

@@ -1,0 +1,207 @@
+"""The records of rewinds, forks and discards. Each job is one system property, and another lists them, oldest first:
+
+{JOB ID: the name of its bucket, or null once it has ended, …}
+"""
+
+from __future__ import annotations
+
+import enum
+import logging
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from bleepstore.core import tasks
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import InvalidBucketState, OperationAborted
+from bleepstore.history.callers import Caller
+from bleepstore.metadata import properties
+from bleepstore.metadata.system_property import Property
+
+RUNNING_MAX: Final = 16
+ENDED_MAX: Final = 100
+EXAMPLES_MAX: Final = 5  # keys for each outcome
+EXAMPLE_MAX_CHARS: Final = 200
+
+_INDEX: Final = properties.HISTORY_JOBS.as_json()
+
+log: Final = logging.getLogger("bleepstore.history")
+
+
+class Kind(enum.StrEnum):
+    REWIND = "rewind"
+    FORK = "fork"
+    DISCARD = "discard"
+
+
+class State(enum.StrEnum):
+    CHECKING = "checking"
+    WRITING = "writing"
+    DONE = "done"
+    FAILED = "failed"
+
+
+class Outcome(enum.StrEnum):
+    """What a job does with a key."""
+
+    UNCHANGED = "unchanged"
+    RESTORED = "restored"
+    UNDELETED = "undeleted"
+    COPIED = "copied"
+    DELETED = "deleted"
+    KEPT = "kept"  # although it was absent at the time
+    CONCURRENT = "concurrent"  # a client has written it since the job began
+    DENIED = "denied"
+
+
+COUNTS: Final = ("keys", *Outcome, "late_replicas", "narrowed_acls", "size_bytes", "inline_bytes")
+
+
+class Refused(InvalidBucketState):
+    """The job cannot go on, and trying again would not help."""
+
+
+class Order(NamedTuple):
+    """What the caller has asked for."""
+
+    kind: Kind
+    bucket: str
+    target: str = ""  # the fork that is made or discarded
+    at_ms: int | None = None  # None for a fork of the present
+    prefix: str = ""
+    deletes: bool = False
+    is_read_only: bool = False
+    is_dry_run: bool = False
+    accepts_gaps: bool = False
+    skips_denied: bool = False
+    trusts_replicas: bool = False
+
+    def conflicts_with(self, other: Order) -> bool:
+        if self.is_dry_run or other.is_dry_run or (self.target or self.bucket) != (other.target or other.bucket):
+            return False
+        return bool(self.target) or self.prefix.startswith(other.prefix) or other.prefix.startswith(self.prefix)
+
+
+class Example(NamedTuple):
+    outcome: Outcome
+    key: str
+    reason: str = ""
+
+
+class Progress(NamedTuple):
+    """How far one pass over the keys has come."""
+
+    after: str = ""
+    counts: Mapping[str, int] = {}  # by the names in COUNTS
+    examples: tuple[Example, ...] = ()
+
+    def of(self, name: str) -> int:
+        return self.counts.get(name, 0)
+
+    def advanced(self, after: str, counts: Counter[str], seen: Sequence[Example] = ()) -> Progress:
+        examples, shown = list(self.examples), Counter(each.outcome for each in self.examples)
+        for each in seen:
+            shown[each.outcome] += 1
+            if shown[each.outcome] <= EXAMPLES_MAX:
+                is_long = len(each.key) > EXAMPLE_MAX_CHARS
+                examples.append(each._replace(key=f"{each.key[:EXAMPLE_MAX_CHARS]}…") if is_long else each)
+        return Progress(after, dict(counts + Counter(self.counts)), tuple(examples))
+
+
+class Job(NamedTuple):
+    id: str
+    order: Order
+    caller: Caller = Caller()
+    bucket_id: int = 0
+    began_ms: int = 0
+    state: State = State.CHECKING
+    round: int = 0  # raising it stops the process that has run the job so far
+    progress: Progress = Progress()
+    total: int | None = None  # the number of keys that the check has found; None until writing begins
+    warnings: tuple[str, ...] = ()
+    obstacles: tuple[str, ...] = ()  # why the job has not begun to write, or would not
+    error: str = ""  # why it has failed or, while it runs, why it waits
+    is_cancelled: bool = False
+    ended_ms: int = 0
+
+    @property
+    def has_ended(self) -> bool:
+        return self.state in (State.DONE, State.FAILED)
+
+
+def read(store: Store, job_id: str) -> Job | None:
+    found = _property(job_id).read(store.metadata)
+    return found if found.id else None
+
+
+def change(store: Store, job_id: str, edit: Callable[[Job], Job]) -> Job:
+    """Edit a job, unless it has ended. One that no longer exists is returned as failed."""
+    return _property(job_id).update(store.metadata, lambda old: old if old.has_ended else edit(old))
+
+
+def newest_first(store: Store) -> Iterator[Job]:
+    return filter(None, (read(store, each) for each in reversed(_INDEX.read(store.metadata))))
+
+
+def running_ids(store: Store) -> list[str]:
+    return [job_id for job_id, bucket in _INDEX.read(store.metadata).items() if bucket]
+
+
+def running_like(store: Store, job: Job) -> Job | None:
+    """Return the running job that the same caller has started with the same order, if there is one."""
+    same = (each for each in _running(store, running_ids(store)) if each.order == job.order and not each.is_cancelled)
+    return next((each for each in same if each.caller.access_key == job.caller.access_key), None)
+
+
+def add(store: Store, job: Job) -> None:
+    """Store a new job, and have it run. Raises: OperationAborted if running jobs are in its way."""
+
+    def including(index: dict[str, str | None]) -> dict[str, str | None]:
+        others = _running(store, [job_id for job_id, bucket in index.items() if bucket and job_id != job.id])
+        if len(others) >= RUNNING_MAX:
+            raise OperationAborted(f"{RUNNING_MAX} rewinds and forks are running. Wait until one has ended.")
+        for other in others:
+            if job.order.conflicts_with(other.order):
+                raise OperationAborted(
+                    f"A {other.order.kind} is still changing the bucket. Run `bleepstore admin buckets wait {other.id}`"
+                    f" or `bleepstore admin buckets cancel {other.id}`."
+                )
+        return index | {job.id: job.order.bucket}
+
+    tasks.announce(store, tasks.HISTORY)
+    _property(job.id).swap(store.metadata, job, None)
+    try:
+        _INDEX.update(store.metadata, including)
+    except OperationAborted:
+        _delete(store, job.id)
+        raise
+
+
+def retire(store: Store, job_id: str) -> None:
+    """List a job as ended, which resumes its bucket's lifecycle rules. Forget the oldest of the ended jobs."""
+    ended = [each for each, bucket in _INDEX.read(store.metadata).items() if not bucket]
+    old = ended[: 1 - ENDED_MAX]
+    for each in old:
+        _delete(store, each)
+    _INDEX.update(
+        store.metadata,
+        lambda index: {each: index[each] for each in index if each not in (*old, job_id)} | {job_id: None},
+    )
+
+
+def lease_name(job_id: str) -> str:
+    return f"history.{job_id}"
+
+
+def _running(store: Store, ids: Sequence[str]) -> list[Job]:
+    return [job for each in ids if (job := read(store, each)) and not job.has_ended]
+
+
+def _delete(store: Store, job_id: str) -> None:
+    for each in (properties.HISTORY_JOB.of(job_id), properties.LEASES.of(lease_name(job_id))):
+        if text := each.read(store.metadata):
+            store.metadata.delete_note(each.name, text)
+
+
+def _property(job_id: str) -> Property[Job]:
+    return properties.HISTORY_JOB.of(job_id).as_record(Job("", Order(Kind.REWIND, ""), state=State.FAILED))

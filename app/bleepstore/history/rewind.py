@@ -1,0 +1,81 @@
+"""A rewind gives each key a new version that equals the one it had at an earlier time."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bleepstore.core.feed.describe import marker_state, removal_op_id, update_op_id
+from bleepstore.core.lifecycle.rules import written_here_ms
+from bleepstore.domain.acl import Acl
+from bleepstore.domain.config.public_access import block_of
+from bleepstore.domain.names import is_same_version_id
+from bleepstore.domain.types import Removal, Version
+from bleepstore.history.batches import Batch, Step, require_committed
+from bleepstore.history.jobs import Outcome
+from bleepstore.history.timeline import Cut, KeyHistory
+from bleepstore.runtime import paced
+
+
+class RewindBatch(Batch):
+    @property
+    def cut(self) -> Cut:
+        assert self.job.order.at_ms is not None
+        return Cut(self.job.order.at_ms, self.job.order.trusts_replicas)
+
+    def decide(self, history: KeyHistory) -> Step:
+        newest, then = history.newest, history.then
+        if self._is_own(newest):
+            newest = history.previous or newest  # decide as the attempt that wrote it did
+        if newest is then or (newest.is_delete_marker if then is None else self.is_same(newest, then)):
+            return Step(history, Outcome.UNCHANGED)
+        if written_here_ms(newest) > self.job.began_ms:
+            return Step(history, Outcome.CONCURRENT)
+        if then is not None:
+            outcome = Outcome.UNDELETED if newest.is_delete_marker else Outcome.RESTORED
+            return self.copying(history, outcome, then.owner_id, self._acl(then, history.newest_object or then))
+        if not self.job.order.deletes or history.has_late_replica:
+            return Step(history, Outcome.KEPT)
+        self.rights.require_deletion(history.key)
+        return Step(history, Outcome.DELETED)
+
+    def write(self, steps: Sequence[Step]) -> None:
+        copies, removals = [], []
+        for history, outcome, copy, _ in paced(steps):
+            if self._is_own(history.newest):
+                if copy is not None:
+                    self._complete_annotations(history.newest, copy)
+            elif copy is not None:
+                copies.append((copy, history.newest))
+            elif outcome is Outcome.DELETED:
+                removals.append(self._removal(history.newest))
+        self.publish(copies, "CopyObject")
+        if removals:
+            for (removal, _, _), result in zip(removals, self.store.metadata.remove_all(removals), strict=True):
+                require_committed(removal.key, result)
+
+    def _is_own(self, row: Version) -> bool:
+        return row.modified_ms > self.job.began_ms and is_same_version_id(row.version_id, self.version_id(row.key))
+
+    def _acl(self, then: Version, newest: Version) -> Acl | None:
+        """Keep only the grants that both versions have. The old ones may be revoked, and the new ones an attacker's."""
+        if then.acl is None:
+            return None
+        granted = () if newest.acl is None else newest.acl.grants
+        kept = (each for each in then.acl.grants if each in granted or each.grantee == then.owner_id)
+        acl = Acl(then.acl.owner_id, tuple(kept))
+        return acl.without_public_grants() if block_of(self.target.documents).blocks_public_acls else acl
+
+    def _removal(self, newest: Version) -> tuple[Removal, None, str]:
+        bucket, key = self.target, newest.key
+        removal = Removal(
+            bucket.name, key, None, self.version_id(key), self.principal.id, self.now_ms(),
+            replication=marker_state(bucket, key), guard=self.guard(newest),
+        )  # fmt: skip
+        return removal, None, removal_op_id(self.store, bucket, key, None, "DeleteObject")
+
+    def _complete_annotations(self, own: Version, source: Version) -> None:
+        """A key-value engine copies annotations after the commit, and may have been interrupted."""
+        if names := self.annotations_of(source).keys():
+            for name in names - self.annotations_of(own).keys():
+                if found := self.store.metadata.annotation(source, name):
+                    self.store.metadata.put_annotation(own, *found, update_op_id(self.store, own))

@@ -1,0 +1,118 @@
+"""Authorises each read and write of a job as the S3 request that would have the same effect."""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from dataclasses import replace
+
+from bleepstore.auth.authz import resource as access
+from bleepstore.core.encryption import selection as encryption
+from bleepstore.core.objects.annotations import has_any as has_annotations
+from bleepstore.domain.errors import AccessDenied
+from bleepstore.domain.policy.parser import ARN_PREFIX
+from bleepstore.domain.principals import Principal
+from bleepstore.domain.types import Bucket, Lookup, Version
+from bleepstore.s3.access import stored_headers
+from bleepstore.s3.access.authorize import PolicyContext, authorise
+from bleepstore.s3.access.kms import DECRYPT, require_kms, require_kms_for_new
+from bleepstore.s3.request import Headers, S3Request, Target
+
+
+class Rights:
+    """The caller's rights at the start of one batch. The methods raise AccessDenied, which names what is missing."""
+
+    def __init__(self, request: S3Request, source: Bucket, target: Bucket) -> None:
+        self._reading = replace(request, looked_up=Lookup(source, None))
+        self._writing = replace(request, looked_up=Lookup(target, None), target=Target("", "", target.name, None))
+        self._accepted: dict[object, Headers | None] = {}  # by the properties of the objects that they describe
+        self._blocked = found.blocked if (found := encryption.configuration(target)) else ()
+
+    def require_listing(self, action: str, prefix: str) -> None:
+        self._require(self._reading, action, None, None, {"s3:prefix": (prefix,)})
+
+    def require_creation(self) -> None:
+        request = self._writing
+        if not access.permits(request.principal, "s3:CreateBucket", None, context=PolicyContext(request)):
+            raise _denial(request, "s3:CreateBucket")
+
+    def require_deletion(self, key: str) -> None:
+        self._require(self._writing, "s3:DeleteObject", key, None, {})
+
+    def require_copy(self, old: Version, new: Version) -> None:
+        reading, writing = self._reading, self._writing
+        if new.encryption is not None and new.encryption.kind in self._blocked:
+            raise AccessDenied(f"The bucket's encryption configuration blocks {new.encryption.kind}.")
+        if not reading.enforces_access:
+            return
+        by_id = {} if old.is_current else {"s3:versionid": (old.version_id,)}
+        for action in ("s3:GetObject", "s3:GetObjectTagging") if old.tags else ("s3:GetObject",):
+            self._require(reading, action, old.key, old, {})
+            if by_id:
+                self._require(reading, action.replace("Object", "ObjectVersion"), old.key, old, by_id)
+        require_kms(reading, old, DECRYPT)
+        self._require_write(new)
+        require_kms_for_new(writing, new.encryption, new.key)
+        try:
+            self._require(reading, "s3:GetObjectAnnotation", old.key, old, by_id)
+            self._require(writing, "s3:PutObjectAnnotation", new.key, new, {})
+        except AccessDenied:
+            if has_annotations(reading.store, old):
+                raise
+
+    def _require_write(self, new: Version) -> None:
+        request, attributes = self._writing, new.attributes
+        if not access.policies_apply(request.principal, request.bucket):
+            return self._require(request, "s3:PutObject", new.key, None, {})
+        request.target = Target("", "", request.bucket.name, new.key)
+        keys = new.encryption and new.encryption._replace(wrapped_key="", seal=None)
+        properties = (new.tags, new.owner_id, new.acl, keys, attributes.storage_class, attributes.website_redirect)
+        # Deriving the headers takes several times as long as checking them.
+        if properties in self._accepted:
+            request.described = self._accepted[properties]
+            with suppress(AccessDenied):
+                return authorise(request)
+        stored_headers.require(request, new, authorise)
+        self._accepted[properties] = request.described
+        return None
+
+    def _require(
+        self,
+        request: S3Request,
+        action: str,
+        key: str | None,
+        version: Version | None,
+        values: dict[str, tuple[str]],
+    ) -> None:
+        request.described = None
+        context = access.ContextOverride(PolicyContext(request), values)
+        if request.enforces_access and not access.permits(
+            request.principal, action, request.bucket, version, key, context
+        ):
+            raise _denial(request, action)
+
+
+def private_policy(bucket: str, creator: Principal) -> str:
+    """Return a bucket policy that denies everything to all but the root user and `creator`."""
+    values = {} if creator.member is None else creator.member.values
+    own = {name: values[name] or () for name in ("aws:userid", "jwt:sub") if name in values}
+    if values.get("aws:principaltype") == ("FederatedUser",) and "jwt:sub" not in own:
+        own = {}  # any caller of GetFederationToken can choose the same name
+    statements = []
+    for name, texts in (own or {"aws:userid": ()}).items():
+        admitted = {"aws:userid": [creator.id]}
+        admitted.setdefault(name, []).extend(text.replace("$", "${$}") for text in texts)
+        statements.append(
+            {
+                "Effect": "Deny",
+                "Principal": "*",
+                "Action": "s3:*",
+                "Resource": [f"{ARN_PREFIX}{bucket}", f"{ARN_PREFIX}{bucket}/*"],
+                "Condition": {"StringNotEquals": admitted},
+            }
+        )
+    return json.dumps({"Version": "2012-10-17", "Statement": statements})
+
+
+def _denial(request: S3Request, action: str) -> AccessDenied:
+    return AccessDenied(f"{request.principal.name} is not allowed to do {action} in the bucket {request.bucket.name}.")

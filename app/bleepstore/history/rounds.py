@@ -1,0 +1,191 @@
+"""One process's turn at a job. It continues from the stored cursor, and stops when a later round has begun."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final
+
+from bleepstore.auth.authz.resource import without_policy
+from bleepstore.core.buckets.crud import delete_bucket
+from bleepstore.core.buckets.fork_rules import Fork, fork_of
+from bleepstore.core.feed.describe import REQUEST
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import (
+    BucketNotEmpty,
+    ConditionalRequestConflict,
+    NoSuchBucket,
+    S3Error,
+    ServiceUnavailable,
+    SlowDown,
+)
+from bleepstore.domain.types import Bucket
+from bleepstore.history import checks, fork, jobs
+from bleepstore.history.batches import Batch, Outdated, Step
+from bleepstore.history.jobs import Job, Kind, Outcome, Progress, Refused, State, log
+from bleepstore.history.rewind import RewindBatch
+from bleepstore.metadata.base import OutcomeUnknown
+from bleepstore.s3.request import S3Request
+
+ATTEMPTS_MAX: Final = 50  # at one batch whose keys keep changing
+ERROR_MAX_CHARS: Final = 2_000
+
+
+class Superseded(Exception):
+    """Another round has begun."""
+
+
+def batch_for(job: Job, request: S3Request, own: Bucket | None = None) -> Batch:
+    """Return a job's next batch. `own` is its fork, once that exists. Raises: S3Error if the job cannot go on."""
+    source = _bucket_of(request.store, job)
+    if source is None:
+        raise Refused(f"The bucket {job.order.bucket} has been deleted.")
+    checks.require_suitable(job.order, source)
+    if job.order.kind is Kind.REWIND:
+        return RewindBatch(job, request, source, source)
+    target = fork.planned(request.store, job, source, request.principal) if own is None else without_policy(own)
+    return fork.ForkBatch(job, request, source, target)
+
+
+class Round:
+    def __init__(self, store: Store, job_id: str) -> None:
+        self.job = jobs.change(store, job_id, lambda old: old._replace(round=old.round + 1))
+        self._store = store
+        self._is_fenced = False
+
+    def step(self) -> None:
+        """Process one batch, or end the job. Raises: Superseded; S3Error if a later attempt may succeed."""
+        try:
+            _repeating(self._discard if self.job.order.kind is Kind.DISCARD else self._advance)
+        except Superseded:
+            raise
+        except (ServiceUnavailable, SlowDown, OutcomeUnknown) as error:
+            self._record(error=error.message[:ERROR_MAX_CHARS])
+            raise
+        except S3Error as error:
+            self._end(State.FAILED, error=error.message[:ERROR_MAX_CHARS])
+        except Exception as error:  # a job that stayed running would pause the bucket's lifecycle rules for ever
+            log.exception("history.crashed", extra={"job": self.job.id})
+            self._end(State.FAILED, error=f"An internal error occurred ({type(error).__name__}). See the server's log.")
+
+    def _advance(self) -> None:
+        own = None
+        if self.job.order.kind is Kind.FORK and self.job.state is State.WRITING:
+            own, document = self._own_bucket()
+            if document.is_finished:
+                return self._conclude(own)
+        self._confirm()
+        request = self.job.caller.request(self._store, self.job.id)
+        batch = batch_for(self.job, request, own)
+        steps, has_more = batch.plan()
+        progress = batch.progress_after(steps)
+        if self.job.state is State.CHECKING:
+            return self._record(progress=progress, error="") if has_more else self._end_check(batch, progress)
+        self._write(request, batch, steps, progress)
+        if has_more:
+            return self._record(progress=progress, error="")
+        self._record(progress=progress, warnings=tuple(checks.warnings(batch, progress)))
+        return (
+            self._conclude(None) if own is None else fork.amend(self._store, own, document._replace(is_finished=True))
+        )
+
+    def _end_check(self, batch: Batch, checked: Progress) -> None:
+        obstacles, warnings = tuple(checks.obstacles(batch, checked)), tuple(checks.warnings(batch, checked))
+        if self.job.order.is_dry_run:
+            self._end(State.DONE, progress=checked, obstacles=obstacles, warnings=warnings)
+        elif obstacles:
+            self._end(State.FAILED, obstacles[0], progress=checked, obstacles=obstacles, warnings=warnings)
+        else:
+            self._record(state=State.WRITING, progress=Progress(), total=checked.of("keys"), warnings=warnings)
+
+    def _write(self, request: S3Request, batch: Batch, steps: Sequence[Step], progress: Progress) -> None:
+        if denials := checks.denials(self.job.order, progress):
+            raise Refused(denials[0])
+        token = REQUEST.set(request)  # events name the caller
+        try:
+            batch.write(steps)
+        finally:
+            REQUEST.reset(token)
+        for history, outcome, _, reason in steps:
+            if outcome in (Outcome.DENIED, Outcome.CONCURRENT) or history.has_late_replica:
+                why = reason or (outcome.value if outcome is Outcome.CONCURRENT else "late replica")
+                log.warning("history.skipped", extra={"job": self.job.id, "key": history.key, "reason": why})
+
+    def _own_bucket(self) -> tuple[Bucket, Fork]:
+        """Return the job's fork. The first call creates it if necessary, and fences the earlier rounds."""
+        store, job = self._store, self.job
+        if not self._is_fenced:
+            if not job.progress.after:
+                self._confirm()
+                batch = batch_for(job, job.caller.request(store, job.id))
+                fork.create(store, batch.target, batch.principal)
+            fork.amend(store, *fork.own_bucket(store, job))
+            self._is_fenced = True
+        return fork.own_bucket(store, job)
+
+    def _conclude(self, own: Bucket | None) -> None:
+        if own is not None and not self.job.order.is_read_only:
+            fork.thaw(self._store, own)
+        if self._store.tiered is not None:
+            self._store.tiered.acknowledge()
+        self._end(State.DONE)
+
+    def _discard(self) -> None:
+        bucket = _bucket_of(self._store, self.job)
+        self._confirm()
+        if bucket is None:
+            self._conclude(None)
+        elif (document := fork_of(bucket)) is None or document.is_finished:
+            raise Refused(f"The fork {bucket.name} has finished in the meantime.")
+        elif document.job_id != self.job.id:
+            fork.amend(self._store, bucket, document._replace(job_id=self.job.id))  # its own job must not finish it now
+        elif count := fork.remove_page(self._store, bucket):
+            self._record(progress=self.job.progress.advanced("", Counter(keys=count, deleted=count)))
+        else:
+            delete_bucket(self._store, bucket.name)
+
+    def _confirm(self) -> None:
+        """Call this after reading a fork. A later round raises its number first, and then the fork's generation."""
+        self._record()
+        if self.job.is_cancelled:
+            raise Refused("The job was cancelled.")
+
+    def _end(self, state: State, error: str = "", **changes: Any) -> None:
+        caller = self.job.caller._replace(token=None)
+        self._record(state=state, error=error, caller=caller, ended_ms=self._store.now_ms(), **changes)
+        order, counts = self.job.order, self.job.progress.counts
+        fields = {"job": self.job.id, "kind": order.kind.value, "bucket": order.bucket, "dry_run": order.is_dry_run}
+        if error:
+            log.warning("history.failed", extra=fields | {"reason": error})
+        else:
+            log.info("history.done", extra=fields | dict(counts))
+
+    def _record(self, **changes: Any) -> None:
+        self._store.require_writable()
+        found = jobs.change(self._store, self.job.id, partial(_changed, self.job.round, changes))
+        if found.round != self.job.round:
+            raise Superseded
+        self.job = found
+
+
+def _changed(round_: int, changes: dict[str, Any], job: Job) -> Job:
+    return job._replace(**changes) if job.round == round_ else job
+
+
+def _repeating(attempt: Callable[[], None]) -> None:
+    for _ in range(ATTEMPTS_MAX - 1):
+        with suppress(Outdated, ConditionalRequestConflict, BucketNotEmpty):
+            return attempt()
+    try:
+        return attempt()
+    except Outdated as error:
+        raise Refused(str(error)) from None
+
+
+def _bucket_of(store: Store, job: Job) -> Bucket | None:
+    with suppress(NoSuchBucket):
+        if (bucket := store.metadata.bucket(job.order.bucket)).id == job.bucket_id:
+            return bucket
+    return None

@@ -1,0 +1,71 @@
+"""Finds the version that each key had at a given time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from math import inf
+from typing import NamedTuple
+
+from bleepstore.core.lifecycle.rules import written_here_ms
+from bleepstore.domain.types import Page, Version, VersionQuery
+from bleepstore.runtime import paced
+
+
+class Cut(NamedTuple):
+    """A point in a bucket's history."""
+
+    at_ms: float
+    trusts_replicas: bool = False  # if true, a replica counts from the time that its sender gave it
+    wrong_from_ms: float = inf  # later times come from a wrong clock, and count as past
+
+    def includes(self, row: Version) -> bool:
+        written_ms = row.modified_ms if self.trusts_replicas else written_here_ms(row)
+        return not self.at_ms < written_ms < self.wrong_from_ms
+
+
+@dataclass(slots=True)
+class KeyHistory:
+    newest: Version
+    previous: Version | None = None  # the second row, if it is no older than the cut's
+    newest_object: Version | None = None  # the newest row that is not a delete marker, if it is no older than the cut's
+    at_cut: Version | None = None
+    has_late_replica: bool = False  # one that is dated before the cut, but arrived after it
+
+    @property
+    def key(self) -> str:
+        return self.newest.key
+
+    @property
+    def then(self) -> Version | None:
+        """The object that the key had at the cut."""
+        return None if self.at_cut is None or self.at_cut.is_delete_marker else self.at_cut
+
+    def add(self, row: Version, cut: Cut) -> None:
+        """Take the key's next older row into account."""
+        if self.at_cut is not None:
+            return
+        if self.previous is None and row is not self.newest:
+            self.previous = row
+        if self.newest_object is None and not row.is_delete_marker:
+            self.newest_object = row
+        if cut.includes(row):
+            self.at_cut = row
+        elif row.modified_ms <= cut.at_ms:
+            self.has_late_replica = True
+
+
+def page_at(list_versions: Callable[[VersionQuery], Page[Version]], query: VersionQuery, cut: Cut) -> Page[KeyHistory]:
+    """Return the keys of one page of versions. The next page starts after the key or common prefix `last`."""
+    page, found = list_versions(query), list[KeyHistory]()
+    for row in paced(page.entries):
+        if not found or found[-1].key != row.key:
+            found.append(KeyHistory(row))
+        found[-1].add(row, cut)
+    rest = page
+    while found and found[-1].at_cut is None and rest.is_truncated and rest.last == found[-1].key:
+        rest = list_versions(replace(query, prefix=rest.last, after=rest.last, after_version_id=rest.last_id))
+        for row in paced(rest.entries):
+            if row.key == found[-1].key:
+                found[-1].add(row, cut)
+    return Page(tuple(found), page.common_prefixes, page.is_truncated, page.last)
