@@ -52,7 +52,7 @@ def in_cluster(condition: str, marks: str) -> Group:
     return Group("s3", f"({marks}) and {USUAL} and not needs_sqlite", {on_cluster.VARIABLE: condition}, is_serial=True)
 
 
-QUICK = "admin conformance console contract iam origins released s3 security server state testing tiering unit"
+QUICK = "admin conformance console contract history iam origins released s3 security server state testing tiering unit"
 SMOKE = "clients/test_boto3.py"
 CI_MARKS = f"ci and not full and {USUAL}"
 QUICK_MARKS = f"not full and not ci and {USUAL}"
@@ -83,6 +83,7 @@ FULL = {
     "tiering": Group("tiering"),
     "moving-in": Group("migration state testing"),
     "origins": Group("origins"),
+    "history": Group("history"),
     "mutants": Group("mutants"),
     "clients": Group("clients"),
     "pythons": Group("pythons", arguments=("--timeout", "900"), is_serial=True),

@@ -15,7 +15,7 @@ from tests.groups import FULL
 # The groups for a file or folder, as patterns. `unit` always runs. Documents and files in tests/ select the groups
 # that use them, and any other path selects every group.
 AFFECTED = {
-    "app/bleepstore/admin": "security server s3 clients console moving-in cluster",
+    "app/bleepstore/admin": "security server s3 clients console moving-in origins history cluster",
     "app/bleepstore/backup": "s3 server released reliability mutants tiering cluster",
     "app/bleepstore/cli/migrate": "moving-in origins",
     "app/bleepstore/cluster": "*cluster* tiering released image kubernetes",
@@ -24,6 +24,7 @@ AFFECTED = {
     "app/bleepstore/events": "contract s3 server security released reliability clients",
     "app/bleepstore/grpc_api": "server security clients",
     "app/bleepstore/healing": "server released reliability mutants *cluster* tiering on-erasure",
+    "app/bleepstore/history": "history s3 security console mutants cluster",
     "app/bleepstore/iam": "security clients console",
     "app/bleepstore/jobs": "s3 security released reliability clients",
     "app/bleepstore/origins": "origins s3 console moving-in",

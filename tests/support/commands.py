@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
+from typing import Any
 
+from bleepstore.cli.admin.client import AdminClient
+from bleepstore.config import load_config
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 from tests.support.waiting import LONG_PATIENCE_S
@@ -20,6 +24,20 @@ def administered(**more: str) -> dict[str, str]:
         "BLEEPSTORE_ENCRYPTION_KEYS": MASTER_KEY,
         **more,
     }
+
+
+def admin_request(
+    server: RunningServer, method: str, *path: str, body: object = None, keys: tuple[str, str] | None = None
+) -> Any:
+    """Call the administration API as root, or with an access key and its secret. Raises: AdminError."""
+    environ = {name: value for name, value in server.environment().items() if name.startswith("BLEEPSTORE_AUTH_")}
+    config = load_config({}, environ=signing_with(*keys) if keys else environ)
+    with closing(AdminClient(config, server.environ["BLEEPSTORE_SERVER_ADMIN_BIND"])) as client:
+        return client.request(method, *path, body=body)
+
+
+def signing_with(access_key: str, secret_key: str) -> dict[str, str]:
+    return {"BLEEPSTORE_AUTH_ACCESS_KEY": access_key, "BLEEPSTORE_AUTH_SECRET_KEY": secret_key}
 
 
 def start_command(server: RunningServer, *arguments: str | Path, **environ: str) -> subprocess.Popen[str]:

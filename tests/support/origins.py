@@ -4,16 +4,13 @@ import hashlib
 import itertools
 import json
 import os
-from contextlib import closing
 from pathlib import Path
 
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.cli.admin.client import AdminClient
-from bleepstore.config import load_config
 from tests.support import comparer
-from tests.support.commands import administered
+from tests.support.commands import admin_request, administered
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
 _times_s = itertools.count(1_600_000_000)
@@ -56,12 +53,9 @@ class Attached:
 
     def __init__(self, server, bucket):
         self.server, self.bucket, self.s3 = server, bucket, server.client()
-        keys = {name: value for name, value in server.environment().items() if name.startswith("BLEEPSTORE_AUTH_")}
-        self._config = load_config({}, environ=keys)
 
     def call(self, method, *path, **body):
-        with closing(AdminClient(self._config, self.server.environ["BLEEPSTORE_SERVER_ADMIN_BIND"])) as client:
-            return client.request(method, "buckets", self.bucket, "origin", *path, body=body or None)
+        return admin_request(self.server, method, "buckets", self.bucket, "origin", *path, body=body or None)
 
     def attach(self, origin, **options):
         """Attach, by default without periodic scans, and wait for the index."""
