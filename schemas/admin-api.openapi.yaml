@@ -39,6 +39,7 @@ tags:
   - {name: Buckets}
   - {name: Events, description: "The change feed, its consumers, and their dead letters."}
   - {name: Replication}
+  - {name: Rewind and fork, description: "The caller also needs the S3 permissions for each key. Poll GetBucketJob until `ended` is set, and check `state` and `obstacles`."}
   - {name: Origins, description: "Buckets that serve existing data. After a request, poll GetBucketOrigin until `pending` is null, and check `refusal` and `state`."}
   - {name: Declared state, description: "Only the root user may call these, except to apply policies, users and keys."}
 
@@ -960,6 +961,143 @@ paths:
         '404': {$ref: '#/components/responses/Error'}
         default: {$ref: '#/components/responses/Error'}
 
+  /admin/buckets/{bucket}/rewind:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: RewindBucket
+      tags: [Rewind and fork]
+      summary: RewindBucket
+      description: Starts a job that gives each key the content that it had at an earlier time. No version is removed.
+      x-iam-action: [admin:RewindBucket]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/NewRewind'}}
+      responses:
+        '202':
+          description: Requested.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketJob'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        '501': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/fork:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: ForkBucket
+      tags: [Rewind and fork]
+      summary: ForkBucket
+      description: Starts a job that creates a private bucket whose objects share this bucket's bytes.
+      x-iam-action: [admin:ForkBucket]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/NewFork'}}
+      responses:
+        '202':
+          description: Requested.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketJob'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        '501': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/discard:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: DiscardFork
+      tags: [Rewind and fork]
+      summary: DiscardFork
+      description: Starts a job that deletes an unfinished fork.
+      x-iam-action: [admin:ForkBucket]
+      responses:
+        '202':
+          description: Requested.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketJob'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        '501': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/thaw:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: ThawBucket
+      tags: [Rewind and fork]
+      summary: ThawBucket
+      description: Makes a frozen fork writable.
+      x-iam-action: [admin:ThawBucket]
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/ThawedBucket'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/bucket-jobs:
+    get:
+      operationId: ListBucketJobs
+      tags: [Rewind and fork]
+      summary: ListBucketJobs
+      description: Returns the running jobs and the last 100 others. Only root sees those of other access keys.
+      x-iam-action: [admin:RewindBucket, admin:ForkBucket]
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketJobs'}}
+        '400': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/bucket-jobs/{job_id}:
+    parameters:
+      - {$ref: '#/components/parameters/job_id'}
+    get:
+      operationId: GetBucketJob
+      tags: [Rewind and fork]
+      summary: GetBucketJob
+      description: Returns a job's progress or result.
+      x-iam-action: [admin:RewindBucket, admin:ForkBucket]
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketJob'}}
+        '404': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/bucket-jobs/{job_id}/cancel:
+    parameters:
+      - {$ref: '#/components/parameters/job_id'}
+    post:
+      operationId: CancelBucketJob
+      tags: [Rewind and fork]
+      summary: CancelBucketJob
+      description: Makes a job fail after its current batch. What it has written stays.
+      x-iam-action: [admin:RewindBucket, admin:ForkBucket]
+      responses:
+        '202':
+          description: Requested.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketJob'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
   /admin/origins:
     get:
       operationId: ListOrigins
@@ -1295,6 +1433,7 @@ components:
     user: {name: user, in: path, required: true, description: The name of a user., schema: {type: string}}
     access_key: {name: access_key, in: path, required: true, schema: {type: string}}
     bucket: {name: bucket, in: path, required: true, schema: {type: string}}
+    job_id: {name: job_id, in: path, required: true, schema: {type: string}}
     position: {name: position, in: path, required: true, description: The position of an event., schema: {type: integer}}
     After: {name: after, in: query, description: The value of `next` from the previous page., schema: {type: string}}
     Limit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
@@ -1903,6 +2042,9 @@ components:
         size_bytes: {type: integer, minimum: 0, description: The total size of all versions.}
         max_bytes: {type: [integer, 'null'], minimum: 0}
         max_objects: {type: [integer, 'null'], minimum: 0}
+        fork_of: {type: string, description: The source of a fork. Other buckets lack these three fields.}
+        fork_time: {type: string, format: date-time}
+        fork_state: {enum: [unfinished, frozen, writable]}
 
     Report:
       type: object
@@ -2069,6 +2211,81 @@ components:
         replicated_bytes: {type: integer, minimum: 0}
         failed: {type: integer, minimum: 0}
         failed_bytes: {type: integer, minimum: 0}
+    BucketJobOptions:
+      type: object
+      properties:
+        time: {type: [string, 'null'], description: 'ISO 8601 with a zone or, in a request, an age such as 1d12h. Null for a fork of the present.'}
+        prefix: {type: string}
+        dry_run: {type: boolean}
+        accept_gaps: {type: boolean, description: Go on even if versions of that time may be missing.}
+        skip_denied: {type: boolean, description: Leave out the keys that the caller is denied.}
+        trust_replica_times: {type: boolean, description: Count replicas from the time that their sender gave them.}
+
+    NewRewind:
+      allOf: [{$ref: '#/components/schemas/BucketJobOptions'}]
+      unevaluatedProperties: false
+      required: [time]
+      properties:
+        time: {type: string}
+        delete: {type: boolean, description: Give delete markers to the keys that were absent then.}
+
+    NewFork:
+      allOf: [{$ref: '#/components/schemas/BucketJobOptions'}]
+      unevaluatedProperties: false
+      required: [target]
+      properties:
+        target: {type: string, description: The name of the new bucket.}
+        read_only: {type: boolean}
+
+    BucketJob:
+      allOf: [{$ref: '#/components/schemas/BucketJobOptions'}]
+      unevaluatedProperties: false
+      required: [id, kind, bucket, target, by, began, ended, state, cancelled, total, counts, examples, warnings, obstacles, error]
+      properties:
+        id: {type: string}
+        kind: {enum: [rewind, fork, discard]}
+        bucket: {type: string}
+        target: {type: [string, 'null']}
+        delete: {type: boolean}
+        read_only: {type: boolean}
+        by: {type: string}
+        began: {type: string, format: date-time, description: A rewind to this time undoes a rewind.}
+        ended: {type: [string, 'null'], format: date-time}
+        state: {enum: [checking, writing, done, failed]}
+        cancelled: {type: boolean}
+        total: {type: [integer, 'null'], description: 'The number of keys that the check has found. While it is null, nothing has been changed.'}
+        counts:
+          type: object
+          description: Numbers of keys, and the size of the copies, of which only `inline_bytes` are really copied. They restart from 0 when writing begins.
+          propertyNames: {enum: [keys, unchanged, restored, undeleted, copied, deleted, kept, concurrent, denied, late_replicas, narrowed_acls, size_bytes, inline_bytes]}
+          additionalProperties: {type: integer, minimum: 0}
+        examples:
+          type: array
+          description: Up to five keys for each outcome, cut after 200 characters.
+          items:
+            type: object
+            additionalProperties: false
+            required: [outcome, key, reason]
+            properties: {outcome: {type: string}, key: {type: string}, reason: {type: string}}
+        warnings: {type: array, items: {type: string}}
+        obstacles: {type: array, items: {type: string}, description: 'Why the job has not begun to write or, after a dry run, would not.'}
+        error: {type: [string, 'null'], description: 'Why the job has failed or, while it runs, why it waits.'}
+
+    BucketJobs:
+      type: object
+      additionalProperties: false
+      required: [jobs]
+      properties:
+        jobs: {type: array, items: {$ref: '#/components/schemas/BucketJob'}}
+
+    ThawedBucket:
+      type: object
+      additionalProperties: false
+      required: [bucket, read_only]
+      properties:
+        bucket: {type: string}
+        read_only: {const: false}
+
     OriginPage:
       type: object
       additionalProperties: false

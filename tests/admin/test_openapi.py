@@ -115,8 +115,9 @@ def test_every_operation_responds_as_documented(admin: Admin, administered: Runn
     of_cluster = {name: each for name, each in operations().items() if each.node["tags"] == ["Cluster"]}
     for each in of_cluster.values():  # tests/cluster/test_operation.py calls them on a node
         assert "not a node of a cluster" in ask(each.method, each.path).body["message"]
-    # See tests/server/queue and tests/origins/test_administration.py.
-    elsewhere = {name for name, each in operations().items() if each.node["tags"] in (["Events"], ["Origins"])}
+    # See tests/server/queue, tests/origins/test_administration.py and tests/history/test_commands.py.
+    tags = (["Events"], ["Origins"], ["Rewind and fork"])
+    elsewhere = {name for name, each in operations().items() if each.node["tags"] in tags}
     assert admin.answered == set(operations()) - set(of_cluster) - elsewhere
 
 

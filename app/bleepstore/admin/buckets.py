@@ -14,6 +14,8 @@ from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.fields import Fields
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud as buckets, quotas
+from bleepstore.domain.config.names import FORK, READ_ONLY
+from bleepstore.domain.dates import exact_time
 from bleepstore.domain.types import Bucket, BucketQuery, BucketUsage
 
 bp = flask.Blueprint("buckets", __name__)
@@ -99,4 +101,13 @@ def _described(bucket: Bucket, usage: dict[str, BucketUsage]) -> dict[str, Any]:
         "size_bytes": used.size_bytes,
         "max_bytes": used.max_bytes,
         "max_objects": used.max_objects,
+        **_as_fork(bucket),
     }
+
+
+def _as_fork(bucket: Bucket) -> dict[str, str]:
+    fork = lookup.fork_rules.fork_of(bucket) if FORK in bucket.documents else None
+    if fork is None:
+        return {}
+    state = "unfinished" if not fork.is_finished else "frozen" if READ_ONLY in bucket.documents else "writable"
+    return {"fork_of": fork.source, "fork_time": exact_time(fork.at_ms), "fork_state": state}

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import shlex
 
 
 def printable(text: str) -> str:
@@ -12,6 +14,14 @@ def printable(text: str) -> str:
 
 def printable_lines(text: str) -> str:
     return "\n".join(map(printable, text.split("\n")))
+
+
+def shell_word(text: str) -> str:
+    """Quote an argument in printable characters, so that pasting it into a shell gives the same text."""
+    if text.isprintable():
+        return shlex.quote(text)
+    escaped = (chr(byte) if byte < 128 and chr(byte).isalnum() else f"\\{byte:03o}" for byte in os.fsencode(text))
+    return f"$'{''.join(escaped)}'"
 
 
 def printable_json(value: object, indent: int | None = None) -> str:

@@ -3,11 +3,17 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
 _UNITS_MS: Final = {"w": 604_800_000, "d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1_000}
 _TERM: Final = r"([0-9]{1,9})([wdhms])"
+# Python alone would read "14.30" as 14:00, and the offset in "2026-03-01+01:00" as a time of day.
+_TIME: Final = (
+    r"(?P<day>\d{4}-?\d\d-?\d\d)"
+    r"([T ](?P<clock>\d\d(:?\d\d(:?\d\d([.,]\d+)?)?)?) ?(?P<zone>Z|UTC|[+-]\d\d(:?[0-5]\d)?)?)?"
+)
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _YEAR_MAX: Final = 9_000
 EXPECTED: Final = "a time such as 2026-03-01T14:30:00Z, or an age such as 2h or 1d12h"
@@ -18,14 +24,25 @@ def parse(text: str) -> datetime | int:
     text = text.strip()
     if re.fullmatch(f"({_TERM}){{1,5}}", text):
         return sum(int(count) * _UNITS_MS[unit] for count, unit in re.findall(_TERM, text))
-    try:
-        moment = datetime.fromisoformat(re.sub(" ?(UTC|z)$", "Z", text))
-    except ValueError:
-        moment = None
-    # Python would take the digits of a Unix time for a date and an hour.
-    if moment is None or text.isdigit() or not _EPOCH.year <= moment.year <= _YEAR_MAX:
-        raise ValueError(f"expected {EXPECTED}, not {text[:50]!r}")
-    return moment
+    if not text.isdigit() and (match := re.fullmatch(_TIME, text.upper())):
+        with suppress(ValueError):
+            zone = (match["zone"] or "").replace("UTC", "Z")
+            moment = datetime.fromisoformat(f"{match['day']}T{match['clock'] or '00'}{zone}")
+            if _EPOCH.year <= moment.year <= _YEAR_MAX:
+                return moment
+    raise ValueError(f"expected {EXPECTED}, not {text[:50]!r}")
+
+
+def in_local_zone(moment: datetime) -> datetime:
+    """Give a time this process's zone. Raises: ValueError if the clocks skipped or repeated that time."""
+    first, second = sorted(moment.replace(fold=fold).astimezone() for fold in (0, 1))
+    if first != second:
+        what = "occurred twice" if first.replace(tzinfo=None) == moment else "did not occur"
+        raise ValueError(
+            f"{moment.isoformat()} {what} in this time zone, because the clocks were changed: "
+            f"use {first.isoformat()} or {second.isoformat()}"
+        )
+    return first
 
 
 def moment_ms(text: str, now_ms: int) -> int:

@@ -23,6 +23,7 @@ ENDS = {
         "core/ownership/monitor.watch_forever",
         "core/helper_threads._run",
         "events/queue/backlog.limit_forever",
+        "history/runner.run_forever",
         "observe/metrics/history.record_forever",
         "observe/metrics/instruments.run_forever",
         "origins/runner.run_forever",

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final
 
 from bleepstore.cli import tables
-from bleepstore.cli.admin import identities, origins, reports
+from bleepstore.cli.admin import history, identities, origins, reports
 from bleepstore.cli.admin.apply import add_apply
 from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient, AdminError
 from bleepstore.cli.admin.common import (
@@ -50,7 +50,7 @@ def add_commands(commands: Commands) -> None:
     identities.add_keys(group("keys", "Manage access keys."))
     identities.add_groups(group("groups", "Manage groups. A group's policies apply to all of its members."))
     identities.add_policies(group("policies", "Manage policies, which define what users may do."))
-    _add_buckets(group("buckets", "Inspect the buckets of all owners, and set their quotas."))
+    _add_buckets(group("buckets", "Inspect the buckets of all owners, set their quotas, and rewind or fork them."))
     origins.add_origins(group("origin", "Serve existing directories and buckets, and take them over."))
     add_events(group)
     reports.add_reports(group("reports", "Inspect and run the inventories and analytics exports of buckets."))
@@ -165,6 +165,7 @@ def _add_buckets(add: Add) -> None:
     parser.add_argument("--prefix", metavar="TEXT", help="list only buckets whose names start with TEXT")
     named(add("show", partial(show, "buckets"), "Show a bucket.", "BUCKET"), "BUCKET")
     add_quota(add, "buckets", "a bucket", "BUCKET")
+    history.add_history(add)
 
 
 def _list_buckets(client: AdminClient, options: Options) -> None:

@@ -5,13 +5,14 @@ from __future__ import annotations
 import argparse
 import re
 import sys
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 
 from bleepstore.cli import tables
 from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Action, Add, Options, named, prints_json
-from bleepstore.cli.admin.origin_waiting import Report, activity_of, goes_on, wait
+from bleepstore.cli.admin.waiting import Activity, Report, Work, wait
 from bleepstore.cli.terminal import printable
 from bleepstore.util.sizes import binary_size
 
@@ -97,7 +98,7 @@ def _attach(client: AdminClient, options: Options) -> None:
     if _has_failed_to_index(report):  # the cause may have been removed since
         report = client.request("POST", "buckets", options.name, "origin", "scan")
     if options.waits and report["state"] == "indexing":
-        report = wait(client, report, lambda now: _has_failed_to_index(now) or _is_indexed(now))
+        report = _wait(client, report, lambda now: _has_failed_to_index(now) or _is_indexed(now))
         if report["state"] == "indexing":
             prints_json(report, options)
             raise AdminError(
@@ -118,7 +119,7 @@ def _is_indexed(report: Report) -> bool:
 def _act(action: str, client: AdminClient, options: Options) -> None:
     report = client.request("POST", "buckets", options.name, "origin", action, body=_body(options))
     if options.waits:
-        report = wait(client, report, lambda now: not now["pending"])
+        report = _wait(client, report, lambda now: not now["pending"])
     if not report["pending"] and (report["refusal"] or report["state"] not in _GOALS[action]):
         prints_json(report, options)
         reason = report["refusal"] or f"another request has replaced it, and the bucket is {report['state']}"
@@ -136,6 +137,19 @@ def _discard(client: AdminClient, options: Options) -> None:
             print(f"The bucket {printable(options.name)} is gone.")
 
 
+def _wait(client: AdminClient, report: Report, is_over: Callable[[Report], bool]) -> Report:
+    bucket = report["bucket"]
+    return wait(client, Work(("buckets", bucket, "origin"), _activity_of, _goes_on(bucket)), report, is_over)
+
+
+def _goes_on(bucket: str) -> str:
+    return f"The work goes on in the server. To follow it, run: {_COMMAND} status {bucket}"
+
+
+def _activity_of(report: Report) -> Activity:
+    return Activity(report["activity"] or "", report["done"], report["total"])
+
+
 def _body(options: Options) -> dict[str, object]:
     return {name: getattr(options, name) for name in _FIELDS if name in options}
 
@@ -150,11 +164,11 @@ def _conclude(report: Report, options: Options) -> None:
     elif report["objects"] == 0 and report["state"] == "following" and not is_running:
         print("warning: the origin is empty. Is its location right, and is it mounted?", file=sys.stderr)
     if report["copy"] == "all" and report["uncopied"] and not is_running:
-        print(f"{report['uncopied']:,} objects are not copied yet. {goes_on(options.name)}", file=sys.stderr)
+        print(f"{report['uncopied']:,} objects are not copied yet. {_goes_on(options.name)}", file=sys.stderr)
     if report["state"] != "following" and not is_running and re.match("s3://.* at http", report["location"]):
         print(f"warning: {_HIDDEN_KEYS}", file=sys.stderr)
     if not options.as_json:
-        print("\n" + (goes_on(options.name) if is_running else _NEXT_STEPS[report["state"]].format(options.name)))
+        print("\n" + (_goes_on(options.name) if is_running else _NEXT_STEPS[report["state"]].format(options.name)))
 
 
 def _print(report: Report, options: Options) -> None:
@@ -164,7 +178,7 @@ def _print(report: Report, options: Options) -> None:
     if report["state"] in ("indexing", "following"):
         every_s = report["scan_every_s"]
         shown["scans"] = {None: "automatic", 0: "only on request"}.get(every_s, f"every {every_s} s")
-    shown |= {"pending": report["pending"], "activity": activity_of(report)}
+    shown |= {"pending": report["pending"], "activity": _activity_of(report)}
     if report["last_scan"]:
         counts = ", ".join(f"{report[name]:,} {name}" for name in ("added", "changed", "removed", "skipped"))
         shown |= {"last_scan": f"{report['last_scan']} ({counts})", "objects": f"{report['objects']:,}"}

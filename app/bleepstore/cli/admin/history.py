@@ -1,0 +1,127 @@
+"""The commands of `bleepstore admin buckets` that rewind and fork, and follow those jobs (docs/rewind.md)."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from datetime import datetime
+from functools import partial
+from typing import Final
+
+from bleepstore.cli import tables
+from bleepstore.cli.admin import history_results
+from bleepstore.cli.admin.client import AdminClient, AdminError
+from bleepstore.cli.admin.common import Action, Add, Options, named, prints_json
+from bleepstore.cli.admin.waiting import Activity, Report, Work, wait
+from bleepstore.cli.terminal import printable, shell_word
+from bleepstore.domain import past_times
+from bleepstore.util import logins
+
+_COLUMNS: Final = ("id", "kind", "bucket", "target", "prefix", "by", "began", "state")
+_FLAGS: Final = {
+    "dry_run": "show what would happen, and change nothing",
+    "accept_gaps": "go on even if versions of that time may be missing",
+    "skip_denied": "leave out the keys that you are denied",
+    "trust_replica_times": "count replicas from the time that their sender gave them, not from their arrival",
+}
+_FIELDS: Final = ("target", "time", "prefix", "delete", "read_only", *_FLAGS)
+
+
+def add_history(add: Add) -> None:
+    def waiting(name: str, action: Action, text: str, arguments: str) -> argparse.ArgumentParser:
+        parser = named(add(name, action, text, arguments), arguments.split(maxsplit=1)[0])
+        parser.add_argument("--no-wait", action="store_false", dest="waits", help="return once the work is requested")
+        return parser
+
+    rewind = waiting("rewind", _start, "Put a versioned bucket back as it was, by adding versions.", "BUCKET --to TIME")
+    rewind.add_argument("--to", dest="time", type=_time, required=True, help=past_times.EXPECTED)
+    rewind.add_argument("--delete", action="store_true", help="give delete markers to the keys that were absent then")
+    fork = waiting("fork", _start, "Copy a bucket without copying its bytes.", "BUCKET NEW_BUCKET")
+    fork.add_argument("target", metavar="NEW_BUCKET")
+    fork.add_argument("--at", dest="time", type=_time, help=f"{past_times.EXPECTED}; default: now")
+    fork.add_argument("--read-only", action="store_true", help="freeze the fork until it is thawed")
+    for parser in (rewind, fork):
+        parser.add_argument("--prefix", metavar="TEXT", help="only the keys that start with TEXT")
+        for name, meaning in _FLAGS.items():
+            parser.add_argument(f"--{name.replace('_', '-')}", action="store_true", help=meaning)
+    named(add("thaw", _thaw, "Make a frozen fork writable.", "BUCKET"), "BUCKET")
+    add("jobs", _list, "List the running and recent rewinds and forks.")
+    named(add("wait", _wait, "Wait for a job, and show its result.", "ID"), "ID").set_defaults(waits=True)
+    waiting("cancel", _cancel, "Stop a job. What it has written stays.", "ID")
+    waiting("discard", _start, "Delete an unfinished fork.", "BUCKET")
+
+
+def _time(text: str) -> str:
+    """Give a time the local zone if it has none. An age stays as it is, so that the server's clock counts."""
+    try:
+        found = past_times.parse(text)
+        if not isinstance(found, datetime) or found.tzinfo:
+            return text
+        local = past_times.in_local_zone(found)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+    print(f"Assuming the time zone {local.tzname()}: {local.isoformat()}", file=sys.stderr)
+    return local.isoformat()
+
+
+def _start(client: AdminClient, options: Options) -> None:
+    body = {name: value for name in _FIELDS if (value := getattr(options, name, None))}
+    job = client.request("POST", "buckets", options.name, options.action, body=body)
+    _require_success(_follow(client, job, options))
+
+
+def _wait(client: AdminClient, options: Options) -> None:
+    _require_success(_follow(client, client.request("GET", "bucket-jobs", options.name), options))
+
+
+def _cancel(client: AdminClient, options: Options) -> None:
+    job = _follow(client, client.request("POST", "bucket-jobs", options.name, "cancel"), options)
+    if job["state"] == "done":
+        raise AdminError(f"the {job['kind']} finished before it could be cancelled")
+
+
+def _thaw(client: AdminClient, options: Options) -> None:
+    if not prints_json(client.request("POST", "buckets", options.name, "thaw"), options):
+        print(f"The bucket {printable(options.name)} is writable.")
+
+
+def _list(client: AdminClient, options: Options) -> None:
+    jobs = client.request("GET", "bucket-jobs")["jobs"]
+    if not prints_json(jobs, options):
+        rows = [each | {"kind": history_results.kind_of(each), "state": _activity_of(each)} for each in jobs]
+        sys.stdout.write(tables.table((each | {"prefix": each["prefix"] or None} for each in rows), _COLUMNS))
+
+
+def _follow(client: AdminClient, job: Report, options: Options) -> Report:
+    """Wait for a job unless the options say otherwise, and print it."""
+    command = partial(_command_line, options)
+    goes_on = f"The job goes on in the server.\nTo follow it, run: {command('wait', job['id'])}"
+    if not job["cancelled"]:
+        goes_on += f"\nTo stop it, run:   {command('cancel', job['id'])}"
+    if options.waits:
+        job = wait(client, Work(("bucket-jobs", job["id"]), _activity_of, goes_on), job, lambda now: bool(now["ended"]))
+    if not prints_json(job, options):
+        print(history_results.describe(job, command) if job["ended"] else goes_on, flush=True)
+    for warning in job["warnings"]:
+        print(f"warning: {printable(warning)}", file=sys.stderr)
+    return job
+
+
+def _require_success(job: Report) -> None:
+    if job["state"] == "failed" or job["obstacles"]:
+        reasons = "\n".join(map(printable, job["obstacles"] or [job["error"]]))
+        raise AdminError(f"the {job['kind']} {'failed' if job['state'] == 'failed' else 'would fail'}: {reasons}")
+
+
+def _activity_of(job: Report) -> Activity:
+    if job["ended"]:
+        return Activity(history_results.state_of(job))
+    name = f"{job['state']} (waiting: {job['error']})" if job["error"] else job["state"]
+    return Activity(name, job["counts"]["keys"], job["total"], "keys")
+
+
+def _command_line(options: Options, *words: str) -> str:
+    """Return a command to paste. It names the same server, because another may have a bucket of the same name."""
+    place = {"config": options.config, "endpoint": logins.removed(options.endpoint), "cert-file": options.cert_file}
+    flags = (f"--{name}={value}" for name, value in place.items() if value)
+    return " ".join(map(shell_word, ("bleepstore", "admin", "buckets", *words, *flags)))

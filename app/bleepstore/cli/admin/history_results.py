@@ -1,0 +1,93 @@
+"""Describes a rewind, fork or discard that has ended."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from bleepstore.cli import tables
+from bleepstore.cli.admin.waiting import Report
+from bleepstore.cli.terminal import printable
+from bleepstore.util.sizes import binary_size
+
+CommandLine = Callable[..., str]  # completes a subcommand and its arguments
+
+_CHANGES: Final = {
+    "restored": "restored to an earlier version",
+    "undeleted": "undeleted",
+    "copied": "copied",
+    "deleted": "deleted",
+}
+_OTHERS: Final = {
+    "kept": "kept, although absent at that time",
+    "concurrent": "left alone, because a client wrote there during the job",
+    "denied": "denied to you",
+    "unchanged": "unchanged",
+}
+
+
+def describe(job: Report, command: CommandLine) -> str:
+    counts = job["counts"]
+    head = {"job": f"{job['id']}, {kind_of(job)}, {state_of(job)}", "bucket": job["bucket"]}
+    if job["kind"] != "discard":
+        prefix = job["prefix"] and repr(job["prefix"])
+        head |= {"fork": job["target"], "prefix": prefix, "as_of": job["time"] or job["began"]}
+    if counts["size_bytes"]:
+        sizes = {"shared": counts["size_bytes"] - counts["inline_bytes"], "really copied": counts["inline_bytes"]}
+        head["bytes"] = [f"{binary_size(size_bytes)} {how}" for how, size_bytes in sizes.items() if size_bytes]
+    parts = (tables.record(head).splitlines(), _counts(job), _conclusion(job, command))
+    return "\n\n".join(filter(None, ("\n".join(map(printable, lines)) for lines in parts)))
+
+
+def kind_of(job: Report) -> str:
+    return f"{job['kind']}{' (dry run)' if job['dry_run'] else ''}"
+
+
+def state_of(job: Report) -> str:
+    return "cancelled" if job["cancelled"] and job["state"] == "failed" else str(job["state"])
+
+
+def _counts(job: Report) -> Iterator[str]:
+    meanings = _CHANGES | _OTHERS | ({"unchanged": "absent at that time"} if job["kind"] == "fork" else {})
+    for outcome, meaning in meanings.items():
+        if count := job["counts"][outcome]:
+            verb = "would be " if job["total"] is None and outcome in _CHANGES else ""
+            yield f"{count:,} {'key' if count == 1 else 'keys'} {verb}{meaning}"
+            examples = [each for each in job["examples"] if each["outcome"] == outcome]
+            yield from (f"  {each['key']}{': ' if each['reason'] else ''}{each['reason']}" for each in examples)
+            if 0 < len(examples) < count:
+                yield "  …"
+
+
+def _conclusion(job: Report, command: CommandLine) -> Iterator[str]:
+    is_done, bucket, target = job["state"] == "done", job["bucket"], job["target"]
+    if job["total"] is None:
+        yield "Nothing was changed."
+    elif job["kind"] == "rewind":
+        yield from _after_rewind(job, command)
+    elif not is_done:
+        yield f"If {target} is left as an unfinished fork, delete it with: {command('discard', target)}"
+    elif job["kind"] == "discard":
+        yield f"The bucket {bucket} is gone."
+    else:
+        yield f"Only its creator ({job['by']}) and root can read {target}. To share it, replace its bucket policy."
+        if job["read_only"]:
+            yield f"It is frozen. To write to it or delete it, first run: {command('thaw', target)}"
+
+
+def _after_rewind(job: Report, command: CommandLine) -> Iterator[str]:
+    counts = job["counts"]
+    if counts["kept"] and not job["delete"]:
+        yield "To delete the kept keys too, add --delete."
+    if job["state"] != "done":
+        yield f"The bucket may be partly rewound. To complete the rewind, run it again with --to {job['time']}."
+    elif not any(counts[each] for each in _CHANGES):
+        yield "Nothing was changed."
+        return
+    wanted = {
+        f"--prefix={job['prefix']}": job["prefix"],
+        "--delete": counts["undeleted"],
+        "--skip-denied": job["skip_denied"],
+    }
+    yield f"To undo the rewind, and also all later writes{'' if counts['undeleted'] else ' except new keys'}, run:"
+    yield f"  {command('rewind', job['bucket'], '--to', job['began'], *filter(wanted.get, wanted))}"

@@ -1,0 +1,129 @@
+"""The commands that rewind and fork, and their admin API."""
+
+import json
+import re
+import signal
+import subprocess
+import time
+from datetime import datetime, timedelta
+from functools import partial
+
+import pytest
+
+from bleepstore.domain.dates import exact_time
+from tests.admin.api import Admin, operations
+from tests.admin.conftest import TOKEN
+from tests.support.bucket_jobs import BucketJobs
+from tests.support.commands import administered, command, start_command
+from tests.support.origins import assert_serves
+from tests.support.replication import versioned
+from tests.support.waiting import LONG_PATIENCE_S, let_pass
+
+pytestmark = pytest.mark.ci
+
+PREFIX = "-it's \x1b[2J$é/"
+GOOD = {f"{PREFIX}changed": bytes(100 << 10), f"{PREFIX}deleted": b"small", f"{PREFIX}same": b"", "other": b"good"}
+BAD = {f"{PREFIX}changed": b"bad", f"{PREFIX}new": b"note", f"{PREFIX}same": b"", "other": b"bad"}
+
+
+@pytest.fixture(scope="module")
+def server(shared_server):
+    return shared_server(environ=administered(BLEEPSTORE_AUTH_ADMIN_TOKEN=TOKEN))
+
+
+@pytest.fixture
+def buckets(server):
+    return partial(command, server, "admin", "buckets")
+
+
+def damaged(server):
+    """Return a bucket that has the objects BAD, and the time at which it had GOOD."""
+    bucket = versioned(s3 := server.client())
+    for key, content in GOOD.items():
+        s3.put_object(Bucket=bucket, Key=key, Body=content)
+    then = exact_time(time.time_ns() // 1_000_000 + 1)
+    let_pass(0.003)
+    for key, content in BAD.items() - GOOD.items():
+        s3.put_object(Bucket=bucket, Key=key, Body=content)
+    s3.delete_object(Bucket=bucket, Key=f"{PREFIX}deleted")
+    return bucket, then
+
+
+def pasted(text):
+    """Return the arguments that a shell finds in the last command of `text`."""
+    script = f"printf '%s\\0' {text.rpartition('bleepstore admin buckets')[2]}"
+    return subprocess.check_output(["bash", "-c", script], text=True).split("\0")[:-1]
+
+
+def test_a_rewind_is_previewed_done_and_undone_with_the_printed_command(server, buckets):
+    (bucket, then), s3 = damaged(server), server.client()
+    local = (datetime.fromisoformat(then[:-1]) + timedelta(hours=9)).isoformat()
+    out, err = buckets("rewind", bucket, "--to", local, "--dry-run", TZ="JST-9")
+    assert f"JST: {local}+09:00" in err
+    for text in (
+        then,
+        "2 keys would be restored",
+        "1 key kept",
+        "KiB shared, 9 B really copied",
+        "Nothing was changed",
+    ):
+        assert text in out
+    assert_serves(s3, bucket, BAD)
+
+    endpoint = f"--endpoint={server.environ['BLEEPSTORE_SERVER_ADMIN_BIND']}"
+    out, _ = buckets("rewind", bucket, "--to", then, f"--prefix={PREFIX}", "--delete", endpoint)
+    assert "1 key undeleted\n  -it's \\x1b[2J$é/deleted\n" in out
+    assert "\x1b" not in out
+    assert endpoint in pasted(out)
+    assert_serves(s3, bucket, GOOD | {"other": b"bad"})
+
+    s3.put_object(Bucket=bucket, Key="other", Body=b"later")
+    buckets(*pasted(out))
+    assert_serves(s3, bucket, BAD | {"other": b"later"})
+    assert buckets("rewind", bucket, "--to", "0s")[0].endswith("5 keys unchanged\n\nNothing was changed.\n")
+
+
+def test_a_frozen_fork_is_shown_and_thawed_with_the_printed_command(server, buckets):
+    bucket, then = damaged(server)
+    out, _ = buckets("fork", bucket, "frozen", "--at", then, "--read-only")
+    assert "and root can read frozen" in out
+    assert_serves(server.client(), "frozen", GOOD)
+    assert re.search(f"fork of +{bucket}\nfork time +{then}\nfork state +frozen", buckets("show", "frozen")[0])
+    buckets(*pasted(out))
+    server.client().put_object(Bucket="frozen", Key="new")
+    job_id = re.search(rf"(\w+) +fork +{bucket} +frozen .* done", buckets("jobs")[0])[1]
+    assert "finished before" in buckets("cancel", job_id, status=1)[1]
+
+
+@pytest.mark.full
+def test_failures_name_their_cause_and_set_the_exit_code(server, buckets):
+    bucket, then = damaged(server)
+    assert "such as 2h" in buckets("fork", bucket, "new", "--at", "", status=2)[1]
+    assert "in the future" in buckets("rewind", bucket, "--to", "2999-01-01", status=1)[1]
+    assert "no such job" in buckets("wait", "0" * 16, status=1)[1]
+    out, err = buckets("rewind", bucket, "--to", "2h", "--dry-run", "--json", "--prefix", "none", status=1)
+    assert f"would fail: {json.loads(out)['obstacles'][0]}" in err
+    assert "warning: The bucket has no keys" in err
+    buckets("quota", bucket, "--max-size", "101KiB")
+    out, err = buckets("rewind", bucket, "--to", then, status=1)
+    assert "Nothing was changed" in out
+    assert "the rewind failed: The quota" in err
+    assert_serves(server.client(), bucket, BAD)
+
+
+def test_every_operation_responds_as_documented(server):
+    admin = Admin(int(server.environ["BLEEPSTORE_SERVER_ADMIN_BIND"].rpartition(":")[2]), TOKEN)
+    bucket, then = damaged(server)
+    for kind, body in (("rewind", {"time": then}), ("fork", {"target": "documented"})):
+        path = f"/admin/buckets/{bucket}/{kind}"
+        for wrong in ({"time": ""}, {"time": then[:-1]}, {"time": 5}, {"prefix": "\ud800"}, {"dry_run": "no"}):
+            assert admin.ask("POST", path, body | wrong).status == 400, wrong
+        job = BucketJobs(server).wait(admin.ask("POST", path, body).body)
+        assert admin.ask("GET", f"/admin/bucket-jobs/{job['id']}").body == job
+        assert admin.ask("POST", f"/admin/bucket-jobs/{job['id']}/cancel").body == job
+        assert job in admin.ask("GET", "/admin/bucket-jobs").body["jobs"]
+    assert admin.ask("POST", "/admin/buckets/documented/thaw").status == 200
+    assert admin.ask("POST", "/admin/buckets/documented/discard").status == 409
+    documented = {name for name, each in operations().items() if each.node["tags"] == ["Rewind and fork"]}
+    assert admin.answered == documented - {"DiscardFork"}
+    assert admin.ask("GET", "/admin/buckets/documented").body["fork_state"] == "writable"
