@@ -13,13 +13,13 @@ from bleepstore import runtime
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.feed.describe import op_id, replication_state
 from bleepstore.domain.acl import Acl
-from bleepstore.domain.annotations import COUNT_MAX
-from bleepstore.domain.errors import AccessDenied, ConditionalRequestConflict, PreconditionFailed, S3Error
+from bleepstore.domain.errors import AccessDenied, ConditionalRequestConflict, NoSuchBucket, PreconditionFailed, S3Error
 from bleepstore.domain.names import IDENTIFIER_LENGTH, VERSION_TIME_DIGITS, new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.types import Bucket, Guard, NewVersion, Version, VersionQuery
 from bleepstore.history import timeline
 from bleepstore.history.jobs import Example, Job, Outcome, Progress, Refused
+from bleepstore.history.likeness import Likeness, is_same_object, read_each
 from bleepstore.history.rights import Rights
 from bleepstore.history.timeline import Cut, KeyHistory
 from bleepstore.metadata.base import BlobCondemned
@@ -27,6 +27,7 @@ from bleepstore.s3.request import S3Request
 
 PAGE_ROWS: Final = 1_000
 INLINE_MAX_BYTES: Final = 2 << 20  # held in memory at once
+ANNOTATED_AT_ONCE: Final = 16  # each may hold one annotation in memory
 
 
 class Outdated(Exception):
@@ -47,6 +48,8 @@ class Batch(ABC):
         self.job, self.store, self.source, self.target = job, request.store, source, target
         self.principal = request.principal
         self.rights = Rights(request, source, target)
+        self.likeness = Likeness(self.store.metadata)
+        self.revised: dict[str, Step] = {}  # by key: what `write` has done instead of the planned step
 
     @property
     @abstractmethod
@@ -60,6 +63,10 @@ class Batch(ABC):
     def write(self, steps: Sequence[Step]) -> None:
         """Raises: Outdated, S3Error."""
 
+    def substitute(self, copy: Version, found: Version | None) -> Version | None:
+        """Return what to publish, if anything, now that `found` has replaced an inline version. Raises: Outdated."""
+        raise Outdated(f"The key {copy.key!r} keeps changing.")
+
     def require_listing(self) -> None:
         order = self.job.order
         self.rights.require_listing("s3:ListBucket" if order.at_ms is None else "s3:ListBucketVersions", order.prefix)
@@ -69,19 +76,22 @@ class Batch(ABC):
         self.require_listing()
         query = VersionQuery(self.source.name, self.job.order.prefix, after=self.job.progress.after, limit=PAGE_ROWS)
         page = timeline.page_at(self.store.metadata.list_versions, query, self.cut)
-        if self.store.metadata.bucket(self.source.name).id != self.source.id:
-            raise Outdated(f"The bucket {self.source.name} has been replaced.")
+        self.likeness.load(row for each in page.entries for row in (each.newest, each.previous, each.then))
+        self._require_source(self.store.metadata.bucket(self.source.name))
         return [self._step(each) for each in runtime.paced(page.entries)], page.is_truncated
 
     def progress_after(self, steps: Sequence[Step]) -> Progress:
         counts, seen = Counter[str](keys=len(steps)), []
-        for history, outcome, copy, reason in steps:
+        for step in runtime.paced(steps):
+            history, outcome, copy, reason = self.revised.get(step.history.key, step)
             counts[outcome] += 1
             counts["late_replicas"] += history.has_late_replica
             if copy is not None and history.then is not None:
                 counts["size_bytes"] += copy.size_bytes
                 counts["inline_bytes"] += copy.size_bytes * copy.content.is_inline
                 counts["narrowed_acls"] += outcome is not Outcome.COPIED and copy.acl != history.then.acl
+                writer = history.newest.writer or history.newest.owner_id
+                counts["from_others"] += outcome is Outcome.RESTORED and writer != self.principal.writer_id
             if outcome is not Outcome.UNCHANGED:
                 seen.append(Example(outcome, history.key, reason))
         return self.job.progress.advanced(steps[-1].history.key, counts, seen) if steps else self.job.progress
@@ -103,13 +113,6 @@ class Batch(ABC):
                 group, size_bytes = [], 0
         self._publish_group(group, operation)
 
-    def is_same(self, first: Version, second: Version) -> bool:
-        """Return whether a reader gets the same from both versions, apart from their dates."""
-        return _essence(first) == _essence(second) and self.annotations_of(first) == self.annotations_of(second)
-
-    def annotations_of(self, version: Version) -> dict[str, str]:
-        return {each.name: each.etag for each in self.store.metadata.annotations(version, "", "", COUNT_MAX)}
-
     def guard(self, newest: Version | None) -> Guard:
         return Guard(self.target.id, self.target.generation, None if newest is None else newest.sequence)
 
@@ -128,26 +131,39 @@ class Batch(ABC):
         except AccessDenied as error:
             return Step(history, Outcome.DENIED, reason=error.message)
 
-    def _publish_group(self, group: Sequence[tuple[Version, Version | None]], operation: str) -> None:
-        metadata, calls = self.store.metadata, [partial(self._prepare, *each, operation) for each in group]
-        prepared = (
-            runtime.gather(calls, metadata.writes_at_once)
-            if metadata.is_remote
-            else [call() for call in runtime.paced(calls)]
-        )
-        if rows := list(filter(None, prepared)):
-            for (new, _), outcome in zip(rows, metadata.publish_each(rows), strict=True):
-                require_committed(new.key, outcome)
+    def _require_source(self, found: Bucket) -> None:
+        if found.id != self.source.id:
+            raise Outdated(f"The bucket {self.source.name} has been replaced.")
 
-    def _prepare(self, copy: Version, newest: Version | None, operation: str) -> tuple[NewVersion, str] | None:
-        """Return the arguments for `publish_each`. That cannot copy annotations, so publish a row with any at once."""
-        metadata, target, content = self.store.metadata, self.target, copy.content
-        has_annotations = bool(metadata.annotations(copy, "", "", 1))
-        if content.is_inline:
-            found = metadata.look_up(copy.bucket, copy.key, copy.version_id, inline=True).version
-            if found is None or _essence(found) != _essence(copy):
-                raise Outdated(f"The key {copy.key!r} keeps changing.")
-            content = found.content
+    def _publish_group(self, group: Sequence[tuple[Version, Version | None]], operation: str) -> None:
+        metadata, plain, annotated = self.store.metadata, [], []
+        inline = iter(read_each(metadata, self._read_inline, [copy for copy, _ in group if copy.content.is_inline]))
+        for planned, newest in runtime.paced(group):
+            copy = self._with_bytes(planned, next(inline)) if planned.content.is_inline else planned
+            if copy is None:
+                continue
+            row = self._prepare(copy, newest, operation)
+            if self.likeness.is_annotated(copy):
+                annotated.append(partial(self._publish_annotated, *row, copy))
+            else:
+                plain.append(row)
+        for (new, _), outcome in zip(plain, metadata.publish_each(plain) if plain else (), strict=True):
+            require_committed(new.key, outcome)
+        runtime.gather(annotated, ANNOTATED_AT_ONCE)
+
+    def _read_inline(self, copy: Version) -> Version | None:
+        found = self.store.metadata.look_up(copy.bucket, copy.key, copy.version_id, inline=True)
+        self._require_source(found.bucket)
+        return found.version
+
+    def _with_bytes(self, copy: Version, found: Version | None) -> Version | None:
+        if found is None or not is_same_object(found, copy):
+            return self.substitute(copy, found)
+        return copy._replace(content=found.content)
+
+    def _prepare(self, copy: Version, newest: Version | None, operation: str) -> tuple[NewVersion, str]:
+        """Return the arguments for `publish_each`. Only the job's own greenlet knows the request that events name."""
+        target, content = self.target, copy.content
         state = replication_state(target, copy.key, copy.tags, copy.encryption)
         now_ms, writer = self.now_ms(), self.principal.writer_id
         new = NewVersion(
@@ -160,26 +176,20 @@ class Batch(ABC):
             self.store, target, new.key, size_bytes=new.size_bytes, etag=new.etag, operation=operation,
             attributes=new.attributes,
         )  # fmt: skip
-        if not has_annotations:
-            return new, described
+        return new, described
+
+    def _publish_annotated(self, new: NewVersion, described: str, source: Version) -> None:
         try:
-            metadata.publish_annotated(new, None, described, copy)
+            self.store.metadata.publish_annotated(new, None, described, source)
         except S3Error as error:
             require_committed(new.key, error)
-        return None
 
 
 def require_committed(key: str, outcome: object) -> None:
     """Raise if the outcome of a commit is an error: Outdated, Refused, or the error itself if it may pass."""
     if isinstance(outcome, BlobCondemned):
         raise Outdated(f"The bytes of {key!r} have been deleted.")
-    if isinstance(outcome, PreconditionFailed | ConditionalRequestConflict):
+    if isinstance(outcome, PreconditionFailed | ConditionalRequestConflict | NoSuchBucket):
         raise Outdated(f"The key {key!r} keeps changing.")
     if isinstance(outcome, S3Error):
         raise outcome if outcome.status >= 500 else Refused(f"The key {key!r} cannot be written: {outcome.message}")
-
-
-def _essence(row: Version) -> tuple[object, ...]:
-    stored = row.attributes
-    described = sorted(stored.headers), sorted(stored.user_metadata), stored.website_redirect, sorted(row.tags)
-    return row.is_delete_marker, row.size_bytes, row.etag, row.checksum, row.encryption, *described

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from itertools import takewhile
 from math import inf
 from typing import Final
 
@@ -16,10 +15,10 @@ from bleepstore.core.store import Store
 from bleepstore.domain import encryption
 from bleepstore.domain.config import public_access
 from bleepstore.domain.config.names import FORK, READ_ONLY
-from bleepstore.domain.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket
+from bleepstore.domain.errors import AccessDenied, BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.principals import Principal
-from bleepstore.domain.types import Bucket, Guard, ListQuery, Removal, Versioning
+from bleepstore.domain.types import NULL_VERSION, Bucket, Guard, ListQuery, Removal, Version, Versioning
 from bleepstore.history.batches import PAGE_ROWS, Batch, Step, require_committed
 from bleepstore.history.jobs import Job, Outcome, Refused
 from bleepstore.history.rights import private_policy
@@ -47,16 +46,24 @@ class ForkBatch(Batch):
         return self.copying(history, Outcome.COPIED, self.target.owner_id, None)
 
     def write(self, steps: Sequence[Step]) -> None:
-        copies = [each.copy for each in steps if each.copy is not None]
-        if not copies:
-            return
         query = ListQuery(self.target.name, after=self.job.progress.after, limit=PAGE_ROWS)
-        rows = takewhile(
-            lambda row: row.key <= copies[-1].key, iterate.entries(self.store.metadata.list_current, query)
+        # These rows are from an attempt that did not finish.
+        earlier = {row.key: row for row in iterate.entries(self.store.metadata.list_current, query)}
+        self.likeness.load(earlier.values())
+        pairs = [(each.copy, earlier.pop(each.copy.key, None)) for each in steps if each.copy is not None]
+        _remove(self.store, self.target, list(earlier.values()))
+        self.publish(
+            [(copy, row) for copy, row in paced(pairs) if not (row and self.likeness.is_same(row, copy))], FORK
         )
-        earlier = {row.key: row for row in rows}  # from an attempt that did not finish
-        pairs = [(copy, earlier.get(copy.key)) for copy in copies]
-        self.publish([(copy, row) for copy, row in paced(pairs) if row is None or not self.is_same(row, copy)], FORK)
+
+    def substitute(self, copy: Version, found: Version | None) -> Version | None:
+        """Without versioning, take the key as it is now. A repeated batch would never catch up with a busy writer."""
+        if self.cut.at_ms == inf and copy.version_id == NULL_VERSION:
+            self.likeness.load([found])
+            with suppress(AccessDenied):
+                step = self.revised[copy.key] = self.decide(KeyHistory(found or copy, at_cut=found))
+                return step.copy
+        return super().substitute(copy, found)
 
 
 def planned(store: Store, job: Job, source: Bucket, creator: Principal) -> Bucket:
@@ -90,8 +97,11 @@ def require_free(store: Store, name: str) -> None:
 
 
 def own_bucket(store: Store, job: Job) -> tuple[Bucket, Fork]:
-    """Return the bucket that a job has created. Raises: NoSuchBucket, Refused."""
-    bucket = store.metadata.bucket(job.order.target)
+    """Return the bucket that a job has created. Raises: Refused."""
+    try:
+        bucket = store.metadata.bucket(job.order.target)
+    except NoSuchBucket:
+        raise Refused(f"The fork {job.order.target} has been deleted.") from None
     found = fork_of(bucket)
     if found is None or found.job_id != job.id:
         raise _taken(bucket)
@@ -110,7 +120,13 @@ def thaw(store: Store, bucket: Bucket) -> None:
 
 def remove_page(store: Store, bucket: Bucket) -> int:
     """Remove some rows of an unfinished fork, and return their number."""
-    rows, now_ms = store.metadata.list_current(ListQuery(bucket.name, limit=PAGE_ROWS)).entries, store.now_ms()
+    rows = store.metadata.list_current(ListQuery(bucket.name, limit=PAGE_ROWS)).entries
+    _remove(store, bucket, rows)
+    return len(rows)
+
+
+def _remove(store: Store, bucket: Bucket, rows: Sequence[Version]) -> None:
+    now_ms = store.now_ms()
     removals = [
         (
             Removal(
@@ -123,7 +139,6 @@ def remove_page(store: Store, bucket: Bucket) -> int:
     ]
     for row, outcome in zip(rows, store.metadata.remove_all(removals) if rows else (), strict=True):
         require_committed(row.key, outcome)
-    return len(rows)
 
 
 def _taken(bucket: Bucket) -> Refused:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import enum
 import logging
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from bleepstore.core import tasks
@@ -22,6 +22,9 @@ RUNNING_MAX: Final = 16
 ENDED_MAX: Final = 100
 EXAMPLES_MAX: Final = 5  # keys for each outcome
 EXAMPLE_MAX_CHARS: Final = 200
+REASON_MAX_CHARS: Final = 500
+MESSAGES_MAX: Final = 20  # warnings, and obstacles: each of a bucket's 1,000 lifecycle rules can cause some
+UNLISTED_KEEP_MS: Final = 3_600_000  # a younger record may be about to be listed
 
 _INDEX: Final = properties.HISTORY_JOBS.as_json()
 
@@ -103,8 +106,8 @@ class Progress(NamedTuple):
         for each in seen:
             shown[each.outcome] += 1
             if shown[each.outcome] <= EXAMPLES_MAX:
-                is_long = len(each.key) > EXAMPLE_MAX_CHARS
-                examples.append(each._replace(key=f"{each.key[:EXAMPLE_MAX_CHARS]}…") if is_long else each)
+                key = f"{each.key[:EXAMPLE_MAX_CHARS]}…" if len(each.key) > EXAMPLE_MAX_CHARS else each.key
+                examples.append(Example(each.outcome, key, each.reason[:REASON_MAX_CHARS]))
         return Progress(after, dict(counts + Counter(self.counts)), tuple(examples))
 
 
@@ -127,6 +130,14 @@ class Job(NamedTuple):
     @property
     def has_ended(self) -> bool:
         return self.state in (State.DONE, State.FAILED)
+
+
+def abridged(messages: Iterable[str]) -> tuple[str, ...]:
+    """Return as many messages as a record has room for."""
+    found = tuple(messages)
+    if len(found) <= MESSAGES_MAX:
+        return found
+    return *found[: MESSAGES_MAX - 1], f"{len(found) - MESSAGES_MAX + 1:,} more messages are not shown."
 
 
 def read(store: Store, job_id: str) -> Job | None:
@@ -179,9 +190,9 @@ def add(store: Store, job: Job) -> None:
 
 def retire(store: Store, job_id: str) -> None:
     """List a job as ended, which resumes its bucket's lifecycle rules. Forget the oldest of the ended jobs."""
-    ended = [each for each, bucket in _INDEX.read(store.metadata).items() if not bucket]
-    old = ended[: 1 - ENDED_MAX]
-    for each in old:
+    listed = _INDEX.read(store.metadata)
+    old = [each for each, bucket in listed.items() if not bucket and each != job_id][: 1 - ENDED_MAX]
+    for each in (*old, *_abandoned(store, listed)):
         _delete(store, each)
     _INDEX.update(
         store.metadata,
@@ -195,6 +206,15 @@ def lease_name(job_id: str) -> str:
 
 def _running(store: Store, ids: Sequence[str]) -> list[Job]:
     return [job for each in ids if (job := read(store, each)) and not job.has_ended]
+
+
+def _abandoned(store: Store, listed: Mapping[str, object]) -> Iterator[str]:
+    """Yield the ids of the records that an interrupted `add` has left."""
+    prefix = properties.HISTORY_JOB.of("").name
+    for name, text in store.metadata.list_notes(prefix, 2 * (RUNNING_MAX + ENDED_MAX)):
+        job_id = name.removeprefix(prefix)
+        if job_id not in listed and _property(job_id).load(text).began_ms < store.now_ms() - UNLISTED_KEEP_MS:
+            yield job_id
 
 
 def _delete(store: Store, job_id: str) -> None:

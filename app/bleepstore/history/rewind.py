@@ -7,11 +7,13 @@ from collections.abc import Sequence
 from bleepstore.core.feed.describe import marker_state, removal_op_id, update_op_id
 from bleepstore.core.lifecycle.rules import written_here_ms
 from bleepstore.domain.acl import Acl
+from bleepstore.domain.annotations import COUNT_MAX
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.names import is_same_version_id
 from bleepstore.domain.types import Removal, Version
 from bleepstore.history.batches import Batch, Step, require_committed
 from bleepstore.history.jobs import Outcome
+from bleepstore.history.likeness import is_same_object
 from bleepstore.history.timeline import Cut, KeyHistory
 from bleepstore.runtime import paced
 
@@ -26,7 +28,7 @@ class RewindBatch(Batch):
         newest, then = history.newest, history.then
         if self._is_own(newest):
             newest = history.previous or newest  # decide as the attempt that wrote it did
-        if newest is then or (newest.is_delete_marker if then is None else self.is_same(newest, then)):
+        if newest is then or (newest.is_delete_marker if then is None else self.likeness.is_same(newest, then)):
             return Step(history, Outcome.UNCHANGED)
         if written_here_ms(newest) > self.job.began_ms:
             return Step(history, Outcome.CONCURRENT)
@@ -75,7 +77,9 @@ class RewindBatch(Batch):
 
     def _complete_annotations(self, own: Version, source: Version) -> None:
         """A key-value engine copies annotations after the commit, and may have been interrupted."""
-        if names := self.annotations_of(source).keys():
-            for name in names - self.annotations_of(own).keys():
-                if found := self.store.metadata.annotation(source, name):
-                    self.store.metadata.put_annotation(own, *found, update_op_id(self.store, own))
+        metadata = self.store.metadata
+        if is_same_object(own, source) and not self.likeness.is_same(own, source):
+            present = {each.name for each in metadata.annotations(own, "", "", COUNT_MAX)}
+            for each in metadata.annotations(source, "", "", COUNT_MAX):
+                if each.name not in present and (found := metadata.annotation(source, each.name)):
+                    metadata.put_annotation(own, *found, update_op_id(self.store, own))

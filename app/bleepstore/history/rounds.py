@@ -82,17 +82,22 @@ class Round:
         steps, has_more = batch.plan()
         progress = batch.progress_after(steps)
         if self.job.state is State.CHECKING:
-            return self._record(progress=progress, error="") if has_more else self._end_check(batch, progress)
+            return self._record(progress=progress) if has_more else self._end_check(batch, progress)
         self._write(request, batch, steps, progress)
+        if batch.revised:
+            progress = batch.progress_after(steps)
         if has_more:
-            return self._record(progress=progress, error="")
-        self._record(progress=progress, warnings=tuple(checks.warnings(batch, progress)))
+            return self._record(progress=progress)
+        self._record(progress=progress, warnings=jobs.abridged(checks.warnings(batch, progress)))
         return (
             self._conclude(None) if own is None else fork.amend(self._store, own, document._replace(is_finished=True))
         )
 
     def _end_check(self, batch: Batch, checked: Progress) -> None:
-        obstacles, warnings = tuple(checks.obstacles(batch, checked)), tuple(checks.warnings(batch, checked))
+        obstacles, warnings = (
+            jobs.abridged(checks.obstacles(batch, checked)),
+            jobs.abridged(checks.warnings(batch, checked)),
+        )
         if self.job.order.is_dry_run:
             self._end(State.DONE, progress=checked, obstacles=obstacles, warnings=warnings)
         elif obstacles:
@@ -135,6 +140,7 @@ class Round:
     def _discard(self) -> None:
         bucket = _bucket_of(self._store, self.job)
         self._confirm()
+        self.job.caller.request(self._store, self.job.id)  # raises if the caller's rights have been revoked
         if bucket is None:
             self._conclude(None)
         elif (document := fork_of(bucket)) is None or document.is_finished:
@@ -164,6 +170,8 @@ class Round:
 
     def _record(self, **changes: Any) -> None:
         self._store.require_writable()
+        if "progress" in changes:
+            changes.setdefault("error", "")
         found = jobs.change(self._store, self.job.id, partial(_changed, self.job.round, changes))
         if found.round != self.job.round:
             raise Superseded
@@ -176,7 +184,8 @@ def _changed(round_: int, changes: dict[str, Any], job: Job) -> Job:
 
 def _repeating(attempt: Callable[[], None]) -> None:
     for _ in range(ATTEMPTS_MAX - 1):
-        with suppress(Outdated, ConditionalRequestConflict, BucketNotEmpty):
+        # After NoSuchBucket, the next attempt finds out which bucket is missing.
+        with suppress(Outdated, ConditionalRequestConflict, BucketNotEmpty, NoSuchBucket):
             return attempt()
     try:
         return attempt()

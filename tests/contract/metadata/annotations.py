@@ -62,6 +62,14 @@ class AnnotationContract(Contract):
         assert scene.store.annotation(version, "a") == (new, b"2")
         assert names(scene, version) == ["a"]
 
+    def test_no_annotated_version_is_ruled_out(self, scene: Scene) -> None:
+        bucket = scene.bucket()
+        plain, *annotated = (put(scene, bucket, key) for key in "abcde")
+        for each in annotated:
+            annotate(scene, each, "a")
+        for given in ([], annotated[:1], annotated[::-3], [plain, annotated[-1]], [plain, *annotated]):
+            assert set(given) - {plain} <= set(scene.store.possibly_annotated(given)) <= set(given)
+
     def test_a_version_keeps_its_row(self, scene: Scene) -> None:
         bucket = scene.bucket()
         version = put(scene, bucket, "k")

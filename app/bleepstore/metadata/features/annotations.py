@@ -41,6 +41,10 @@ class Annotations:
         """Return a version's annotations whose names begin with `prefix`, in name order, starting after `after`."""
         return ()
 
+    def possibly_annotated(self, versions: Sequence[Version]) -> Sequence[Version]:
+        """Return the given versions of one bucket, without those that a single read shows to have no annotations."""
+        return versions
+
     def delete_annotation(
         self, version: Version, name: str, now_ms: int, op_id: str, *, bypasses_governance: bool = False
     ) -> None:

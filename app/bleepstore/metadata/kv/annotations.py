@@ -93,6 +93,14 @@ class KeyedAnnotations(Feed, Annotations):
             _annotation(entry.value) for _, entry in self._keyspace.scan(self._scope_of(version), start, end, limit)
         ]
 
+    def possibly_annotated(self, versions: Sequence[Version]) -> Sequence[Version]:
+        if not versions:
+            return ()
+        keys = [ANNOTATED + layout.number(each.sequence) for each in versions]
+        rows = self._keyspace.scan(self._scope_of(versions[0]), min(keys), max(keys) + b"\x00", len(keys))
+        found, known_until = dict(rows), rows[-1][0] if len(rows) == len(keys) else max(keys)
+        return [each for each, key in zip(versions, keys, strict=True) if key in found or key > known_until]
+
     def delete_annotation(
         self, version: Version, name: str, now_ms: int, op_id: str, *, bypasses_governance: bool = False
     ) -> None:

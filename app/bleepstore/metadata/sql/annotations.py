@@ -43,6 +43,10 @@ LIST_ANNOTATIONS: Final = f"""
 SELECT {_COLUMNS} FROM annotations
 WHERE sequence = :sequence AND name >= :prefix AND name > :after AND name < :end ORDER BY name LIMIT :limit
 """  # noqa: S608 - constants
+WITH_ANNOTATIONS: Final = """
+SELECT given.value FROM json_each(:sequences) AS given
+WHERE EXISTS (SELECT 1 FROM annotations WHERE sequence = given.value)
+"""
 
 # The version or its bucket may have been deleted since the caller read the version.
 _VERSION: Final = """
@@ -198,6 +202,11 @@ class SqlAnnotations(SqlWrites):
             "limit": limit,
         }
         return [_annotation(row) for row in self._opened.rows(LIST_ANNOTATIONS, named)]
+
+    def possibly_annotated(self, versions: Sequence[Version]) -> Sequence[Version]:
+        named: params.Named = {"sequences": json.dumps([each.sequence for each in versions])}
+        found = {row[0] for row in self._opened.scan_rows(WITH_ANNOTATIONS, named)}
+        return [each for each in versions if each.sequence in found]
 
     def delete_annotation(
         self, version: Version, name: str, now_ms: int, op_id: str, *, bypasses_governance: bool = False

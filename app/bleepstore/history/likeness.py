@@ -1,0 +1,58 @@
+"""Compares versions as their readers would, without a round trip for each."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import TypeVar
+
+from bleepstore import runtime
+from bleepstore.domain.annotations import COUNT_MAX
+from bleepstore.domain.types import Version
+from bleepstore.metadata.base import MetadataStore
+
+T = TypeVar("T")
+
+
+class Likeness:
+    """Answers for the versions that have been passed to `load`."""
+
+    def __init__(self, metadata: MetadataStore) -> None:
+        self._metadata = metadata
+        self._digests: dict[int, bytes] = {}  # of each version's annotations, by sequence number; empty if it has none
+
+    def load(self, versions: Iterable[Version | None]) -> None:
+        """Read the annotations' names and ETags for some versions of one bucket."""
+        if new := {each.sequence: each for each in versions if each is not None}:
+            rows = self._metadata.possibly_annotated(list(new.values()))
+            self._digests |= dict.fromkeys(new, b"") | dict(read_each(self._metadata, self._digest, rows))
+
+    def is_annotated(self, version: Version) -> bool:
+        return bool(self._digests[version.sequence])
+
+    def is_same(self, first: Version, second: Version) -> bool:
+        """Return whether a reader gets the same from both versions, apart from their dates."""
+        return is_same_object(first, second) and self._digests[first.sequence] == self._digests[second.sequence]
+
+    def _digest(self, version: Version) -> tuple[int, bytes]:
+        found = [(each.name, each.etag) for each in self._metadata.annotations(version, "", "", COUNT_MAX)]
+        return version.sequence, hashlib.blake2b(repr(found).encode()).digest() if found else b""
+
+
+def is_same_object(first: Version, second: Version) -> bool:
+    """Like `Likeness.is_same`, but ignore annotations."""
+    return first.etag == second.etag and _essence(first) == _essence(second)
+
+
+def read_each(metadata: MetadataStore, read: Callable[[Version], T], versions: Sequence[Version]) -> list[T]:
+    """Return `read` of each version. Calls to a database server run concurrently."""
+    if metadata.is_remote:
+        return runtime.gather([partial(read, each) for each in versions], metadata.writes_at_once)
+    return [read(each) for each in runtime.paced(versions)]
+
+
+def _essence(row: Version) -> tuple[object, ...]:
+    stored = row.attributes
+    described = sorted(stored.headers), sorted(stored.user_metadata), stored.website_redirect, sorted(row.tags)
+    return row.is_delete_marker, row.size_bytes, row.checksum, row.encryption, *described
