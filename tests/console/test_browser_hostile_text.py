@@ -6,6 +6,7 @@ from itertools import product
 
 import pytest
 
+from tests.console.history import moment, run
 from tests.console.site import ROOT, at
 
 pytestmark = pytest.mark.full
@@ -59,6 +60,23 @@ def test_names_metadata_and_content_stay_text(site, new_tab):
     tab.submit("Rename", {"New name": MARKUP[1]}, "Rename", f"{MARKUP[1]} already exists.")
     assert tab.page.locator("[data-injected]").count() == 0
     assert "unsafe" not in tab.page.reload().headers["content-security-policy"]
+
+
+def test_names_stay_text_in_past_folders_and_jobs(site, root, new_tab):
+    texts = [each + MARKUP[1] for each in ESCAPES if "/" not in each]
+    prefix = f"{''.join(texts)}/"
+    keys = [prefix + each + end for each in texts for end in ("", "/a")]
+    bucket, then = site.bucket(dict.fromkeys(keys, b""), versioned=True), moment()
+    version = site.s3.head_object(Bucket=bucket, Key=keys[0])["VersionId"]
+    site.s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": key} for key in keys]})
+    paths = [at(bucket, "/past", prefix=prefix, time=each) for each in (then, *texts)]
+    paths += [at(bucket, "/object", key=keys[0], version=version, time=prefix), "/bucket-jobs"]
+    for each in (prefix, prefix * 2):  # a warning quotes a prefix without keys
+        paths.append(f"/bucket-job?id={run(root, at(bucket, '/rewind'), prefix=each, time=then)[0]}")
+    tab = new_tab(site.url).log_in(ROOT)
+    tab.go(paths[0])
+    assert tab.names() == sorted(texts) * 2
+    assert tab.page.evaluate(INJECTED, paths) == []
 
 
 def test_object_opened_directly_has_no_origin_and_runs_no_script(site, new_tab):

@@ -10,7 +10,9 @@ from itertools import product
 from pathlib import Path
 
 from tests.console.browser import Tab, launched
+from tests.console.history import damaged, unfinished_fork
 from tests.console.site import ROOT, Site, at, in_folder, settings
+from tests.support.bucket_jobs import BucketJobs
 from tests.support.jobs import Jobs, rows
 from tests.support.origins import Attached, with_origins, write_files
 from tests.support.servers import RunningServer
@@ -43,6 +45,12 @@ def _upload(tab):
     tab.see("Uploaded: 0 of 2")
 
 
+def _job(title):
+    return "/bucket-jobs", lambda tab: tab.press(title, "link"), lambda tab: tab.see("Details")
+
+
+PREVIEW = _job("Restore shared/team/")
+PAST = (*PREVIEW, lambda tab: tab.page.click("#as-of"), lambda tab: tab.see("This is the folder"))
 FOLDER = at(BUCKET, prefix="weather/")
 # The path of each page, and what to do there.
 PAGES = {
@@ -85,6 +93,18 @@ PAGES = {
     "failing-origin": (at("archive", "/origin"),),
     "following": (at("scans"),),
     "indexing": (at("archive"),),
+    "past": PAST,
+    "past-object": (*PAST, lambda tab: tab.press("changed", "link"), lambda tab: tab.see("This is the object")),
+    "restore": (*PAST, lambda tab: tab.press("Restore to this time")),
+    "restore-preview": PREVIEW,
+    "blocked-restore": _job("Restore research"),
+    "restored": _job("Restore shared/team/sub/"),
+    "fork": (*PAST, lambda tab: tab.press("Fork")),
+    "forked": _job("Fork research as run-42"),
+    "failed-fork": _job("Fork research as trial"),
+    "frozen": (at("run-42", prefix="weather/"),),
+    "unfinished": (at("trial"),),
+    "bucket-jobs": ("/bucket-jobs",),
     "user": ("/user?name=weather-app",),
     "group": ("/group?name=analysts",),
     "new-key": ("/keys/new",),
@@ -157,6 +177,7 @@ def _filled(site: Site) -> Site:
     }
     site.s3.put_bucket_lifecycle_configuration(Bucket=BUCKET, LifecycleConfiguration={"Rules": [rule]})
     Jobs(site.server, "reports").run({"S3DeleteObjectTagging": {}}, rows(BUCKET, ["weather/storm.mp4"]))
+    _add_history(site)
     client = site.client()
     for path, fields in {
         "/groups": {"name": "analysts"},
@@ -173,6 +194,15 @@ def _filled(site: Site) -> Site:
         response = client.post(path, **fields)
         assert response.ok, response.text
     return site
+
+
+def _add_history(site: Site) -> None:
+    jobs, (bucket, then) = BucketJobs(site.server), damaged(site, name="shared")
+    jobs.rewind(bucket, then, prefix="team/", dry_run=True)
+    jobs.rewind(bucket, then, prefix="team/sub/")
+    jobs.rewind(BUCKET, "100d", dry_run=True, delete=True)
+    jobs.fork(BUCKET, "run-42", read_only=True)
+    unfinished_fork(site, BUCKET, "trial")
 
 
 def main(directory: str, *names: str) -> None:

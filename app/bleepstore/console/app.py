@@ -26,6 +26,7 @@ from bleepstore.console.buckets import (
 )
 from bleepstore.console.errors import Failure
 from bleepstore.console.form_parser import FormRequest
+from bleepstore.console.history import jobs, past
 from bleepstore.console.login import openid, views as login
 from bleepstore.console.monitoring import overview, traffic
 from bleepstore.console.objects import (
@@ -49,9 +50,9 @@ from bleepstore.version import __version__
 FORM_MAX_BYTES: Final = 4 << 20
 ASSET_AGE_S: Final = 86_400
 
-_PAGES: Final = (login, openid, home, origins, users, groups, keys, policies, overview, traffic)
+_PAGES: Final = (login, openid, home, origins, jobs, users, groups, keys, policies, overview, traffic)
 _BUCKET_PAGES: Final = (
-    browse, search, uploads, downloads, bulk, details, versions, preview, share,
+    browse, past, search, uploads, downloads, bulk, details, versions, preview, share,
     settings, public, web, lifecycle, notifications, replication, rules,
 )  # fmt: skip
 

@@ -14,6 +14,7 @@ from lxml import etree
 from bleepstore.config.kinds import Size
 from bleepstore.console import xml
 from bleepstore.console.errors import Failure
+from bleepstore.domain import past_times
 
 CHANGED: Final = "Someone has changed this since the page was loaded. Reload the page."
 _SIZE: Final = Size(0, 1 << 62)
@@ -63,6 +64,14 @@ def day_ms(name: str) -> int | None:
     with suppress(ValueError):
         return int(datetime.strptime(text(name), "%Y-%m-%d").replace(tzinfo=UTC).timestamp() * 1000)
     raise Failure(f"{_label(name)} must be a date, such as 2030-01-31.")
+
+
+def moment_ms(name: str, now_ms: int) -> int:
+    """Return a time that has a zone or is an age. An empty field means now."""
+    try:
+        return past_times.moment_ms(text(name), now_ms) if text(name) else now_ms
+    except ValueError as error:
+        raise Failure(f"{_label(name)}: {error}.") from None
 
 
 def pairs() -> dict[str, str]:

@@ -48,13 +48,17 @@ def exact_size(count: int) -> str:
     return next((f"{count // each} {name}" for name, each in _UNITS.items() if count % each == 0), str(count))
 
 
-def moment(value: int | str | None) -> Markup:
-    """Show milliseconds since the epoch, or a date from an API. console.js converts it to the visitor's time zone."""
+def moment(value: int | str | None, *, is_exact: bool = False) -> Markup:
+    """Show milliseconds since the epoch, or a date from an API. console.js converts it to the visitor's time zone.
+
+    An exact time also has its seconds and the name of that zone.
+    """
     moment_ms = (parse_date(value) or 0) * 1000 if isinstance(value, str) else value
     if not moment_ms:
         return Markup("–")
     date = iso_date(moment_ms)
-    return Markup('<time datetime="{0}" title="{0}">{1} {2} UTC</time>').format(date, date[:10], date[11:16])
+    clock, mark = (date[11:19], " data-exact") if is_exact else (date[11:16], "")
+    return Markup('<time datetime="{0}" title="{0}"{3}>{1} {2} UTC</time>').format(date, date[:10], clock, mark)
 
 
 def pretty(document: object) -> str:

@@ -8,8 +8,9 @@ import flask
 from werkzeug import Response
 
 from bleepstore.console import forms, gateway
+from bleepstore.console.context import may
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects import listing, reach, sorting
+from bleepstore.console.objects import listing, paths, reach, sorting
 from bleepstore.console.pages import done, render
 from bleepstore.domain.types import ListQuery, VersionQuery
 
@@ -18,9 +19,8 @@ bp = flask.Blueprint("browse", __name__)
 
 @bp.get("")
 def folder(bucket: str) -> str | Response:
-    prefix, after, shows_deleted = forms.exact("prefix"), forms.exact("after"), bool(forms.text("deleted"))
-    if prefix and not prefix.endswith("/"):  # a typed address; sharing "photos" would also publish "photos-private/"
-        prefix += "/"
+    prefix = paths.as_folder(forms.exact("prefix"))
+    after, shows_deleted = forms.exact("after"), bool(forms.text("deleted"))
     can, order = reach.in_folder(bucket, prefix), sorting.Order.requested()
     url = partial(
         flask.url_for, "browse.folder", bucket=bucket, prefix=prefix or None, deleted=1 if shows_deleted else None
@@ -34,8 +34,10 @@ def folder(bucket: str) -> str | Response:
     page = attempt(lambda: listing.run(query, read))
     if page is None:
         return flask.redirect(url(unsorted=1))
-    is_indexing = can.origin_state == "indexing" and isinstance(page, Failure) and page.status == 503
-    if isinstance(page, Failure) and page.status != 403 and not is_indexing:
+    is_unavailable = isinstance(page, Failure) and page.status == 503
+    is_indexing = is_unavailable and can.origin_state == "indexing"
+    job_id = can.fork.job_id if can.fork and not can.fork.is_finished else None
+    if isinstance(page, Failure) and page.status != 403 and not (is_indexing or (is_unavailable and job_id)):
         raise page
     return render(
         "objects/folder",
@@ -44,6 +46,8 @@ def folder(bucket: str) -> str | Response:
         page=page,
         can=can,
         is_indexing=is_indexing,
+        is_unfinished=job_id and (is_unavailable or may("admin:ForkBucket")),
+        job=attempt(gateway.admin, "GET", "bucket-jobs", job_id) if job_id and may("admin:ForkBucket") else None,
         shows_deleted=shows_deleted,
         order=order,
         folder_url=url,

@@ -23,11 +23,16 @@ _HEADER_NAME = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+")
 def page(bucket: str) -> str:
     address = Address.requested(bucket)
     can, head = reach.in_folder(bucket, paths.parent(address.key)), attempt(address.head)
+    when = {}
+    if address.version and forms.text("time"):  # the visitor comes from a past folder, where nothing can be changed
+        when = {name: forms.text(name) or None for name in ("time", "trust_replica_times")}
+        can = can._replace(writes=False, might=lambda _: False, sees_versions=False, has_object_lock=False)
     history = attempt(history_of, address) if can.sees_versions else None
     shown = {
         "bucket": bucket,
         "key": address.key,
         "at": address._asdict(),
+        "when": when,
         "can": can,
         "head": head,
         "history": history,

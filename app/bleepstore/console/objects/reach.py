@@ -10,17 +10,17 @@ from contextlib import suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import S3_ARN
 from bleepstore.console import gateway
-from bleepstore.console.context import might
+from bleepstore.console.context import may, might
 from bleepstore.console.objects.address import Address
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud, object_lock
-from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.names import FORK, READ_ONLY
 from bleepstore.domain.config.origins import State, attachment_of
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import NoSuchBucket
@@ -31,6 +31,9 @@ from bleepstore.domain.types import Bucket, Versioning
 from bleepstore.runtime import paced
 from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.request import S3Request
+
+if TYPE_CHECKING:
+    from bleepstore.core.buckets.fork_rules import Fork
 
 BUCKETS_MAX: Final = 1_000  # that are examined for the start page
 FOLDERS_MAX: Final = 100  # in each bucket
@@ -46,6 +49,8 @@ class Reach(NamedTuple):
     deletes: bool
     configures: bool
     publishes: bool
+    forks: bool
+    fork: Fork | None  # None unless the bucket is a fork
     is_read_only: bool
     origin_state: State | None  # None unless the bucket needs an origin
     has_object_lock: bool
@@ -62,20 +67,26 @@ class Marks(NamedTuple):
     is_public: bool  # and the visitor may call GetBucketPolicyStatus
     is_read_only: bool
     origin_state: State | None
+    fork: Fork | None
 
 
 def in_folder(bucket: str, prefix: str) -> Reach:
+    may_fork = may("admin:ForkBucket") and might("s3:CreateBucket")
+
     def view(request: S3Request) -> Reach:
         found = request.bucket
         lists = _may(request, "s3:ListBucket", found, prefix)
         paths = set(_named_paths(request, found))
         named = _folders(request, found, paths)
-        is_read_only = READ_ONLY in found.documents
+        is_read_only, fork = READ_ONLY in found.documents, _fork(found)
+        is_private_fork = fork is not None and block_of(found.documents).blocks_public_policy
         return Reach(
             writes=not is_read_only and _may_below(request, "s3:PutObject", found, prefix, paths),
             deletes=not is_read_only and _may_below(request, "s3:DeleteObject", found, prefix, paths),
             configures=any(_may(request, action, found) for action in _SETTINGS),
-            publishes=_may(request, "s3:PutBucketPolicy", found),
+            publishes=not is_private_fork and _may(request, "s3:PutBucketPolicy", found),
+            forks=may_fork and _origin_state(found) is None,
+            fork=fork,
             is_read_only=is_read_only,
             origin_state=_origin_state(found),
             has_object_lock=object_lock.configuration(found) is not None,
@@ -122,7 +133,7 @@ def marks_of(names: Iterable[str]) -> dict[str, Marks]:
             with suppress(NoSuchBucket):
                 bucket = lookup.bucket(request.store, name)
                 is_open = _is_open(bucket) and _may(request, "s3:GetBucketPolicyStatus", bucket)
-                found[name] = Marks(is_open, READ_ONLY in bucket.documents, _origin_state(bucket))
+                found[name] = Marks(is_open, READ_ONLY in bucket.documents, _origin_state(bucket), _fork(bucket))
         return found
 
     return gateway.run("ConsolePermissions", "", "/", view)
@@ -145,6 +156,10 @@ def everywhere() -> list[tuple[str, str]]:
 def _origin_state(bucket: Bucket) -> State | None:
     attachment = attachment_of(bucket)
     return None if attachment is None or attachment.state is State.DETACHED else attachment.state
+
+
+def _fork(bucket: Bucket) -> Fork | None:
+    return lookup.fork_rules.fork_of(bucket) if FORK in bucket.documents else None
 
 
 def _is_open(bucket: Bucket) -> bool:

@@ -3,6 +3,7 @@
 const NOTICE_MS = 5000;
 const ERROR_NOTICE_MS = 15000;
 const dates = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+const exactDates = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "long" });
 
 export const find = (selector) => document.querySelector(selector);
 export const csrfToken = () => find("#csrf")?.value ?? "";
@@ -38,10 +39,22 @@ function report(element, message) {
 
 function localiseDates() {
   for (const time of document.querySelectorAll("time:not([data-local])")) {
-    time.textContent = dates.format(new Date(time.dateTime));
+    time.textContent = ("exact" in time.dataset ? exactDates : dates).format(new Date(time.dateTime));
     time.dataset.local = "";
   }
+  for (const field of document.querySelectorAll(".time-field:not([data-local])")) {
+    const [shown, sent] = field.querySelectorAll("input");
+    const date = new Date(sent.value);
+    if (sent.value) shown.value = new Date(date - date.getTimezoneOffset() * 60000).toISOString().slice(0, 19);
+    field.querySelector("[data-zone]").textContent = dates.resolvedOptions().timeZone;
+    field.dataset.local = "";
+  }
 }
+
+on("input", ".time-field", (field) => {
+  const [shown, sent] = field.querySelectorAll("input");
+  sent.value = new Date(shown.value).toJSON() ?? "";
+});
 
 // Requests
 

@@ -1,0 +1,1 @@
+"""Folders as they were, restores and forks."""
