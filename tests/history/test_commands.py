@@ -13,11 +13,12 @@ import pytest
 from bleepstore.domain.dates import exact_time
 from tests.admin.api import Admin, operations
 from tests.admin.conftest import TOKEN
+from tests.history.serve_stalling import STALLED
 from tests.support.bucket_jobs import BucketJobs
 from tests.support.commands import administered, command, start_command
 from tests.support.origins import assert_serves
 from tests.support.replication import versioned
-from tests.support.waiting import LONG_PATIENCE_S, let_pass
+from tests.support.waiting import LONG_PATIENCE_S, let_pass, wait_until
 
 pytestmark = pytest.mark.ci
 
@@ -59,7 +60,7 @@ def test_a_rewind_is_previewed_done_and_undone_with_the_printed_command(server, 
     (bucket, then), s3 = damaged(server), server.client()
     local = (datetime.fromisoformat(then[:-1]) + timedelta(hours=9)).isoformat()
     out, err = buckets("rewind", bucket, "--to", local, "--dry-run", TZ="JST-9")
-    assert f"JST: {local}+09:00" in err
+    assert err.count(f"JST: {local}+09:00") == 1
     for text in (
         then,
         "2 keys would be restored",
@@ -88,7 +89,7 @@ def test_a_frozen_fork_is_shown_and_thawed_with_the_printed_command(server, buck
     out, _ = buckets("fork", bucket, "frozen", "--at", then, "--read-only")
     assert "and root can read frozen" in out
     assert_serves(server.client(), "frozen", GOOD)
-    assert re.search(f"fork of +{bucket}\nfork time +{then}\nfork state +frozen", buckets("show", "frozen")[0])
+    assert re.search(f"fork of +{bucket}\nfork state +frozen\nfork time +{then}", buckets("show", "frozen")[0])
     buckets(*pasted(out))
     server.client().put_object(Bucket="frozen", Key="new")
     job_id = re.search(rf"(\w+) +fork +{bucket} +frozen .* done", buckets("jobs")[0])[1]
@@ -109,6 +110,36 @@ def test_failures_name_their_cause_and_set_the_exit_code(server, buckets):
     assert "Nothing was changed" in out
     assert "the rewind failed: The quota" in err
     assert_serves(server.client(), bucket, BAD)
+
+
+@pytest.mark.full
+def test_waiting_survives_a_restart_and_an_interrupted_fork_is_cancelled_and_discarded(start_server, request):
+    def stalled_fork(target):
+        process = start_command(server, "admin", "buckets", "fork", bucket, target)
+        request.addfinalizer(process.kill)
+        assert any(line.startswith("… writing") for line in process.stderr)
+        wait_until(lambda: f"{STALLED} {target}" in server.log(), "the fork's first rows")
+        return process
+
+    server = start_server(environ=administered(), module="tests.history.serve_stalling")
+    buckets, (bucket, _) = partial(command, server, "admin", "buckets"), damaged(server)
+    interrupted, patient = stalled_fork("unwanted"), stalled_fork("wanted")
+    interrupted.send_signal(signal.SIGINT)
+    cancel = pasted(interrupted.communicate(timeout=LONG_PATIENCE_S)[1])
+    follow = pasted(buckets(*cancel, "--no-wait")[0])
+    server.kill9()
+    assert any("waiting for the server" in line for line in patient.stderr)
+    server.module = "bleepstore"
+    server.start()
+    assert "4 keys copied" in patient.communicate(timeout=LONG_PATIENCE_S)[0]
+    assert (interrupted.returncode, patient.returncode) == (130, 0)
+    assert_serves(server.client(), "wanted", BAD)
+
+    discard = pasted(buckets(*follow, status=1)[0])
+    assert "fork, cancelled" in buckets(*cancel)[0]
+    assert "unfinished" in buckets("show", "unwanted")[0]
+    assert "4 keys deleted\n\nThe bucket unwanted is gone" in buckets(*discard)[0]
+    assert [each["Name"] for each in server.client().list_buckets()["Buckets"]] == [bucket, "wanted"]
 
 
 def test_every_operation_responds_as_documented(server):

@@ -41,6 +41,7 @@ WRITERS = {
 WRITE = re.compile(
     r"\.put_note\b(?!`)|\bProperty(\[\S+\])?\(|\b_declare\(\"|INTO (main\.)?notes|(KEEP|PUT)_NOTE|layout\.NOTE"
 )
+ONLY_CONVERTED = {"restored", "origins/bucket/x", "orphans.x", "history/jobs", "history/job/x"}
 NEVER_KEPT = {"cold_tier", "tier_shipper", "backup", "restoring", "batch_epoch", "feed.lease.x"}
 
 
@@ -56,9 +57,9 @@ def test_no_declaration_is_hidden_by_an_earlier_one() -> None:
 @pytest.mark.parametrize(
     ("transfer", "dropped"),
     [
-        (Transfer.FULL_RESTORE, {"restored", "origins/bucket/x", "orphans.x", "run", "place:x", f"place:{MAIN}"}),
-        (Transfer.METADATA_RESTORE, {"restored", "origins/bucket/x", "orphans.x"}),
-        (Transfer.REBUILD, {"restored", "origins/bucket/x", "orphans.x", f"place:{MAIN}"}),
+        (Transfer.FULL_RESTORE, {*ONLY_CONVERTED, "run", "place:x", f"place:{MAIN}"}),
+        (Transfer.METADATA_RESTORE, ONLY_CONVERTED),
+        (Transfer.REBUILD, {*ONLY_CONVERTED, f"place:{MAIN}"}),
         (Transfer.CONVERSION, {"run", "place:x", f"place:{MAIN}"}),
     ],
 )
