@@ -27,8 +27,9 @@ from typing import Any, NamedTuple
 from bleepstore.cli.admin.client import AdminClient
 from bleepstore.config import load_config
 from loadtests.support import measure, peers, sdk, setups, wrk
-from loadtests.support.checks import StageFailed, ask, check_deny
+from loadtests.support.checks import ask, check_deny
 from loadtests.support.interrupts import end_in_order
+from loadtests.support.targets import Cost, Result, expect, print_all
 from tests.support.commands import administered
 from tests.support.components import require
 from tests.support.process_tree import cpu_s, own_bytes
@@ -40,26 +41,6 @@ PAGE_KEYS = 1_000
 ROUNDS, ROUND_S = 5, 4
 CHECKED = 200  # small files whose bytes are compared
 POLL_S = 0.2
-
-
-class Result(NamedTuple):
-    what: str
-    value: float
-    unit: str
-    at_most: float | None = None
-    at_least: float | None = None
-
-    @property
-    def verdict(self) -> str:
-        if self.at_most is not None:
-            return "ok" if self.value <= self.at_most else "MISSED"
-        return "" if self.at_least is None else "ok" if self.value >= self.at_least else "MISSED"
-
-
-class Cost(NamedTuple):
-    took_s: float
-    cpu_s: float
-    peak_mb: float
 
 
 class Operator(NamedTuple):
@@ -77,7 +58,7 @@ class Operator(NamedTuple):
         self.admin.request(*(("POST", *path, action) if action else ("PUT", *path)), body=body)
         while True:
             status, peak_bytes = self.admin.request("GET", *path), max(peak_bytes, own_bytes(pid))
-            _expect(not (status["refusal"] or status["scan_error"] or status["skipped"]), str(status))
+            expect(not (status["refusal"] or status["scan_error"] or status["skipped"]), str(status))
             if not status["pending"] and status["state"] != "indexing":
                 return Cost(time.monotonic() - began_s, cpu_s(pid) - before_s, peak_bytes / 1e6)
             time.sleep(POLL_S)
@@ -124,7 +105,7 @@ def reads(folder: Path, files: int) -> Iterator[Result]:
         query = [("delimiter", "/"), ("list-type", "2"), ("max-keys", str(PAGE_KEYS)), ("prefix", f"{SMALL_BYTES}/")]
         request = server.signer.head("GET", f"/{BUCKET}", query=query, in_header=True)
         found = re.findall("<Key>(.*?)</Key>", ask(server.target, request).content.decode())
-        _expect(len(set(found) & set(small)) == min(files, PAGE_KEYS), f"{server.name} returned a wrong page")
+        expect(len(set(found) & set(small)) == min(files, PAGE_KEYS), f"{server.name} returned a wrong page")
         return partial(measure.run_clients, server.target, measure.Job("LIST", [request], b"", True), 1, 1, ROUND_S)
 
     with (
@@ -176,7 +157,7 @@ def _latencies(ours: Operator, run: Callable[[], measure.Answers]) -> Iterator[R
 
 def _measured(server: peers.Server, run: Callable[[], measure.Answers]) -> measure.Result:
     found, _ = measure.watched(server.target, run)
-    _expect(found.requests > 0 and not found.errors, f"{server.name}: {found.first_error or 'no response'}")
+    expect(found.requests > 0 and not found.errors, f"{server.name}: {found.first_error or 'no response'}")
     return found
 
 
@@ -203,12 +184,7 @@ def _content(key: str, size_bytes: int) -> bytes:
 def _check_objects(server: peers.Server, keys: Sequence[str], size_bytes: int) -> None:
     for key in random.Random(0).sample(keys, min(len(keys), CHECKED)):
         status, _, content = ask(server.target, sdk.get(server.signer, f"/{BUCKET}/{key}"))
-        _expect(content == _content(key, size_bytes), f"{server.name} returned {status} {content[:300]!r} for {key}")
-
-
-def _expect(holds: bool, otherwise: str) -> None:
-    if not holds:
-        raise StageFailed(otherwise)
+        expect(content == _content(key, size_bytes), f"{server.name} returned {status} {content[:300]!r} for {key}")
 
 
 @contextmanager
@@ -243,12 +219,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if unknown := set(options.parts) - PARTS.keys():
         parser.error(f"there is no part {min(unknown)}")
     end_in_order()
-    verdicts = set()
-    for part in options.parts or PARTS:
-        for each in results(part, options.data_dir, options.files):
-            verdicts.add(each.verdict)
-            print(f"{each.verdict:<6} {each.value:10,.2f} {each.unit:<5} {each.what}", flush=True)
-    return int("MISSED" in verdicts)
+    return print_all(each for part in options.parts or PARTS for each in results(part, options.data_dir, options.files))
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import canonical_id
-from bleepstore.domain.types import Content, NewBucket, NewVersion, Removal
+from bleepstore.domain.types import Content, NewBucket, NewVersion, Removal, VersionQuery
 from bleepstore.metadata.sql.execution import PublishRequest, Request
 from bleepstore.metadata.sql.mutation import Mutation, Step
 from bleepstore.metadata.sqlite.store import SqliteStore
@@ -46,6 +46,8 @@ _COPIED = (
 _NUMBERS = "WITH RECURSIVE n (i) AS (SELECT :first UNION ALL SELECT i + 1 FROM n WHERE i + 1 < :last)"
 _MODEL = f"CASE WHEN n.i < {READ_FROM_START} OR n.i % {READ_EVERY} = 0 THEN :large ELSE :small END"  # see `is_read`
 _SEQUENCE = "(SELECT sequence FROM plan) + 1 + n.i - :first"
+_KEY = f"printf('folder-%02d/object-%09d.bin', n.i % {FOLDERS}, n.i)"  # see `key_of`
+_ADVANCE = Step("UPDATE plan SET sequence = sequence + :last - :first")
 
 # Creates the same rows as publishing each object would. A test compares the two row by row.
 _COPY = Mutation(
@@ -55,7 +57,7 @@ _COPY = Mutation(
         Step(
             f"""
             INSERT INTO versions (sequence, key, modified_ms, {_COPIED}) {_NUMBERS}
-            SELECT {_SEQUENCE}, printf('folder-%02d/object-%09d.bin', n.i % {FOLDERS}, n.i), :created_ms + n.i, {_COPIED}
+            SELECT {_SEQUENCE}, {_KEY}, :created_ms + n.i, {_COPIED}
             FROM n CROSS JOIN versions AS model ON model.sequence = {_MODEL}
             """
         ),
@@ -74,10 +76,51 @@ _COPY = Mutation(
             WHERE bucket_id = (SELECT bucket_id FROM versions WHERE sequence = :large)
             """
         ),
-        Step("UPDATE plan SET sequence = sequence + :last - :first"),
+        _ADVANCE,
     ),
     grows=True,
 )
+
+_BLOB = f"CASE WHEN n.i % {READ_EVERY} = 0 THEN blob ELSE lower(hex(randomblob(16))) END"
+_MULTIPLY = Mutation(
+    "",
+    None,
+    (
+        Step(
+            f"""
+            INSERT INTO versions (sequence, key, modified_ms, {_COPIED}) {_NUMBERS}
+            SELECT {_SEQUENCE}, {_KEY}, modified_ms, {_COPIED.replace("blob", _BLOB)}
+            FROM n CROSS JOIN versions AS model ON model.sequence = :model
+            """
+        ),
+        Step(
+            """
+            UPDATE bucket_usage SET objects = objects + (:last - :first) * model.is_current,
+                versions = versions + :last - :first,
+                size_bytes = bucket_usage.size_bytes + (:last - :first) * model.size_bytes
+            FROM versions AS model WHERE model.sequence = :model AND model.bucket_id = bucket_usage.bucket_id
+            """
+        ),
+        _ADVANCE,
+    ),
+    grows=True,
+)
+
+
+def multiply(database: Path, bucket: str, count: int) -> None:
+    """Copy the versions of a bucket's only key, `key_of(0)`, until it has `count` keys. The server may be running.
+
+    One key in READ_EVERY shares the real blobs. The others refer to blobs that do not exist.
+    """
+    store = SqliteStore(str(database), synchronous="normal")
+    store.open()
+    try:
+        for model in reversed(store.list_versions(VersionQuery(bucket)).entries):
+            for first in range(1, count, COPIES_AT_ONCE):
+                last = min(first + COPIES_AT_ONCE, count)
+                store.write(_MULTIPLY, {"first": first, "last": last, "model": model.sequence})
+    finally:
+        store.close()
 
 
 def fill(database: Path, what: str, *numbers: int) -> None:
