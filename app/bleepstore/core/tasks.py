@@ -35,6 +35,16 @@ def record(metadata: MetadataStore, name: str) -> None:
     properties.TASKS.update(metadata, lambda names: names if name in names.split() else f"{names} {name}".lstrip())
 
 
+def drop_history_jobs(metadata: MetadataStore) -> None:
+    """Forget all rewinds and forks, which stops the running ones after their current batch."""
+    if job_ids := properties.HISTORY_JOBS.as_json().read(metadata):
+        for job_id in job_ids:
+            for each in (properties.HISTORY_JOB.of(job_id), properties.LEASES.of(f"{HISTORY}.{job_id}")):
+                if text := each.read(metadata):
+                    metadata.delete_note(each.name, text)
+        properties.HISTORY_JOBS.as_json().offer(metadata, {})
+
+
 def start_when_announced(store: Store, tasks: Mapping[str, Callable[[], object]], at_once: Iterable[str] = ()) -> None:
     """Run each task in a greenlet once it has been announced, or `at_once`. A task never returns."""
     if store.metadata.keeps_notes:

@@ -15,9 +15,10 @@ from typing import Any, Final
 
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.iterate import bucket_names, parts_of, uploads_of
+from bleepstore.core.lookup import fork_rules
 from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.domain.annotations import Annotation
-from bleepstore.domain.config.names import REMOTE_TARGETS
+from bleepstore.domain.config.names import FORK, REMOTE_TARGETS
 from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.quotas import NO_LIMITS, Limits
@@ -60,6 +61,7 @@ class Exporter:
         self._on_progress = tell
         self.versions = 0
         self.uncopied = Uncopied()
+        self.late_forks: list[str] = []  # omitted, because they would look finished but could lack rows
 
     def lines(self) -> Iterator[str]:
         """Yield the lines of the export, each ending in a newline. Raises: S3Error, OSError."""
@@ -110,9 +112,14 @@ class Exporter:
     # -- buckets -------------------------------------------------------------------------------------------------
 
     def _buckets(self) -> Iterator[str]:
+        metadata = self._metadata
+        whole = {each.id for each in map(metadata.bucket, bucket_names(metadata)) if _is_finished_fork(each)}
         self._write_versions()
-        for name in bucket_names(self._metadata):
-            yield from self._bucket(self._metadata.bucket(name))
+        for bucket in map(metadata.bucket, bucket_names(metadata)):
+            if _is_finished_fork(bucket) and bucket.id not in whole:
+                self.late_forks.append(bucket.name)
+            else:
+                yield from self._bucket(bucket)
 
     def _bucket(self, bucket: Bucket) -> Iterator[str]:
         """Yield the lines for a bucket, its versions, its uploads and finally its settings.
@@ -213,6 +220,10 @@ class Exporter:
 
     def _path(self, bucket: str) -> str:
         return os.path.join(self._scratch, bucket)
+
+
+def _is_finished_fork(bucket: Bucket) -> bool:
+    return FORK in bucket.documents and (found := fork_rules.fork_of(bucket)) is not None and found.is_finished
 
 
 def _text(line: Line) -> str:

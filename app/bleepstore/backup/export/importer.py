@@ -197,6 +197,7 @@ class Importer:
             deleted = {name for name in self._file.buckets if not self._has_bucket(name)}
             import_checks.require_blobs(self._metadata, self._file, deleted, self._has_blob)
         self._save(replaces=replaces)
+        tasks.drop_history_jobs(self._metadata)  # their buckets and callers may be replaced
         if replaces and not self._done:
             self._remove_identities()
             self._save(keeps_identities=False)
