@@ -99,7 +99,7 @@ class Batch(ABC):
     def copying(self, history: KeyHistory, outcome: Outcome, owner_id: str, acl: Acl | None) -> Step:
         assert history.then is not None
         copy = history.then._replace(owner_id=owner_id, acl=acl, lock=None)
-        self.rights.require_copy(history.then, copy)
+        self.rights.require_copy(history.then, copy, self.likeness.is_annotated(copy))
         return Step(history, outcome, copy)
 
     def publish(self, copies: Iterable[tuple[Version, Version | None]], operation: str) -> None:

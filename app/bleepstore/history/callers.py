@@ -4,14 +4,19 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple, NoReturn
 
-from bleepstore.auth.signer_cache import TOKEN
+from bleepstore.auth.authz import admin_actions
+from bleepstore.auth.authz.identity import IamIdentity
+from bleepstore.core.identities.stamps import stamp_of
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import AccessDenied, InternalError
 from bleepstore.domain.principals import Principal
+from bleepstore.s3.access import policy_context
+from bleepstore.s3.access.long_requests import session_token
 from bleepstore.s3.request import Headers, Query, S3Request, Target
 from bleepstore.s3.routing.rule import Level, Needs, Rule
 
 USER_AGENT_MAX_CHARS: Final = 512
+STAMP_CHARS: Final = 4  # enough to notice a new secret, but too few to confirm a guess of it
 
 
 class Caller(NamedTuple):
@@ -25,44 +30,53 @@ class Caller(NamedTuple):
     user_agent: str = ""
     is_secure: bool = False
     is_checked: bool = True  # false if the server has no authentication
+    action: str = ""  # the admin action that the job needs
 
     @classmethod
-    def of(cls, request: S3Request, now_s: int) -> Caller:
+    def of(cls, request: S3Request, now_s: int, action: str) -> Caller:
         principal = request.principal
-        in_query = (request.query.get(name) for name in request.query if name.lower() == TOKEN)
         return cls(
             principal.name,
             principal.caller_id,
             principal.access_key,
-            request.headers.get(TOKEN) or next(in_query, None),
-            _epoch(principal),
+            session_token(request),
+            _epoch(request.store, principal),
             now_s,
             request.remote_address,
             request.user_agent[:USER_AGENT_MAX_CHARS],
             request.is_secure,
             request.enforces_access,
+            action,
         )
 
     def request(self, store: Store, request_id: str) -> S3Request:
-        """Return a PutObject without a target. Raises: AccessDenied or a token error if the credentials are revoked."""
+        """Return a PutObject without a target. Raises: AccessDenied or a token error after a revocation."""
         headers = Headers([("authorization", "AWS4-HMAC-SHA256"), ("user-agent", self.user_agent)])
-        return S3Request(
+        request = S3Request(
             "PUT", Target("", "", None, None), Query(()), headers, _unused, self._principal(store), request_id, _PUT,
             store, self.address, self.is_secure, is_signed=True, enforces_access=self.is_checked,
         )  # fmt: skip
+        member = request.principal.member
+        if isinstance(member, IamIdentity) and not admin_actions.allow(
+            member.own_policies, self.action, lambda name: policy_context.value(request, name, None)
+        ):
+            raise AccessDenied(f"{self.name} is no longer allowed to do {self.action}.")
+        return request
 
     def _principal(self, store: Store) -> Principal:
         if not (self.is_checked and self.access_key):
             return Principal(self.id, self.name, is_root=True)
         # Like a long download, a job may outlast the expiry of its credentials.
         found = store.identities().any_credential(self.access_key, self.verified_s, self.token)
-        if found is None or _epoch(found.principal) != self.epoch:
+        if found is None or _epoch(store, found.principal) != self.epoch:
             raise AccessDenied(f"The credentials with which {self.name} started the job have been revoked.")
         return found.principal
 
 
-def _epoch(principal: Principal) -> tuple[str, ...]:
-    return principal.id, principal.origin.key_epoch, principal.origin.revocation
+def _epoch(store: Store, principal: Principal) -> tuple[str, ...]:
+    configured = store.identities().configured.get(principal.access_key)  # such a key has an empty origin
+    stamp = "" if configured is None else stamp_of(store.identities(), configured)[:STAMP_CHARS]
+    return principal.id, principal.origin.key_epoch, principal.origin.revocation, stamp
 
 
 def _unused(*_: object) -> NoReturn:

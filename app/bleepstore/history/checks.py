@@ -75,12 +75,13 @@ def obstacles(batch: Batch, checked: Progress) -> Iterator[str]:
     if not store.metadata.has_quotas:
         return
     limited = {}
+    size_bytes, added = checked.of("size_bytes"), checked.of(Outcome.UNDELETED) + checked.of(Outcome.COPIED)
     if quotas.DOCUMENT in batch.target.documents:
-        limited[f"the bucket {batch.target.name}"] = store.metadata.bucket_quota(batch.target)
+        limited[f"the bucket {batch.target.name}"] = store.metadata.bucket_quota(batch.target), added
     if user_id := quotas.counted(batch.principal.writer_id, batch.principal.id):
-        limited[f"the user {batch.principal.origin.user}"] = store.metadata.user_quota(user_id)
-    size_bytes, objects = checked.of("size_bytes"), checked.of(Outcome.UNDELETED) + checked.of(Outcome.COPIED)
-    for whose, quota in limited.items():
+        gained = added + checked.of("from_others")  # an object counts for the writer of its current version
+        limited[f"the user {batch.principal.origin.user}"] = store.metadata.user_quota(user_id), gained
+    for whose, (quota, objects) in limited.items():
         if size_bytes and quota.max_bytes is not None and (needed := quota.size_bytes + size_bytes) > quota.max_bytes:
             yield (
                 f"The quota of {whose} is {binary_size(quota.max_bytes)}, but must be at least {needed:,} bytes. "

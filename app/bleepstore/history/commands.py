@@ -12,7 +12,7 @@ from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import ConditionalRequestConflict, InvalidArgument, S3NotImplemented
 from bleepstore.domain.names import check_bucket_name, check_key
 from bleepstore.domain.types import Bucket
-from bleepstore.history import checks, fork, jobs
+from bleepstore.history import checks, fork, jobs, rights
 from bleepstore.history.callers import Caller
 from bleepstore.history.jobs import Job, Kind, Order, Refused, State
 from bleepstore.history.rounds import batch_for
@@ -26,7 +26,8 @@ def submit(request: S3Request, order: Order) -> Job:
     if not (metadata.checks_guards and metadata.deletes_notes and metadata.keeps_identities):
         raise S3NotImplemented(f"The metadata engine {metadata.name} cannot rewind or fork buckets.")
     bucket = metadata.bucket(order.bucket)
-    job = Job(secrets.token_hex(8), order, Caller.of(request, int(time.time())), bucket.id, store.now_ms())
+    action = "admin:RewindBucket" if order.kind is Kind.REWIND else "admin:ForkBucket"
+    job = Job(secrets.token_hex(8), order, Caller.of(request, int(time.time()), action), bucket.id, store.now_ms())
     if running := jobs.running_like(store, job):
         return running
     if order.kind is not Kind.DISCARD:
@@ -34,6 +35,7 @@ def submit(request: S3Request, order: Order) -> Job:
     elif _require_fork(bucket).is_finished:
         raise Refused(f"The fork {bucket.name} has finished. Thaw it, then empty and delete it like any other bucket.")
     else:
+        rights.require_discard(request, bucket)
         job = job._replace(state=State.WRITING, total=0)
     jobs.add(store, job)
     return job

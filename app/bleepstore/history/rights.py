@@ -7,9 +7,11 @@ from contextlib import suppress
 from dataclasses import replace
 
 from bleepstore.auth.authz import resource as access
+from bleepstore.auth.authz.fingerprints import fingerprint
 from bleepstore.core.encryption import selection as encryption
-from bleepstore.core.objects.annotations import has_any as has_annotations
 from bleepstore.domain.errors import AccessDenied
+from bleepstore.domain.identities import ROOT
+from bleepstore.domain.policy.condition_keys import CALLER
 from bleepstore.domain.policy.parser import ARN_PREFIX
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Lookup, Version
@@ -39,7 +41,7 @@ class Rights:
     def require_deletion(self, key: str) -> None:
         self._require(self._writing, "s3:DeleteObject", key, None, {})
 
-    def require_copy(self, old: Version, new: Version) -> None:
+    def require_copy(self, old: Version, new: Version, is_annotated: bool) -> None:
         reading, writing = self._reading, self._writing
         if new.encryption is not None and new.encryption.kind in self._blocked:
             raise AccessDenied(f"The bucket's encryption configuration blocks {new.encryption.kind}.")
@@ -53,12 +55,9 @@ class Rights:
         require_kms(reading, old, DECRYPT)
         self._require_write(new)
         require_kms_for_new(writing, new.encryption, new.key)
-        try:
+        if is_annotated:
             self._require(reading, "s3:GetObjectAnnotation", old.key, old, by_id)
             self._require(writing, "s3:PutObjectAnnotation", new.key, new, {})
-        except AccessDenied:
-            if has_annotations(reading.store, old):
-                raise
 
     def _require_write(self, new: Version) -> None:
         request, attributes = self._writing, new.attributes
@@ -72,7 +71,10 @@ class Rights:
             request.described = self._accepted[properties]
             with suppress(AccessDenied):
                 return authorise(request)
-        stored_headers.require(request, new, authorise)
+        try:
+            stored_headers.require(request, new, authorise)
+        except AccessDenied:
+            raise _denial(request, f"s3:PutObject with {stored_headers.header_names(request, new)}") from None
         self._accepted[properties] = request.described
         return None
 
@@ -93,25 +95,24 @@ class Rights:
 
 
 def private_policy(bucket: str, creator: Principal) -> str:
-    """Return a bucket policy that denies everything to all but the root user and `creator`."""
-    values = {} if creator.member is None else creator.member.values
-    own = {name: values[name] or () for name in ("aws:userid", "jwt:sub") if name in values}
-    if values.get("aws:principaltype") == ("FederatedUser",) and "jwt:sub" not in own:
-        own = {}  # any caller of GetFederationToken can choose the same name
-    statements = []
-    for name, texts in (own or {"aws:userid": ()}).items():
-        admitted = {"aws:userid": [creator.id]}
-        admitted.setdefault(name, []).extend(text.replace("$", "${$}") for text in texts)
-        statements.append(
-            {
-                "Effect": "Deny",
-                "Principal": "*",
-                "Action": "s3:*",
-                "Resource": [f"{ARN_PREFIX}{bucket}", f"{ARN_PREFIX}{bucket}/*"],
-                "Condition": {"StringNotEquals": admitted},
-            }
-        )
-    return json.dumps({"Version": "2012-10-17", "Statement": statements})
+    """Return a bucket policy that admits only unrestricted root, and `creator` with these restrictions or none."""
+    admitted = {ROOT, fingerprint(creator), fingerprint(creator, with_limits=False)}
+    statement = {
+        "Sid": "OnlyCreatorAndRoot",
+        "Effect": "Deny",
+        "Principal": "*",
+        "Action": "s3:*",
+        "Resource": [f"{ARN_PREFIX}{bucket}", f"{ARN_PREFIX}{bucket}/*"],
+        "Condition": {"StringNotEquals": {CALLER: sorted(each.replace("$", "${$}") for each in admitted)}},
+    }
+    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+
+
+def require_discard(request: S3Request, fork: Bucket) -> None:
+    """The admin action is enough, unless a policy denies the deletion. The fork's own denies it to strangers."""
+    request, action = replace(request, looked_up=Lookup(fork, None)), "s3:DeleteBucket"
+    if request.enforces_access and access.denies(request.principal, action, fork, None, PolicyContext(request)):
+        raise _denial(request, action)
 
 
 def _denial(request: S3Request, action: str) -> AccessDenied:

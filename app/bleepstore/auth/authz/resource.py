@@ -29,6 +29,7 @@ from bleepstore.auth.authz.requirements import (
 )
 from bleepstore.domain import acl
 from bleepstore.domain.acl import Acl
+from bleepstore.domain.config.names import FORK
 from bleepstore.domain.config.public_access import DOCUMENT as BLOCK_DOCUMENT, block_of
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Version
@@ -341,8 +342,14 @@ def _is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
     A bucket policy has limited control over who may get, put or delete it. It cannot deny these three actions to the
     bucket owner, or grant them to anyone outside the owner's account. For the owner's IAM users and roles, and for all
     other actions, the policy applies as usual.
+
+    In a fork it also applies to the owner's restricted credentials, because nothing else keeps them from reading what
+    they are denied in the source.
     """
-    return action in OWNER_ONLY and (principal.is_account or principal.id != bucket.owner_id)
+    if action not in OWNER_ONLY:
+        return False
+    is_exempt = principal.member is None if FORK in bucket.documents else principal.is_account
+    return is_exempt or principal.id != bucket.owner_id
 
 
 def policy_verdict(

@@ -13,6 +13,7 @@ service authorisation reference.
 
 from __future__ import annotations
 
+CALLER = "bleepstore:Caller"  # not one of AWS's: see auth/authz/fingerprints.py
 # Some of these keys are set on every request. Others require a signature, temporary credentials, or the corresponding
 # header or parameter.
 PRESENT = (
@@ -20,7 +21,7 @@ PRESENT = (
     "aws:PrincipalAccount", "aws:PrincipalArn", "aws:PrincipalIsAWSService",
     "aws:PrincipalType", "aws:Referer", "aws:RequestedRegion", "aws:ResourceAccount", "aws:SecureTransport",
     "aws:SourceIdentity", "aws:SourceIp", "aws:TagKeys", "aws:TokenIssueTime", "aws:UserAgent", "aws:userid",
-    "aws:username", "aws:ViaAWSService",
+    "aws:username", "aws:ViaAWSService", CALLER,
     "s3:authType", "s3:delimiter", "s3:if-match", "s3:if-none-match", "s3:max-keys", "s3:ObjectCreationOperation",
     "s3:InventoryAccessibleOptionalFields",
     "s3:object-lock-legal-hold", "s3:object-lock-mode", "s3:object-lock-remaining-retention-days",

@@ -21,8 +21,7 @@ class Caller:
     def __init__(self, request: S3Request) -> None:
         self._request = request
         self._is_checked = request.enforces_access and request.is_signed and request.store.metadata.keeps_identities
-        in_query = (request.query.get(name) for name in request.query if name.lower() == TOKEN)
-        self._token = request.headers.get(TOKEN) or next(in_query, None)
+        self._token = session_token(request)
         self._stamp, self._generation, self._began_s = "", -1, time.time()
         self.check()
 
@@ -56,6 +55,11 @@ class Caller:
 
     def _may_have_changed(self, generation: int) -> bool:
         return generation != self._generation or bool(generation & 1)
+
+
+def session_token(request: S3Request) -> str | None:
+    in_query = (request.query.get(name) for name in request.query if name.lower() == TOKEN)
+    return request.headers.get(TOKEN) or next(in_query, None)
 
 
 def _state(principal: Principal) -> tuple[str, str]:

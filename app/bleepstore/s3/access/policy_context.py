@@ -11,13 +11,14 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import lru_cache
 
+from bleepstore.auth.authz.fingerprints import fingerprint
 from bleepstore.auth.credentials import read_timestamp
 from bleepstore.domain.conditions import ANY, parse_etags
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import ACCOUNT_ID
 from bleepstore.domain.object_lock import Lock
-from bleepstore.domain.policy.condition_keys import EXISTING_TAG, NEW_BUCKET_TAG, REQUEST_TAG
+from bleepstore.domain.policy.condition_keys import CALLER, EXISTING_TAG, NEW_BUCKET_TAG, REQUEST_TAG
 from bleepstore.domain.tags import parse_tagging_header
 from bleepstore.domain.types import Tags, Version
 from bleepstore.s3.parsing import copy_source
@@ -285,6 +286,7 @@ _READERS: dict[str, Callable[[S3Request], tuple[str, ...] | None]] = {
     "aws:sourceip": lambda request: _one(request.remote_address or None),
     "aws:username": _user_name,
     "aws:userid": _user_id,
+    CALLER.lower(): lambda request: (fingerprint(request.principal),),
     "aws:principaltype": _principal_type,
     "aws:principalarn": _principal_arn,
     "aws:principalaccount": _principal_account,

@@ -57,8 +57,13 @@ def require(
         request.described = Headers([*others, *items])
         with suppress(AccessDenied):
             return check(request)
-    names = ", ".join(sorted({name for name, _ in next(_descriptions(request, stored))})) or "no further headers"
+    names = header_names(request, stored)
     raise AccessDenied(f"Access Denied. This write is authorised as a PutObject of the same object, with {names}.")
+
+
+def header_names(request: S3Request, stored: Version | Upload) -> str:
+    """Name the headers that describe `stored`, for an error message."""
+    return ", ".join(sorted({name for name, _ in next(_descriptions(request, stored))})) or "no further headers"
 
 
 def _descriptions(request: S3Request, stored: Version | Upload) -> Iterator[Items]:
