@@ -10,7 +10,7 @@ from bleepstore.domain.dates import exact_time
 from bleepstore.metadata.sqlite.connections import open_writer
 from tests.console.site import Client, Site
 from tests.support.bucket_jobs import BucketJobs
-from tests.support.waiting import wait_until
+from tests.support.waiting import PATIENCE_S, wait_until
 
 BEFORE = {"team/changed": b"old", "team/same": b"same", "team/sub/gone": b"gone", "teammate": b"old"}
 WRITTEN = {"team/changed": b"new", "team/later/added": b"added", "teammate": b"new"}
@@ -48,6 +48,7 @@ def run(client: Client, path: str, **fields) -> tuple[str, str]:
 
 def execute(site: Site, statement: str) -> None:
     with closing(open_writer(str(site.server.data_dir / "metadata.db"), "normal")) as connection:
+        connection.set_busy_timeout(int(PATIENCE_S * 1_000))
         connection.execute(statement)
 
 
@@ -57,10 +58,8 @@ def holding_jobs(site: Site):
 
 
 def unfinished_fork(site: Site, source: str, target: str) -> None:
-    jobs = BucketJobs(site.server)
     with _rejecting(site, "versions", "ABORT, 'broken'"):
-        job = jobs.wait(jobs.start("fork", source, target=target), lambda job: job["error"])
-        jobs.wait(jobs.cancel(job))
+        assert BucketJobs(site.server).attempt("fork", source, target=target)["state"] == "failed"
 
 
 @contextmanager

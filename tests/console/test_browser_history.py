@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from tests.console.history import AFTER, BEFORE, RESTORED, damaged, holding_jobs, unfinished_fork
+from tests.console.history import AFTER, BEFORE, RESTORED, damaged, execute, holding_jobs, unfinished_fork
 from tests.console.site import ROOT, at, unique
 from tests.console.test_browser_origins import CHANGES, buttons
 
@@ -76,6 +76,9 @@ def test_job_is_cancelled_and_an_unfinished_fork_discarded(start_site, new_tab):
         tab.fill({"New bucket": "trial"})
         tab.find("Fork").click()
         tab.see("Checked 0 keys so far")
+        for total, text in ((4, "0 of 4 keys"), ("NULL", "Checked 0 keys")):
+            execute(site, f"UPDATE notes SET body = json_set(body, '$.total', {total}) WHERE name LIKE 'history/job/%'")
+            tab.see(text)
         tab.find("Stop the job").click()
         tab.find("Stop the job").click()
         tab.see("Stopping")

@@ -6,13 +6,13 @@ import re
 
 import flask
 
-from bleepstore.console import forms, gateway, xml
+from bleepstore.console import context, forms, gateway, xml
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects import copying, kinds, paths, properties, reach
 from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.versions import history_of
 from bleepstore.console.pages import done, render
-from bleepstore.domain.dates import iso_date
+from bleepstore.domain.dates import exact_time, iso_date
 
 bp = flask.Blueprint("details", __name__)
 
@@ -25,7 +25,8 @@ def page(bucket: str) -> str:
     can, head = reach.in_folder(bucket, paths.parent(address.key)), attempt(address.head)
     when = {}
     if address.version and forms.text("time"):  # the visitor comes from a past folder, where nothing can be changed
-        when = {name: forms.text(name) or None for name in ("time", "trust_replica_times")}
+        time = exact_time(forms.moment_ms("time", context.store().now_ms()))
+        when = {"time": time, "trust_replica_times": forms.text("trust_replica_times") or None}
         can = can._replace(writes=False, might=lambda _: False, sees_versions=False, has_object_lock=False)
     history = attempt(history_of, address) if can.sees_versions else None
     shown = {

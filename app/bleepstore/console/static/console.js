@@ -80,7 +80,8 @@ on("htmx:afterSettle", "*", () => {
   localiseDates();
   if (document.activeElement === document.body) find("#main")?.focus({ preventScroll: true });
 });
-on("done", "*", async (_, { detail }) => {
+on("done", "*", async (element, { detail }) => {
+  if (element.matches("[hx-trigger^=every]")) element.remove(); // another poll would load the page a second time
   await visit(detail.location);
   notify(detail.message);
 });
