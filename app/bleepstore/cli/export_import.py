@@ -68,6 +68,8 @@ def export(invocation: Invocation) -> int:
     print(f"export: {exporter.versions} versions are in {options.file}", file=sys.stderr)
     if exporter.uncopied.objects:
         print(f"export: the file refers to {exporter.uncopied}", file=sys.stderr)
+    for name in exporter.late_forks:
+        print(f"export: warning: the file omits the fork {name}, which finished during the export.", file=sys.stderr)
     if has_targets and not options.has_secrets:
         print(
             "export: warning: the file omits the stored notification targets. To keep them, use --with-secrets.",

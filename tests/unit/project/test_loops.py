@@ -37,6 +37,7 @@ ENDS = {
     ],
     "no pause is left": ["runtime/back_off.retry"],
     "each round consumes input or rows": [
+        "console/history/past.rows",
         "core/objects/read.__next__",
         "core/objects/ingest.run",
         "core/objects/rename_prefix.run",
