@@ -12,6 +12,8 @@ from tests.admin.api import Admin, Keys, operations
 from tests.clients.mc import Mc
 from tests.cluster.operating import assert_serves, copies_on, fails, fill, gives_up, healthy, status, succeeds
 from tests.server.test_listeners import ask
+from tests.support import comparer
+from tests.support.bucket_jobs import BucketJobs
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.components import require_mc
 from tests.support.ports import free_port
@@ -58,6 +60,22 @@ def test_a_healthy_cluster_fits_on_one_screen(cluster: Cluster) -> None:
     assert sorted(row[4] for row in rows) == ["follower", "follower", "leader"]
     assert len(lines) <= 24
     assert max(map(len, lines)) <= 120
+
+
+def test_every_node_sees_a_rewind_and_a_frozen_fork(cluster: Cluster) -> None:
+    jobs, s3 = BucketJobs(cluster.nodes[0]), cluster.nodes[1].client()
+    fill(cluster.nodes[1], "rewound", 6)
+    s3.put_bucket_versioning(Bucket="rewound", VersioningConfiguration={"Status": "Enabled"})
+    good = comparer.snapshot(s3, "rewound")
+    time = jobs.fork("rewound", "frozen", read_only=True)["began"]
+    for key in (*good, "new"):
+        s3.put_object(Bucket="rewound", Key=key, Body=b"bad")
+    jobs.rewind("rewound", time, delete=True)
+    for node in cluster.nodes:
+        with pytest.raises(s3.exceptions.ClientError, match="frozen fork"):
+            node.client().put_object(Bucket="frozen", Key="new", Body=b"bad")
+        for bucket in ("rewound", "frozen"):
+            comparer.assert_holds(node.client(), bucket, good, (comparer.HISTORY, *comparer.IDS_AND_TIMES))
 
 
 def test_a_command_with_the_wrong_secret_does_not_blame_the_quorum(shared: Cluster, monkeypatch) -> None:

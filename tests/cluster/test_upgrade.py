@@ -11,14 +11,17 @@ from pathlib import Path
 import pytest
 
 from bleepstore import build_store
+from bleepstore.cli.admin.client import AdminError
 from tests import ROOT
 from tests.cluster import ledger
 from tests.cluster.load import Load
 from tests.cluster.operating import healthy, succeeds
 from tests.cluster.storm import REAL_TIMEOUTS
 from tests.released.stores import SAFELY
+from tests.support.bucket_jobs import BucketJobs
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.components import MISSING, require
+from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
@@ -42,6 +45,12 @@ def allows_origins(node: RunningNode) -> bool:
     return build_store(node.config()).do_nodes_check_guards()
 
 
+def allows_forks(node: RunningNode) -> bool:
+    with pytest.raises(AdminError, match="all nodes have been upgraded|does not exist") as refusal:
+        BucketJobs(node).start("fork", "missing", target="trial")
+    return "upgraded" not in str(refusal.value)
+
+
 def records_arrivals(node: RunningNode) -> bool:
     return build_store(node.config()).are_nodes_upgraded()
 
@@ -54,6 +63,7 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, commit: str) -> None:
     cluster, previous = Cluster(tmp_path, environ=REAL_TIMEOUTS), unpack_release(commit, tmp_path / "previous")
     for node in cluster.nodes:
         node.cwd = previous  # `python -m` looks in the working directory first
+    cluster.nodes[0].environ = {**cluster.nodes[0].environ, "BLEEPSTORE_SERVER_ADMIN_BIND": f"127.0.0.1:{free_port()}"}
     with cluster.running(), ExitStack() as writing:
         load = writing.enter_context(Load(cluster))
         load.wait_for_writes(WRITES_EACH)
@@ -67,10 +77,12 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, commit: str) -> None:
             node.cwd = ROOT
             cluster.start(node)
             load.wait_for_writes(WRITES_EACH)
+            assert node is cluster.nodes[-1] or not allows_forks(cluster.nodes[0])
             recent = load.ledger.acknowledged[-100:]
             assert [ledger.complaints_of_reading([each], recent) for each in cluster.nodes] == [[], [], []]
         writing.close()
         wait_until(lambda: all(map(allows_origins, cluster.nodes)), "the nodes to notice the upgrade")
+        wait_until(lambda: allows_forks(cluster.nodes[0]), "the first node to allow forks")
         assert all(map(records_arrivals, cluster.nodes))
         assert any(previous.glob("bleepstore/cluster/__pycache__/*")), "the previous release did not run"
         assert load.complaints() + load.ledger.complaints_of_listing(node) == []

@@ -54,7 +54,8 @@ def test_bytes_that_are_condemned_before_the_commit_are_not_published(bench, kin
 
     def condemn():
         bench.delete("key", doomed)
-        assert any([bench.metadata.condemn(each.id, bench.now_ms) for each in bench.metadata.garbage(bench.tick(), 10)])
+        garbage = bench.metadata.garbage(bench.tick(), 10)
+        assert sum(len(bench.metadata.condemn(each.id, bench.now_ms)) for each in garbage) == 1
 
     job = bench.finish(bench.submit(kind, at_ms=at_ms), bench.through(Meanwhile(1, condemn), {"publish_each"}))
     assert (job.state, bench.objects(job.order.target)) == (State.DONE, {"key": Object(b"older")})

@@ -12,9 +12,12 @@ from tests.s3 import kinds, notified, report_files
 from tests.s3.cross.site import Site, Tool
 from tests.s3.kinds import BUCKETS, COLD, CURRENT, FOLDER
 from tests.support import replication
+from tests.support.bucket_jobs import BucketJobs
 from tests.support.comparer import assert_alike
 from tests.support.data_files import blob_files
 from tests.support.jobs import Jobs, generated
+from tests.support.origins import Attached
+from tests.support.waiting import let_pass
 from tests.support.webhooks import Receiver
 
 
@@ -169,6 +172,46 @@ def batch_copy(site: Site) -> None:
             site.s3.delete_object(Bucket=jobs.bucket, Key=f"{bucket}/{key}")  # the source must keep the shared blobs
 
 
+def rewind(site: Site, bucket: str) -> None:
+    """Delete every key and undo that. Then delete the old versions that are not locked, whose bytes the new ones need."""
+    s3, jobs, old = site.s3, BucketJobs(site.server), kinds.versions(site.s3, bucket)
+    time = jobs.fork(bucket, "unused", dry_run=True)["began"]
+    let_pass(0.002)
+    s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": each["Key"]} for each in old if each["IsLatest"]]})
+    jobs.rewind(bucket, time)
+    for each in old:
+        key = each["Key"]
+        if each["IsLatest"]:
+            new_id = s3.list_object_versions(Bucket=bucket, Prefix=key)["Versions"][0]["VersionId"]
+            found = site.expected[bucket, key, CURRENT]
+            unlocked = {name: None if name.startswith("ObjectLock") else value for name, value in found.items()}
+            site.expected[bucket, key, CURRENT] = site.expected[bucket, key, new_id] = unlocked
+        if "/locked/" not in key:
+            s3.delete_object(Bucket=bucket, Key=key, VersionId=each["VersionId"])
+            del site.expected[bucket, key, each["VersionId"]]
+
+
+def replace_by_fork(site: Site, bucket: str, target: str) -> None:
+    BucketJobs(site.server).fork(bucket, target)
+    listed = site.s3.list_object_versions(Bucket=bucket)
+    for each in (*listed["Versions"], *listed.get("DeleteMarkers", ())):
+        site.s3.delete_object(Bucket=bucket, Key=each["Key"], VersionId=each["VersionId"])
+    site.s3.delete_bucket(Bucket=bucket)
+
+
+def rewind_and_fork(site: Site) -> None:
+    """Rewind the bucket with locks. Replace each of the others by a fork of its fork, and delete both sources."""
+    rewind(site, "versioned")
+    forked = [bucket for bucket in BUCKETS if bucket != "versioned"]
+    for bucket in forked:
+        Attached(site.server, bucket).run("detach")
+        replace_by_fork(site, bucket, f"{bucket}-fork")
+    sweep(site.server)
+    for bucket in forked:
+        replace_by_fork(site, f"{bucket}-fork", bucket)
+    site.expected = {at: each for at, each in site.expected.items() if at[0] not in forked or at[2] == CURRENT}
+
+
 def fsck(site: Site) -> None:
     """Run fsck, which must not move any blob to lost and found."""
     assert "salvaged 0" in site.run("fsck", "--adopt", *NO_GRACE)
@@ -199,5 +242,5 @@ def copy_elsewhere(site: Site) -> None:
 
 TOOLS: tuple[Tool, ...] = (
     export_and_import, import_over_itself, backup_and_restore, move_bucket, mv_and_notify, lifecycle_transition,
-    lifecycle_expiry, inspect, copy_elsewhere,
+    lifecycle_expiry, inspect, copy_elsewhere, rewind_and_fork,
 )  # fmt: skip
