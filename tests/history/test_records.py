@@ -1,12 +1,14 @@
 """The limits on jobs and on their records."""
 
 from collections import Counter
+from functools import partial
 
 import pytest
 
+from bleepstore import runtime
 from bleepstore.core.leases import HeartbeatLease
 from bleepstore.domain.errors import OperationAborted
-from bleepstore.history import jobs, rounds
+from bleepstore.history import jobs, rounds, runner
 from bleepstore.history.jobs import Example, Kind, Outcome, Progress
 from bleepstore.metadata import properties
 from tests.history.workbench import Meanwhile
@@ -43,6 +45,19 @@ def test_one_of_two_simultaneous_forks_gets_the_name(bench, number):
     with pytest.raises(OperationAborted):
         bench.submit(Kind.FORK, bench.through(rival, {"put_note"}), target="trial")
     assert [jobs.read(bench.store, each).order.prefix for each in stored(bench)] == ["rival"]
+
+
+def test_a_job_starts_without_waiting_for_the_next_poll(bench, monkeypatch):
+    started = []
+    monkeypatch.setattr(runtime, "spawn", lambda *call: started.append(partial(*call)))
+    monkeypatch.setattr(runner, "LEASE_EVERY_S", 0)
+    bench.create()
+    runner._poll(bench.rows_only, set())
+    for _ in range(2):
+        job = bench.submit(Kind.FORK)
+        while started:
+            started.pop()()
+        assert jobs.read(bench.store, job.id).has_ended
 
 
 def test_running_jobs_are_limited(bench):

@@ -46,21 +46,22 @@ def opened(engine, folder, page_rows):
         if engine in SERVERS:
             environ |= stack.enter_context(SERVERS[engine].running(folder)).environ
         (folder / "store").mkdir()
-        metadata = build_store(load_config({"data_dir": str(folder / "store")}, environ)).metadata
+        built = build_store(load_config({"data_dir": str(folder / "store")}, environ))
+        metadata = built.metadata
         metadata.migrate()
         metadata.open()
         stack.callback(metadata.close)
-        yield Workbench(metadata)
+        yield Workbench(metadata, built.identities)
 
 
 class Workbench:
     """The methods act on `bucket`. Jobs get `rows_only`, a store without storage, so they cannot touch a blob."""
 
-    def __init__(self, metadata):
+    def __init__(self, metadata, identities):
         self.metadata, self.now_ms, self._numbers = metadata, START_MS, itertools.count()
         self.store = Store(metadata, MemoryStorage(), lambda: self.now_ms, Limits(inline_max_bytes=INLINE_MAX_BYTES))
         self.store.storage.open()
-        self.rows_only = replace(self.store, storage=None)
+        self.rows_only = replace(self.store, storage=None, identities=identities)
         self.bucket = ""
 
     def tick(self):

@@ -179,13 +179,14 @@ def add(store: Store, job: Job) -> None:
                 )
         return index | {job.id: job.order.bucket}
 
-    tasks.announce(store, tasks.HISTORY)
+    tasks.record(store.metadata, tasks.HISTORY)
     _property(job.id).swap(store.metadata, job, None)
     try:
         _INDEX.update(store.metadata, including)
     except OperationAborted:
         _delete(store, job.id)
         raise
+    tasks.announce(store, tasks.HISTORY)
 
 
 def retire(store: Store, job_id: str) -> None:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.core import tasks
 from bleepstore.core.leases import HeartbeatLease, renewing
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
@@ -21,10 +23,7 @@ RETRY_S: Final = (1.0, 15.0)  # the pause after a failure doubles from the first
 def run_forever(store: Store) -> None:
     watched: set[str] = set()
     while True:
-        with suppress(S3Error):  # the metadata may be unavailable
-            for job_id in set(jobs.running_ids(store)) - watched:
-                watched.add(job_id)
-                runtime.spawn(_watch, store, job_id, watched)
+        _poll(store, watched)
         runtime.sleep(POLL_EVERY_S)
 
 
@@ -34,6 +33,15 @@ def run(store: Store, job_id: str) -> None:
     while not round_.job.has_ended:
         round_.step()
     jobs.retire(store, job_id)
+
+
+def _poll(store: Store, watched: set[str]) -> None:
+    # Each announcement of the task now causes a poll, so that this worker's new jobs start at once.
+    store.unstarted_tasks[tasks.HISTORY] = partial(_poll, store, watched)
+    with suppress(S3Error):  # the metadata may be unavailable
+        for job_id in set(jobs.running_ids(store)) - watched:
+            watched.add(job_id)
+            runtime.spawn(_watch, store, job_id, watched)
 
 
 def _watch(store: Store, job_id: str, watched: set[str]) -> None:
