@@ -70,7 +70,10 @@ def test_names_stay_text_in_past_folders_and_jobs(site, root, new_tab):
     version = site.s3.head_object(Bucket=bucket, Key=keys[0])["VersionId"]
     site.s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": key} for key in keys]})
     paths = [at(bucket, "/past", prefix=prefix, time=each) for each in (then, *texts)]
-    paths += [at(bucket, "/object", key=keys[0], version=version, time=then, trust_replica_times=prefix), "/bucket-jobs"]
+    paths += [
+        at(bucket, "/object", key=keys[0], version=version, time=then, trust_replica_times=prefix),
+        "/bucket-jobs",
+    ]
     for each in (prefix, prefix * 2):  # a warning quotes a prefix without keys
         paths.append(f"/bucket-job?id={run(root, at(bucket, '/rewind'), prefix=each, time=then)[0]}")
     tab = new_tab(site.url).log_in(ROOT)
