@@ -1053,7 +1053,7 @@ paths:
       operationId: ListBucketJobs
       tags: [Rewind and fork]
       summary: ListBucketJobs
-      description: Returns the running jobs and the last 100 others. Only root sees those of other access keys.
+      description: Returns the running jobs and the last 100 others. Only root sees those of other callers.
       x-iam-action: [admin:RewindBucket, admin:ForkBucket]
       responses:
         '200':

@@ -268,7 +268,7 @@ def test_only_its_caller_and_root_see_cancel_and_discard_a_job(scene):
             assert each.admin("GET", "bucket-jobs").json["jobs"] == []
             assert each.admin("GET", f"bucket-jobs/{job['id']}").status == 404
             assert each.admin("POST", f"bucket-jobs/{job['id']}/cancel").status == 404
-        assert not JobsOf(user).status(job)["cancelled"]
+        assert not JobsOf(root.key(user.name)).status(job)["cancelled"]
         JobsOf(root).cancel(job)
     assert "cancelled" in scene.error(job)
     assert {each.admin("POST", f"buckets/{scene.fork}/discard").status for each in others} == {403}

@@ -10,6 +10,7 @@ import flask
 from bleepstore.admin.call import allowed, call
 from bleepstore.admin.errors import NotFound
 from bleepstore.admin.fields import Fields
+from bleepstore.auth.authz.fingerprints import fingerprint
 from bleepstore.domain import past_times
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import ServiceUnavailable
@@ -111,13 +112,13 @@ def _submit(kind: jobs.Kind, bucket: str, target: str, fields: Fields) -> Accept
 def _job(job_id: str) -> jobs.Job:
     found = jobs.read(call().store, job_id) if re.fullmatch("[0-9a-f]{16}", job_id) else None
     if found is None or not _is_visible(found):
-        raise NotFound(f"You have no such job. The server keeps the last {jobs.ENDED_MAX}, and none after a restore.")
+        raise NotFound(f"You have no such job. The server keeps the last {jobs.ENDED_MAX}, and backups have none.")
     return found
 
 
 def _is_visible(job: jobs.Job) -> bool:
-    """A job names keys that others may not list, not even with another access key of the same user."""
-    return call().permissions.is_root or job.caller.access_key == call().principal.access_key
+    """A job names keys that others may not list, not even the same user with other restrictions."""
+    return call().permissions.is_root or job.caller.fingerprint == fingerprint(call().principal)
 
 
 def _described(job: jobs.Job) -> dict[str, Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple, NoReturn
 
 from bleepstore.auth.authz import admin_actions
+from bleepstore.auth.authz.fingerprints import fingerprint
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.core.identities.stamps import stamp_of
 from bleepstore.core.store import Store
@@ -24,13 +25,14 @@ class Caller(NamedTuple):
     id: str = ""  # `Principal.caller_id`
     access_key: str = ""  # empty for the admin token
     token: str | None = None  # it is useless without its secret key, and is erased when the job ends
-    epoch: tuple[str, ...] = ()
+    epoch: tuple[str, ...] = ()  # erased likewise
     verified_s: int = 0
     address: str = ""
     user_agent: str = ""
     is_secure: bool = False
     is_checked: bool = True  # false if the server has no authentication
     action: str = ""  # the admin action that the job needs
+    fingerprint: str = ""  # the same for all of the caller's credentials that have the same rights
 
     @classmethod
     def of(cls, request: S3Request, now_s: int, action: str) -> Caller:
@@ -47,6 +49,7 @@ class Caller(NamedTuple):
             request.is_secure,
             request.enforces_access,
             action,
+            fingerprint(principal),
         )
 
     def request(self, store: Store, request_id: str) -> S3Request:

@@ -89,15 +89,13 @@ class Round:
         if has_more:
             return self._record(progress=progress)
         self._record(progress=progress, warnings=jobs.abridged(checks.warnings(batch, progress)))
-        return (
-            self._conclude(None) if own is None else fork.amend(self._store, own, document._replace(is_finished=True))
-        )
+        if own is None:
+            return self._conclude(None)
+        return fork.amend(self._store, own, document._replace(is_finished=True))
 
     def _end_check(self, batch: Batch, checked: Progress) -> None:
-        obstacles, warnings = (
-            jobs.abridged(checks.obstacles(batch, checked)),
-            jobs.abridged(checks.warnings(batch, checked)),
-        )
+        obstacles = jobs.abridged(checks.obstacles(batch, checked))
+        warnings = jobs.abridged(checks.warnings(batch, checked))
         if self.job.order.is_dry_run:
             self._end(State.DONE, progress=checked, obstacles=obstacles, warnings=warnings)
         elif obstacles:
@@ -159,7 +157,7 @@ class Round:
             raise Refused("The job was cancelled.")
 
     def _end(self, state: State, error: str = "", **changes: Any) -> None:
-        caller = self.job.caller._replace(token=None)
+        caller = self.job.caller._replace(token=None, epoch=())
         self._record(state=state, error=error, caller=caller, ended_ms=self._store.now_ms(), **changes)
         order, counts = self.job.order, self.job.progress.counts
         fields = {"job": self.job.id, "kind": order.kind.value, "bucket": order.bucket, "dry_run": order.is_dry_run}
