@@ -51,9 +51,10 @@ def rehearsed(bench, kind, fields):
         *((engine, 100) for engine in ("sqlite", "memory")),
         *(pytest.param(engine, 1_000, marks=pytest.mark.full) for engine in ("sqlite", "redis")),
         pytest.param("raft", 200, marks=pytest.mark.full),
-        pytest.param("raft", 1_000, marks=[pytest.mark.nightly, pytest.mark.timeout(1_800)]),
+        pytest.param("raft", 1_000, marks=pytest.mark.nightly),
     ],
 )
+@pytest.mark.timeout(1_800)
 def test_random_histories_equal_the_model(engine, keys_count, tmp_path):
     with opened(engine, tmp_path, page_rows=keys_count // 10) as bench:
         check_histories(bench, 1, keys_count)

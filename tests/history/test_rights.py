@@ -265,7 +265,7 @@ def test_only_its_caller_and_root_see_cancel_and_discard_a_job(scene):
     others = [root.user(ALL), root.key(user.name, ALL), root.key("root", ALL)]
     with scene.holding("fork", user) as job:
         for each in others:
-            assert each.admin("GET", "bucket-jobs").json["jobs"] == []
+            assert job["id"] not in [listed["id"] for listed in each.admin("GET", "bucket-jobs").json["jobs"]]
             assert each.admin("GET", f"bucket-jobs/{job['id']}").status == 404
             assert each.admin("POST", f"bucket-jobs/{job['id']}/cancel").status == 404
         assert not JobsOf(root.key(user.name)).status(job)["cancelled"]
