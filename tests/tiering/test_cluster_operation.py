@@ -248,3 +248,17 @@ def test_a_rebuild_while_the_service_is_away_names_it_and_can_be_repeated(site, 
     rebuild(cluster, "--read-only")
     assert_holds(cluster.nodes[0].client(), BUCKET, filled)
     assert "--read-only" in assert_read_only(cluster.nodes[0])
+
+
+def test_a_rebuild_works_before_the_first_start_has_marked_the_disks(site, settings, start):
+    site.start(environ=settings)
+    filled = fill(site.server)
+    site.run("tier", "flush")
+    site.server.kill9()
+    cluster = start(settings, 1)
+    (node,) = cluster.nodes
+    (node.disk / "documents/marker").unlink()
+    assert "cannot be used" not in command(node, "tier", "rebuild")
+    node.wait_until_ready()
+    assert_holds(node.client(), BUCKET, filled)
+    patiently(node.client().put_object, Bucket=BUCKET, Key="later", Body=bytes(100_000))

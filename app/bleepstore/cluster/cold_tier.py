@@ -7,11 +7,14 @@ from typing import TYPE_CHECKING
 from bleepstore import managed_rqlite
 from bleepstore.cluster import hello
 from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.runtime.may_hang import in_parallel
+from bleepstore.storage.base import MAIN
 from bleepstore.tiering.log import CommitLog
 from bleepstore.tiering.raft import startup
+from bleepstore.tiering.startup import mark_empty_hot_tier
 from bleepstore.tiering.tier import Tier
 
 if TYPE_CHECKING:
@@ -32,6 +35,10 @@ def prepare(config: Config, tier: Tier) -> None:
         return list(in_parallel(ask, [node.address for node in layout.nodes] if layout else []).values())
 
     startup.prepare(tier, config.storage.adopt, ask_all)
+    metadata = tier.log.metadata
+    # A rebuild or a restore can come before the new cluster's first start has marked the disks.
+    if properties.OWNERSHIP.of(MAIN).text(metadata) is None and metadata.is_tiered and metadata.some_blobs(None, 1):
+        mark_empty_hot_tier(config, tier.hot.storage, properties.STORE_ID.read(metadata))
 
 
 def is_fenced(metadata: MetadataStore) -> bool:

@@ -17,7 +17,7 @@ from bleepstore.metadata.sql.schema import SCHEMA_VERSION
 from bleepstore.metadata.sqlite import commit_log
 from bleepstore.metadata.sqlite.commit_log import LAST_COMMIT, NEXT_POSITION
 from bleepstore.metadata.sqlite.connections import has_commit_log
-from bleepstore.storage.base import MAIN
+from bleepstore.storage.base import MAIN, ObjectStorage
 from bleepstore.storage.local.backend import LocalStorage
 
 if TYPE_CHECKING:
@@ -51,12 +51,12 @@ def prepare(config: Config, connection: apsw.Connection, now_ms: Callable[[], in
         limit_bytes = config.storage.tiered.lag_limit_bytes
         connection.execute("UPDATE tier_state SET lag_max_bytes = ?1 WHERE lag_max_bytes <> ?1", (limit_bytes,))
     if connection.execute(READ_NOTE, {"name": properties.OWNERSHIP.of(MAIN).name}).get is None:
-        _mark_empty_hot_tier(config, connection.execute(READ_NOTE, {"name": properties.STORE_ID.name}).get)
+        store_id = connection.execute(READ_NOTE, {"name": properties.STORE_ID.name}).get
+        mark_empty_hot_tier(config, LocalStorage(config.storage.local.root_dir), store_id)
 
 
-def _mark_empty_hot_tier(config: Config, store_id: str) -> None:
+def mark_empty_hot_tier(config: Config, hot: ObjectStorage, store_id: str) -> None:
     """Claim the hot tier of a rebuilt or restored store. Being empty, it would be taken for an unmounted disk."""
-    hot = LocalStorage(config.storage.local.root_dir)
     if hot.read_mark() is None and not first_blobs(hot, 1):
         marker = OwnershipMarker(token_of(store_id, MAIN), store_id, "", beats=HEARTBEATS_MIN)
         hot.write_mark(dump(marker._replace(home=home_in(config.data_dir))).encode())

@@ -132,8 +132,8 @@ class OwnershipCheck:
         found = first_blobs(location.storage, SCANNED)
         expected = self._expected_blobs(location)
         if not found:
-            if expected:
-                raise missing_error(location, token_of(location.address, "missing"))
+            if expected and self._adopt != (token := token_of(location.address, self._store, "missing")):
+                raise missing_error(location, token)
             return Claim(self._new_id(location, None))
         if self._has_any_known_blob(location):
             return Claim(self._new_id(location, None))

@@ -208,6 +208,14 @@ def test_a_missing_location_is_not_mistaken_for_an_empty_one(databases, blobs: P
     assert (fresh.start(), fresh.rejection()) == (None, None)
 
 
+def test_an_empty_location_without_a_record_accepts_the_token_that_it_asks_for(databases, blobs: Path) -> None:
+    Server(databases("a.db"), blobs).put()
+    shutil.rmtree(blobs)
+    rejection = Server(databases("a.db"), blobs, adopt="0123456789ab").start()
+    assert isinstance(rejection, PlaceMissing)
+    assert Server(databases("a.db"), blobs, adopt=token_in(rejection)).start() is None
+
+
 def test_a_removed_location_without_blobs_is_missing_unless_the_path_changed(databases, blobs: Path) -> None:
     Server(databases("a.db"), blobs).start()
     shutil.rmtree(blobs)
