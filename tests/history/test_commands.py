@@ -65,7 +65,7 @@ def test_a_rewind_is_previewed_done_and_undone_with_the_printed_command(server, 
         then,
         "2 keys would be restored",
         "1 key kept",
-        "KiB shared, 9 B really copied",
+        "KiB would be shared, 9 B would be really copied",
         "Nothing was changed",
     ):
         assert text in out
@@ -86,7 +86,7 @@ def test_a_rewind_is_previewed_done_and_undone_with_the_printed_command(server, 
 
 def test_a_frozen_fork_is_shown_and_thawed_with_the_printed_command(server, buckets):
     bucket, then = damaged(server)
-    out, _ = buckets("fork", bucket, "frozen", "--at", then, "--read-only")
+    out, _ = buckets("fork", f"s3://{bucket}/", "s3://frozen", "--at", then, "--read-only")
     assert "and root can read frozen" in out
     assert_serves(server.client(), "frozen", GOOD)
     assert re.search(f"fork of +{bucket}\nfork state +frozen\nfork time +{then}", buckets("show", "frozen")[0])
@@ -101,6 +101,7 @@ def test_failures_name_their_cause_and_set_the_exit_code(server, buckets):
     bucket, then = damaged(server)
     assert "such as 2h" in buckets("fork", bucket, "new", "--at", "", status=2)[1]
     assert "in the future" in buckets("rewind", bucket, "--to", "2999-01-01", status=1)[1]
+    assert "--prefix selects" in buckets("rewind", f"s3://{bucket}/a/", "--to", then, status=2)[1]
     assert "no such job" in buckets("wait", "0" * 16, status=1)[1]
     out, err = buckets("rewind", bucket, "--to", "2h", "--dry-run", "--json", "--prefix", "none", status=1)
     assert f"would fail: {json.loads(out)['obstacles'][0]}" in err

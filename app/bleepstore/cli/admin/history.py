@@ -29,7 +29,8 @@ _FIELDS: Final = ("target", "time", "prefix", "delete", "read_only", *_FLAGS)
 
 def add_history(add: Add) -> None:
     def waiting(name: str, action: Action, text: str, arguments: str) -> argparse.ArgumentParser:
-        parser = named(add(name, action, text, arguments), arguments.split(maxsplit=1)[0])
+        parser, first = add(name, action, text, arguments), arguments.split(maxsplit=1)[0]
+        parser.add_argument("name", metavar=first, type=_bucket if first == "BUCKET" else str)
         parser.add_argument("--no-wait", action="store_false", dest="waits", help="return once the work is requested")
         return parser
 
@@ -37,18 +38,25 @@ def add_history(add: Add) -> None:
     rewind.add_argument("--to", dest="time", type=_time, required=True, help=past_times.EXPECTED)
     rewind.add_argument("--delete", action="store_true", help="give delete markers to the keys that were absent then")
     fork = waiting("fork", _start, "Copy a bucket without copying its bytes.", "BUCKET NEW_BUCKET")
-    fork.add_argument("target", metavar="NEW_BUCKET")
+    fork.add_argument("target", metavar="NEW_BUCKET", type=_bucket)
     fork.add_argument("--at", dest="time", type=_time, help=f"{past_times.EXPECTED}; default: now")
     fork.add_argument("--read-only", action="store_true", help="freeze the fork until it is thawed")
     for parser in (rewind, fork):
         parser.add_argument("--prefix", metavar="TEXT", help="only the keys that start with TEXT")
         for name, meaning in _FLAGS.items():
             parser.add_argument(f"--{name.replace('_', '-')}", action="store_true", help=meaning)
-    named(add("thaw", _thaw, "Make a frozen fork writable.", "BUCKET"), "BUCKET")
+    add("thaw", _thaw, "Make a frozen fork writable.", "BUCKET").add_argument("name", metavar="BUCKET", type=_bucket)
     add("jobs", _list, "List the running and recent rewinds and forks.")
     named(add("wait", _wait, "Wait for a job, and show its result.", "ID"), "ID").set_defaults(waits=True)
     waiting("cancel", _cancel, "Stop a job. What it has written stays.", "ID")
     waiting("discard", _start, "Delete an unfinished fork.", "BUCKET")
+
+
+def _bucket(text: str) -> str:
+    name, _, rest = text.removeprefix("s3://").partition("/")
+    if rest or not name:
+        raise argparse.ArgumentTypeError(f"expected only a bucket's name, not {text!r}; --prefix selects a folder")
+    return name
 
 
 def _time(text: str) -> str:

@@ -34,7 +34,8 @@ def describe(job: Report, command: CommandLine) -> str:
         head |= {"fork": job["target"], "prefix": prefix, "as_of": job["time"] or job["began"]}
     if counts["size_bytes"]:
         sizes = {"shared": counts["size_bytes"] - counts["inline_bytes"], "really copied": counts["inline_bytes"]}
-        head["bytes"] = [f"{binary_size(size_bytes)} {how}" for how, size_bytes in sizes.items() if size_bytes]
+        verb = "would be " if job["total"] is None else ""
+        head["bytes"] = [f"{binary_size(size_bytes)} {verb}{how}" for how, size_bytes in sizes.items() if size_bytes]
     parts = (tables.record(head).splitlines(), _counts(job), _conclusion(job, command))
     return "\n\n".join(filter(None, ("\n".join(map(printable, lines)) for lines in parts)))
 
@@ -86,8 +87,8 @@ def _after_rewind(job: Report, command: CommandLine) -> Iterator[str]:
         return
     wanted = {
         f"--prefix={job['prefix']}": job["prefix"],
-        "--delete": counts["undeleted"],
+        "--delete": counts["undeleted"] or job["state"] != "done",  # then the counts may lack the last batch
         "--skip-denied": job["skip_denied"],
     }
-    yield f"To undo the rewind, and also all later writes{'' if counts['undeleted'] else ' except new keys'}, run:"
+    yield f"To undo the rewind, and also all later writes{'' if wanted['--delete'] else ' except new keys'}, run:"
     yield f"  {command('rewind', job['bucket'], '--to', job['began'], *filter(wanted.get, wanted))}"
