@@ -22,7 +22,7 @@ from tests.reliability.instrumented import INSTRUMENTED, killed_at
 from tests.reliability.ticks import tick
 from tests.s3.backends import MIB, blobs, body, flags
 from tests.support.servers import RunningServer
-from tests.support.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
+from tests.support.waiting import LONG_PATIENCE_S, NEVER_S, let_pass, wait_until
 
 OBJECTS = 80
 BUCKET = "moving"
@@ -55,7 +55,7 @@ class Case:
 
     def run(self, command: str, *arguments: str, environ: Mapping[str, str] | None = None) -> tuple[int, str]:
         process = self.start(command, *arguments, environ=environ)
-        out, errors = process.communicate(timeout=PATIENCE_S)
+        out, errors = process.communicate(timeout=LONG_PATIENCE_S)  # the work grows with the traffic
         return process.returncode, out + without_progress(errors)
 
     def sweep(self) -> None:
