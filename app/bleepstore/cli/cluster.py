@@ -132,7 +132,7 @@ def _rebalance(config: Config, options: Namespace) -> int:
     with opened_pool(config) as pool, opened(config) as store:
         synchronise(store.metadata, pool)  # an interrupted command may have left its layout only in the metadata
         status = cluster_status(config, pool, store.metadata)
-        plan = rebalance.plan(status.nodes, status.pool)
+        plan = rebalance.propose(status.nodes, status.pool)
         if plan.after == plan.before:
             print("The layout matches the zones and the sizes of the disks. There is nothing to change.")
             return OK

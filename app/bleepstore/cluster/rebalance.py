@@ -64,7 +64,7 @@ class Rebalance:
             yield f"This layout does not survive the loss of a zone: {reason}." if reason else _SURVIVES
 
 
-def plan(nodes: Nodes, status: PoolStatus) -> Rebalance:
+def propose(nodes: Nodes, status: PoolStatus) -> Rebalance:
     """Return the rebalance for what the nodes and the disks have reported. Raises: Refusal, PoolRefused."""
     layout = status.layout
     greetings = {each.node: each.greeting for each in nodes.reports if each.greeting and each.has_data}
@@ -79,7 +79,7 @@ def plan(nodes: Nodes, status: PoolStatus) -> Rebalance:
 def reason_for(nodes: Nodes, status: PoolStatus) -> str:
     """Return why a rebalance is due, or "" if none is due or possible now."""
     try:
-        found = plan(nodes, status)
+        found = propose(nodes, status)
     except (Refusal, PoolRefused):
         return ""
     if found.before.nodes != found.after.nodes:

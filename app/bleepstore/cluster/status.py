@@ -106,7 +106,7 @@ class ClusterStatus:
             ]
         if names := ", ".join(self.nodes.rezoned):
             try:
-                rebalance.plan(self.nodes, self.pool)
+                rebalance.propose(self.nodes, self.pool)
             except (Refusal, PoolRefused) as refusal:
                 return [f"The new cluster.zone of {names} cannot take effect yet: {refusal}."]
         return []

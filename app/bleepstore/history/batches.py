@@ -71,7 +71,7 @@ class Batch(ABC):
         order = self.job.order
         self.rights.require_listing("s3:ListBucket" if order.at_ms is None else "s3:ListBucketVersions", order.prefix)
 
-    def plan(self) -> tuple[list[Step], bool]:
+    def next_steps(self) -> tuple[list[Step], bool]:
         """Return a step for each key, and whether more keys may follow."""
         self.require_listing()
         query = VersionQuery(self.source.name, self.job.order.prefix, after=self.job.progress.after, limit=PAGE_ROWS)

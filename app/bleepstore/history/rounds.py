@@ -79,7 +79,7 @@ class Round:
         self._confirm()
         request = self.job.caller.request(self._store, self.job.id)
         batch = batch_for(self.job, request, own)
-        steps, has_more = batch.plan()
+        steps, has_more = batch.next_steps()
         progress = batch.progress_after(steps)
         if self.job.state is State.CHECKING:
             return self._record(progress=progress) if has_more else self._end_check(batch, progress)

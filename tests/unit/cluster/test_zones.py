@@ -80,7 +80,7 @@ def test_a_rollout_of_zones_is_no_obstacle_to_the_next_restart() -> None:
 def test_a_rebalance_needs_every_node() -> None:
     status = status_of(THREE, "xyz", down="c")
     with pytest.raises(Refusal, match="bring back, replace or remove c"):
-        rebalance.plan(status.nodes, status.pool)
+        rebalance.propose(status.nodes, status.pool)
 
 
 def test_neither_a_join_nor_a_replacement_changes_zones() -> None:

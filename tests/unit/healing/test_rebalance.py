@@ -35,7 +35,7 @@ def test_a_disk_that_has_grown_gets_its_share_once(new_rig, monkeypatch) -> None
     grow(monkeypatch, rig, 3)
     status = rig.status()
     assert "sizes" in rebalance.reason_for(NO_NODES, status)
-    plan = rebalance.plan(NO_NODES, status)
+    plan = rebalance.propose(NO_NODES, status)
     assert f"{rig.paths[0]} goes from 128 to 256 of the 256 sets." in plan.changes(has_raft=False)
     assert rebalance.estimate_bytes(plan, rig.pool, status) == pytest.approx(80_000, rel=0.05)
     full = tuple(replace(each, state=each.state._replace(free_bytes=70_000)) for each in status.disks)
@@ -44,13 +44,13 @@ def test_a_disk_that_has_grown_gets_its_share_once(new_rig, monkeypatch) -> None
     rebalance.carry_out(plan, rig.pool, rig.metadata)
     Process(rig).finish()
     assert all(rig.files(0, ref) and rig.is_in_place(ref) for ref in refs)
-    assert rebalance.plan(NO_NODES, rig.status()).after == plan.after
+    assert rebalance.propose(NO_NODES, rig.status()).after == plan.after
 
 
 def test_a_rebalance_does_not_undo_a_change_since_its_plan(new_rig, monkeypatch) -> None:
     rig = new_rig(1, 1, 3)
     grow(monkeypatch, rig, 2)
-    plan = rebalance.plan(NO_NODES, rig.status())
+    plan = rebalance.propose(NO_NODES, rig.status())
     disk_changes.add(rig.metadata, rig.pool, rig.new_path())
     with pytest.raises(Refusal, match="has just changed"):
         rebalance.carry_out(plan, rig.pool, rig.metadata)
