@@ -250,6 +250,7 @@ def test_a_rebuild_while_the_service_is_away_names_it_and_can_be_repeated(site, 
     assert "--read-only" in assert_read_only(cluster.nodes[0])
 
 
+@pytest.mark.full
 def test_a_rebuild_works_before_the_first_start_has_marked_the_disks(site, settings, start):
     site.start(environ=settings)
     filled = fill(site.server)
