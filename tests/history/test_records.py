@@ -6,6 +6,7 @@ from functools import partial
 import pytest
 
 from bleepstore import runtime
+from bleepstore.core import tasks
 from bleepstore.core.leases import HeartbeatLease
 from bleepstore.domain.errors import OperationAborted
 from bleepstore.history import jobs, rounds, runner
@@ -74,7 +75,7 @@ def test_only_the_last_jobs_keep_their_records_and_leases(bench):
     running, ended = bench.submit(Kind.FORK), []
     for _ in range(jobs.ENDED_MAX + 3):
         job = bench.submit(Kind.FORK, is_dry_run=True)
-        HeartbeatLease(bench.store, jobs.lease_name(job.id)).keep()
+        HeartbeatLease(bench.store, tasks.history_lease(job.id)).keep()
         ended.append(bench.finish(job).id)
     bench.finish(job)  # as a second process may
     assert [each.id for each in jobs.newest_first(bench.store)] == [*reversed(ended[3:]), running.id]

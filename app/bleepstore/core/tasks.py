@@ -39,10 +39,19 @@ def drop_history_jobs(metadata: MetadataStore) -> None:
     """Forget all rewinds and forks, which stops the running ones after their current batch."""
     if job_ids := properties.HISTORY_JOBS.as_json().read(metadata):
         for job_id in job_ids:
-            for each in (properties.HISTORY_JOB.of(job_id), properties.LEASES.of(f"{HISTORY}.{job_id}")):
-                if text := each.read(metadata):
-                    metadata.delete_note(each.name, text)
+            delete_history_job(metadata, job_id)
         properties.HISTORY_JOBS.as_json().offer(metadata, {})
+
+
+def delete_history_job(metadata: MetadataStore, job_id: str) -> None:
+    """Delete a job's record and its lease, but not its entry in the list of jobs."""
+    for each in (properties.HISTORY_JOB.of(job_id), properties.LEASES.of(history_lease(job_id))):
+        if text := each.read(metadata):
+            metadata.delete_note(each.name, text)
+
+
+def history_lease(job_id: str) -> str:
+    return f"{HISTORY}.{job_id}"
 
 
 def start_when_announced(store: Store, tasks: Mapping[str, Callable[[], object]], at_once: Iterable[str] = ()) -> None:

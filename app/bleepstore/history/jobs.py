@@ -184,7 +184,7 @@ def add(store: Store, job: Job) -> None:
     try:
         _INDEX.update(store.metadata, including)
     except OperationAborted:
-        _delete(store, job.id)
+        tasks.delete_history_job(store.metadata, job.id)
         raise
     tasks.announce(store, tasks.HISTORY)
 
@@ -194,15 +194,11 @@ def retire(store: Store, job_id: str) -> None:
     listed = _INDEX.read(store.metadata)
     old = [each for each, bucket in listed.items() if not bucket and each != job_id][: 1 - ENDED_MAX]
     for each in (*old, *_abandoned(store, listed)):
-        _delete(store, each)
+        tasks.delete_history_job(store.metadata, each)
     _INDEX.update(
         store.metadata,
         lambda index: {each: index[each] for each in index if each not in (*old, job_id)} | {job_id: None},
     )
-
-
-def lease_name(job_id: str) -> str:
-    return f"history.{job_id}"
 
 
 def _running(store: Store, ids: Sequence[str]) -> list[Job]:
@@ -216,12 +212,6 @@ def _abandoned(store: Store, listed: Mapping[str, object]) -> Iterator[str]:
         job_id = name.removeprefix(prefix)
         if job_id not in listed and _property(job_id).load(text).began_ms < store.now_ms() - UNLISTED_KEEP_MS:
             yield job_id
-
-
-def _delete(store: Store, job_id: str) -> None:
-    for each in (properties.HISTORY_JOB.of(job_id), properties.LEASES.of(lease_name(job_id))):
-        if text := each.read(store.metadata):
-            store.metadata.delete_note(each.name, text)
 
 
 def _property(job_id: str) -> Property[Job]:

@@ -46,7 +46,7 @@ def _poll(store: Store, watched: set[str]) -> None:
 
 def _watch(store: Store, job_id: str, watched: set[str]) -> None:
     """Run a job whenever no other process does, until it has ended."""
-    lease, failures, is_running = HeartbeatLease(store, jobs.lease_name(job_id)), 0, True
+    lease, failures, is_running = HeartbeatLease(store, tasks.history_lease(job_id)), 0, True
     try:
         while is_running:
             try:
