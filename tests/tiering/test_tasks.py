@@ -13,6 +13,7 @@ import pytest
 from bleepstore.core.background import Background, Step
 from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.leases import ExpiringLease
+from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.tiering.compactor import DAY_MS, MERGE_MIN
@@ -184,6 +185,24 @@ def test_a_rebuild_gets_around_a_damaged_checkpoint(scene, machine):
     machine.compactor.step(forces_checkpoint=True)
     scene.service.objects[scene.names(".checkpoint")[-1]] = b"damaged"
     assert scene.rebuilt().contents() == {"a": b"1"}
+
+
+def test_a_rebuild_of_an_earlier_time_gets_around_a_damaged_segment_that_overlaps_others(scene, machine):
+    machine.put("a", b"first")
+    inside_ms = scene.clock()
+    scene.ship("a", b"second")
+    end_ms, intact = machine.log.committed_ms(machine.log.state().hwm), dict(scene.service.objects)
+    for number in range(MERGE_MIN):
+        scene.ship("a", b"%d" % number)
+    machine.compactor.step()
+    (merged,) = scene.names(".segment")
+    scene.service.objects |= intact | {merged: b"damaged"}
+    with pytest.raises(Gap, match=f"The last state before it is that of {exact_time(end_ms)}"):
+        scene.rebuilt()
+    assert scene.rebuilt("advised", end_ms).contents() == {"a": b"second"}
+    assert scene.rebuilt("inside", inside_ms).contents() == {"a": b"first"}
+    with pytest.raises(Gap, match="is damaged or gone"):
+        scene.rebuilt("too late", end_ms + 1)
 
 
 def test_a_damaged_hot_blob_is_reported_and_kept_and_does_not_stop_the_log(scene, machine):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -93,13 +93,14 @@ def _target(cold: ColdTier, files: Sequence[LogFile], time_ms: int | None) -> tu
         return files[-1].timeline, files[-1].last
     if time_ms < oldest.last_ms:
         raise Gap(f"The oldest state that the cold tier has kept is that of {exact_time(oldest.last_ms)}.")
-    file = max(file for file in files if file.first_ms <= time_ms)
-    if file.kind != SEGMENT or file.last_ms <= time_ms:
-        return file.timeline, file.last
-    try:
-        return file.timeline, max(each.position for each in cold.commits(file) if each.committed_ms <= time_ms)
-    except (Damaged, BlobMissing) as error:
-        raise Gap(f"{file.name} is damaged or gone. Choose a time before {exact_time(file.first_ms)}.") from error
+    newest, *older = sorted((file for file in files if file.first_ms <= time_ms), reverse=True)
+    overlapping = (file for file in older if file.timeline == newest.timeline and file.last_ms >= time_ms)
+    for file in (newest, *overlapping):
+        if file.kind != SEGMENT or file.last_ms <= time_ms:
+            return file.timeline, file.last
+        with suppress(Damaged, BlobMissing):
+            return file.timeline, max(each.position for each in cold.commits(file) if each.committed_ms <= time_ms)
+    raise Gap(f"{newest.name} is damaged or gone. Choose a time before {exact_time(newest.first_ms)}.")
 
 
 def _restore(
