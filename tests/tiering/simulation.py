@@ -124,6 +124,7 @@ class Machine:
         }  # fmt: skip
         self._open(settings)
         self.log, self.storage.cold.address = self.storage.log, ADDRESS
+        self.storage.seen_as = directory.name  # a path or a port would decide which byte of the marker is spoiled
         self.storage.open()
         of_tasks, self.storage.refills = copy.copy(self.storage), True  # only workers refill
         store = Store(self.metadata, of_tasks, clock, monotonic=lambda: clock.ms / 1_000, tiered=self.storage)

@@ -4,16 +4,19 @@
 from __future__ import annotations
 
 import inspect
+import os
 import random
 import secrets
 import shutil
 import textwrap
 from collections import Counter
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
 from bleepstore.healing.repairs import Repairs
+from bleepstore.storage.erasure.disks import tree
 from bleepstore.tiering import compactor, uploads
 from bleepstore.tiering.cold import ColdTier
 from bleepstore.tiering.compactor import Compactor
@@ -75,9 +78,7 @@ def simulate(tmp_path, monkeypatch):
         counts = Counter()
         for seed in seeds:
             print(f"seed {seed}")
-            monkeypatch.setattr(
-                secrets, "token_hex", partial(lambda dice, n: dice.randbytes(n).hex(), random.Random(seed))
-            )
+            seed_identifiers(monkeypatch, seed)
             simulation = create(tmp_path / str(seed), seed)
             simulation.run(STEPS)
             counts += simulation.counts
@@ -138,6 +139,14 @@ def test_the_simulation_of_a_cluster_catches_a_mutant(simulate_cluster, monkeypa
     mutate(monkeypatch, *change)
     with pytest.raises(AssertionError, match=r"^(T\d|Pool)"):
         simulate_cluster(range(seed, SEEDS))
+
+
+def seed_identifiers(monkeypatch, seed):
+    """Seed the names and the placement of blobs, but not the temporary files that the disks name concurrently."""
+    dice = random.Random(seed)
+    monkeypatch.setattr(tree, "secrets", SimpleNamespace(token_hex=lambda size: os.urandom(size).hex()))
+    monkeypatch.setattr(secrets, "token_hex", lambda size: dice.randbytes(size).hex())
+    monkeypatch.setattr(secrets, "randbelow", dice.randrange)
 
 
 def mutate(monkeypatch, function, right, wrong):
