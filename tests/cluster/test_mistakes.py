@@ -14,6 +14,7 @@ import pytest
 from bleepstore.cluster import hello
 from bleepstore.cluster.state import Refusal
 from tests import ROOT
+from tests.cluster.operating import healthy
 from tests.server.clocked import Clock
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.servers import RunningServer
@@ -244,6 +245,22 @@ def test_a_clock_that_differs_is_reported(unformed: Cluster, tmp_path: Path) -> 
         node.start(wait=False)
     expected = f"cluster.clock_differs address={second.address} node=node2 ahead_s=-86"
     wait_until(lambda: expected in first.log(), "the warning")
+
+
+def test_the_status_is_not_healthy_while_the_disks_do_not_match_the_metadata(unformed: Cluster) -> None:
+    first = unformed.start().nodes[0]
+    unformed.terminate()
+    markers = {path: path.read_bytes() for node in unformed.nodes for path in node.disk.rglob("marker")}
+    for path in markers:
+        path.unlink()
+    for node in unformed.nodes:
+        node.start(wait=False)
+    wait_until(lambda: "do not match the metadata" in first.run("cluster", "status").stdout, "the verdict")
+    assert not any(node.is_ready() for node in unformed.nodes)
+    for path, contents in markers.items():
+        path.write_bytes(contents)
+    healthy(first)
+    first.wait_until_ready()
 
 
 def _snapshot(cluster: Cluster, folder: Path, node: RunningNode) -> None:

@@ -8,11 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, replace
+from functools import lru_cache
 from operator import attrgetter
 from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING, Any, Final
 
+from bleepstore import runtime
 from bleepstore.cluster import hello, rebalance, zones
 from bleepstore.cluster.links import broken_links
 from bleepstore.cluster.neighbours import differences
@@ -20,11 +22,16 @@ from bleepstore.cluster.nodes import DOWN, LAG_MAX_ENTRIES, Nodes, ask_nodes, rq
 from bleepstore.cluster.state import Refusal, raft_id
 from bleepstore.cluster.voters import voter_reports
 from bleepstore.config.cluster_checks import VOTERS
+from bleepstore.config.locations import describe_locations
 from bleepstore.config.paths import METADATA_PATHS
+from bleepstore.core.ownership.check import OwnershipCheck, StorageLocation
+from bleepstore.core.ownership.marker_store import MarkerStore
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.healing.status import PoolStatus, pool_status
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
+from bleepstore.storage.base import MAIN, PlaceUnavailable
+from bleepstore.storage.erasure.backend import ErasureStorage
 from bleepstore.storage.erasure.disk import PoolRefused
 from bleepstore.storage.erasure.layout import Layout
 from bleepstore.storage.erasure.placement import zone_shortfall
@@ -40,6 +47,7 @@ CLOCK_OFFSET_MAX_MS: Final = 5_000
 _NO_QUORUM: Final = "The metadata has no quorum, so requests fail."
 _REJECTED: Final = "No node accepts this command's secret, so their state is unknown. Run it with a node's settings."
 _RESTORING: Final = "A restore has not finished, so no requests are served. If it was interrupted, run it again."
+_NOT_RECOGNISED: Final = "The disks do not match the metadata, so requests fail. The nodes' logs say what to do."
 _FENCED: Final = (
     "The cluster is read-only and heals nothing, because it does not own its cold tier. See `bleepstore tier status`."
 )
@@ -256,12 +264,35 @@ def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -
     if metadata is not None and blobs.survey is not None:
         with suppress(ServiceUnavailable, SlowDown):
             faults += [_RESTORING] if properties.RESTORING.text(metadata) or properties.LOADING.text(metadata) else []
+            is_complete = nodes.reports and all(each.state is not None for each in blobs.disks)
+            faults += [_NOT_RECOGNISED] if is_complete and not _recognises(config, metadata, pool) else []
             if config.storage.backend == "tiered":
                 from bleepstore.cluster import cold_tier
 
                 is_fenced = cold_tier.is_fenced(metadata)
     nodes = replace(nodes, faults=tuple(faults))
     return ClusterStatus(nodes, without_down_nodes(blobs, nodes), _metadata_disk(config, blobs), is_fenced)
+
+
+def _recognises(config: Config, metadata: MetadataStore, pool: Pool) -> bool:
+    """Return whether the workers accept the disks as this metadata's storage."""
+    if (store_id := properties.STORE_ID.text(metadata)) is None:
+        return True  # no server has started yet
+    markers = MarkerStore(metadata, str, "", runtime.now_ms)
+    check = OwnershipCheck(metadata, store_id, "", markers.known_as)
+    try:
+        check.decide(
+            StorageLocation(MAIN, _storage_on(pool), describe_locations(config)["storage"]), markers.record(MAIN)
+        )
+    except PlaceUnavailable:
+        return False
+    return True
+
+
+@lru_cache(2)  # a worker has one pool for the API and one for metrics
+def _storage_on(pool: Pool) -> ErasureStorage:
+    """Reuse the backend, because each has its own threads."""
+    return ErasureStorage(pool)
 
 
 def _metadata_disk(config: Config, blobs: PoolStatus) -> str:
