@@ -165,15 +165,17 @@ def config_show(invocation: Invocation) -> int:
 
 def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     """Return the options, or exit with a usage error. The parser is local, so that a server does not keep it."""
-    parser = _parser(groups=arguments[:1])
+    parser = _parser(groups=arguments[:1], words=arguments)
     options, unknown = parser.parse_known_args(arguments)
     if unknown:
         parser.error(_unknown(unknown))
     return options
 
 
-def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -> argparse.ArgumentParser:
-    """Build the parser for all commands.
+def _parser(
+    *, groups: Collection[str] = ("admin", "cluster", "disk", "tier"), words: Collection[str] | None = None
+) -> argparse.ArgumentParser:
+    """Build the parser for all commands. `words` is as in `Commands`.
 
     The subcommands of a group, such as `admin`, are omitted unless `groups` has that name, because building their
     parsers slows down startup. If `groups` names `serve` or `server`, all other commands are omitted too.
@@ -182,7 +184,7 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
     server_settings = _settings_parser(SHORT_FLAGS)
     parser = argparse.ArgumentParser("bleepstore", description="An S3-compatible object store.", allow_abbrev=False)
     parser.add_argument("--version", action="version", version=VERSION_LINE, help="print the version and exit")
-    commands = Commands(parser, server_settings if is_server else _settings_parser())
+    commands = Commands(parser, server_settings if is_server else _settings_parser(), words=words)
     add = partial(commands.add, settings=server_settings)
     add("serve", serve, "Run the server. Options without a command do the same.")
     _add_server(add("server", server, "Run the server with MinIO's command line: server DIR --address :9000."))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 
 from bleepstore.config import Config
@@ -30,10 +30,19 @@ Command = Callable[[Invocation], int]
 
 
 class Commands:
-    """The subcommands of `parser`, which is called as `path`. Each gets the flags of the parser `settings`."""
+    """The subcommands of `parser`, which is called as `path`. Each gets the flags of the parser `settings`.
 
-    def __init__(self, parser: ArgumentParser, settings: ArgumentParser, path: str = "bleepstore") -> None:
-        self.parser, self._settings, self._path = parser, settings, path
+    Copying these flags is slow. So if the command line's `words` are given, only the commands among them get the flags.
+    """
+
+    def __init__(
+        self,
+        parser: ArgumentParser,
+        settings: ArgumentParser,
+        path: str = "bleepstore",
+        words: Collection[str] | None = None,
+    ) -> None:
+        self.parser, self._settings, self._path, self._words = parser, settings, path, words
         # A new setting could change the meaning of an abbreviated flag.
         self.add_parser = partial(
             parser.add_subparsers(metavar="COMMAND", required=True).add_parser, allow_abbrev=False
@@ -45,13 +54,14 @@ class Commands:
         """Add a command, which finds its name in `options.action`. `arguments` ends its usage line."""
         # Write the usage line by hand. A generated one would list the flag of every setting and bury error messages.
         usage = f"{self._path} {name} [OPTION …] {arguments}".rstrip()
-        parser = self.add_parser(name, help=text, description=text, parents=[settings or self._settings], usage=usage)
+        parents = [settings or self._settings] if self._words is None or name in self._words else []
+        parser = self.add_parser(name, help=text, description=text, parents=parents, usage=usage)
         parser.set_defaults(command=command, action=name)
         return parser
 
     def group(self, name: str, text: str, description: str | None = None) -> Commands:
         parser = self.add_parser(name, help=text, description=description)
-        return Commands(parser, self._settings, f"{self._path} {name}")
+        return Commands(parser, self._settings, f"{self._path} {name}", self._words)
 
 
 def with_command(arguments: list[str]) -> list[str]:

@@ -11,7 +11,7 @@ from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.progress import Display
 from bleepstore.cli.terminal import printable
 
-POLL_EVERY_S: Final = (0.1, 1.0)  # the pause grows from the first value to the second, because each poll is logged
+POLL_EVERY_S: Final = (0.05, 1.0)  # the pause grows from the first value to the second, because each poll is logged
 OUTAGE_MAX_S: Final = 900.0
 
 Report = dict[str, Any]
@@ -47,7 +47,7 @@ def wait(client: AdminClient, work: Work, report: Report, is_over: Callable[[Rep
         with Display() as display:
             while not is_over(report):
                 time.sleep(pause_s)
-                pause_s = min(pause_s * 1.05, pause_max_s)
+                pause_s = min(pause_s * 1.02, pause_max_s)
                 try:
                     report, answered_s = client.request("GET", *work.path), time.monotonic()
                 except AdminError as error:
