@@ -68,14 +68,14 @@ class Site(NamedTuple):
         _for_each(partial(put, "new"), range(count))
         return then
 
-    def run(self, *command: str) -> Cost:
-        """Return a command's wall time, including its start, and what it cost the server."""
+    def run(self, *command: str, sample_every_s: float | None = None) -> Cost:
+        """Return a command's wall time, including its start, and what it cost the server. Sampling memory slows it."""
         os.sync()
         pid = self.server.target.pid or 0
         before_s, peak_bytes, began_s = cpu_s(pid), own_bytes(pid), time.monotonic()
         with ThreadPoolExecutor(1) as pool:
             running = pool.submit(subprocess.run, command, env=self.environ, capture_output=True, timeout=TIMEOUT_S)
-            while not wait([running], SAMPLE_EVERY_S).done:
+            while not wait([running], sample_every_s).done:
                 peak_bytes = max(peak_bytes, own_bytes(pid))
         expect(running.result().returncode == 0, f"{command} failed: {running.result().stderr[-1_000:]!r}")
         return Cost(time.monotonic() - began_s, cpu_s(pid) - before_s, peak_bytes / 1e6)
@@ -118,7 +118,7 @@ def scale(data_dir: Path, keys: int = KEYS) -> Iterator[Result]:
             then = site.overwrite(1)
             filling.multiply(folder / "data" / "metadata.db", SOURCE, count)
             for kind in WRITTEN:
-                cost = costs[kind, count] = _run_job(site, folder, kind, then)
+                cost = costs[kind, count] = _run_job(site, folder, kind, then, SAMPLE_EVERY_S)
                 yield Result(f"{kind} of {count:,} keys", cost.took_s, "s", 30 if count <= KEYS else None)
                 yield Result("  CPU time per key", 1e6 * cost.cpu_s / count, "µs")
                 yield Result("  peak memory", cost.peak_mb, "MB")
@@ -132,10 +132,11 @@ def scale(data_dir: Path, keys: int = KEYS) -> Iterator[Result]:
         yield Result(f"a {kind}'s peak memory {more}", many.peak_mb / few.peak_mb, "times", 1.15)
 
 
-def _run_job(site: Site, folder: Path, kind: str, then: str) -> Cost:
+def _run_job(site: Site, folder: Path, kind: str, then: str, sample_every_s: float | None = None) -> Cost:
     arguments, before = (FORK, "--at") if kind == "fork" else ("--to",), blob_files(folder / "data")
     trust = f"--cert-file={setups.certificate(folder)[0]}"
-    cost = site.run(sys.executable, "-m", "bleepstore", "admin", "buckets", kind, SOURCE, *arguments, then, trust)
+    command = (sys.executable, "-m", "bleepstore", "admin", "buckets", kind, SOURCE, *arguments, then, trust)
+    cost = site.run(*command, sample_every_s=sample_every_s)
     expect(bool(before) and blob_files(folder / "data") == before, f"the {kind} has written or deleted blobs")
     return cost
 

@@ -24,9 +24,9 @@ AS_COPIES = (comparer.HISTORY, *comparer.IDS_AND_TIMES)  # what the comparer mus
 
 
 @contextmanager
-def serving(folder, **more):
+def serving(folder, module=held.__name__, **more):
     environ = administered(BLEEPSTORE_AUTH_USERS=json.dumps([CARL]), **more) | {held.VARIABLE: str(folder)}
-    server = RunningServer(folder / "data", environ=environ, module=held.__name__)
+    server = RunningServer(folder / "data", environ=environ, module=module)
     try:
         yield server.start()
     finally:

@@ -24,6 +24,13 @@ def server(tmp_path_factory):
         yield found
 
 
+@pytest.fixture(scope="module")
+def unchanged_server(tmp_path_factory):
+    """Provide a server whose batches have their usual size, so that all of a test's keys are in one."""
+    with serving(tmp_path_factory.mktemp("rights"), module="bleepstore") as found:
+        yield found
+
+
 @pytest.fixture
 def scene(server):
     return Scene(server)
@@ -58,10 +65,11 @@ WRITES = {
 
 @pytest.mark.parametrize("where", ["identity", pytest.param("bucket", marks=pytest.mark.full)])
 @pytest.mark.parametrize("name", ci_except(READS | WRITES, "existing tag", "key"))
-def test_a_denied_key_stops_the_job_or_is_left_out(scene, name, where):
-    statement, properties = (READS | WRITES)[name]
+def test_a_denied_key_stops_the_job_or_is_left_out(unchanged_server, name, where):
+    scene, (statement, properties) = Scene(unchanged_server), (READS | WRITES)[name]
     root, user = scene.bad_day(**properties).root, scene.root.user(ALL)
-    done(root.s3("PUT", f"/{scene.bucket}/secret?annotation&annotationName=n&versionId={scene.secret_id}", b"x"))
+    if "annotations" in name:  # the key must differ from the others in only one respect
+        done(root.s3("PUT", f"/{scene.bucket}/secret?annotation&annotationName=n&versionId={scene.secret_id}", b"x"))
     who = {"Principal": {"AWS": f"{IAM_ARN}user/{user.name}"}} if where == "bucket" else {}
     policy = text(statement | who).replace("ARN", scene.arn).replace("VERSION", scene.secret_id)
     if who:
@@ -117,6 +125,25 @@ def test_without_authentication_nothing_is_denied(tmp_path):
         for kind in BOTH:
             scene.run(kind)
         assert scene.contents() == scene.contents(scene.fork) == OLD
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("difference", ["owner", "acl", "is_current", "master key"])
+def test_the_permission_for_one_key_does_not_pass_to_the_next(unchanged_server, difference):
+    scene = Scene(unchanged_server)
+    carl = replace(scene.root, keys=Keys(CARL["access_key"], CARL["secret_key"]))
+    sharing = replace(carl, headers=(("x-amz-acl", "bucket-owner-read"),))
+    scene.s3.put_bucket_acl(Bucket=scene.bucket, GrantWrite=f"id={canonical_id('carl')}")
+    done((sharing if difference == "acl" else scene.root).s3("PUT", f"/{scene.bucket}/a", b"old"))
+    if difference in ("owner", "acl"):
+        done(carl.s3("PUT", f"/{scene.bucket}/b", b"old"))
+    else:
+        scene.put("b", **(KMS if difference == "master key" else {}))
+    scene.then = moment()
+    if difference == "is_current":
+        scene.put("b")
+    scene.run("fork", scene.root.user(ALL, deny(["s3:GetObjectVersion", "kms:Decrypt"])), skip_denied=True)
+    assert scene.contents(scene.fork) == {"a": b"old"}
 
 
 @pytest.mark.ci

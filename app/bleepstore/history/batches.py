@@ -7,6 +7,7 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import partial
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from bleepstore import runtime
@@ -16,9 +17,9 @@ from bleepstore.domain.acl import Acl
 from bleepstore.domain.errors import AccessDenied, ConditionalRequestConflict, NoSuchBucket, PreconditionFailed, S3Error
 from bleepstore.domain.names import IDENTIFIER_LENGTH, VERSION_TIME_DIGITS, new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
-from bleepstore.domain.types import Bucket, Guard, NewVersion, Version, VersionQuery
+from bleepstore.domain.types import Bucket, Guard, NewVersion, Page, Version, VersionQuery
 from bleepstore.history import timeline
-from bleepstore.history.jobs import Example, Job, Outcome, Progress, Refused
+from bleepstore.history.jobs import EXAMPLES_MAX, Example, Job, Outcome, Progress, Refused
 from bleepstore.history.likeness import Likeness, is_same_object, read_each
 from bleepstore.history.rights import Rights
 from bleepstore.history.timeline import Cut, KeyHistory
@@ -71,35 +72,34 @@ class Batch(ABC):
         order = self.job.order
         self.rights.require_listing("s3:ListBucket" if order.at_ms is None else "s3:ListBucketVersions", order.prefix)
 
-    def next_steps(self) -> tuple[list[Step], bool]:
-        """Return a step for each key, and whether more keys may follow."""
+    def page_after(self, key: str) -> Page[KeyHistory]:
+        query = VersionQuery(self.source.name, self.job.order.prefix, after=key, limit=PAGE_ROWS)
+        return timeline.page_at(self.store.metadata.list_versions, query, self.cut)
+
+    def steps_for(self, page: Page[KeyHistory]) -> list[Step]:
         self.require_listing()
-        query = VersionQuery(self.source.name, self.job.order.prefix, after=self.job.progress.after, limit=PAGE_ROWS)
-        page = timeline.page_at(self.store.metadata.list_versions, query, self.cut)
         self.likeness.load(row for each in page.entries for row in (each.newest, each.previous, each.then))
         self._require_source(self.store.metadata.bucket(self.source.name))
-        return [self._step(each) for each in runtime.paced(page.entries)], page.is_truncated
+        return [self._step(each) for each in runtime.paced(page.entries)]
 
     def progress_after(self, steps: Sequence[Step]) -> Progress:
+        if self.revised:
+            steps = [self.revised.get(each.history.key, each) for each in steps]
         counts, seen = Counter[str](keys=len(steps)), []
-        for step in runtime.paced(steps):
-            history, outcome, copy, reason = self.revised.get(step.history.key, step)
-            counts[outcome] += 1
-            counts["late_replicas"] += history.has_late_replica
-            if copy is not None and history.then is not None:
-                counts["size_bytes"] += copy.size_bytes
-                counts["inline_bytes"] += copy.size_bytes * copy.content.is_inline
-                counts["narrowed_acls"] += outcome is not Outcome.COPIED and copy.acl != history.then.acl
-                writer = history.newest.writer or history.newest.owner_id
-                counts["from_others"] += outcome is Outcome.RESTORED and writer != self.principal.writer_id
+        for outcome in Outcome:
+            alike = [each for each in steps if each.outcome is outcome]
+            counts.update(self._count(outcome, alike))
             if outcome is not Outcome.UNCHANGED:
-                seen.append(Example(outcome, history.key, reason))
+                seen += [Example(outcome, each.history.key, each.reason) for each in alike[:EXAMPLES_MAX]]
+        seen.sort(key=attrgetter("key"))
         return self.job.progress.advanced(steps[-1].history.key, counts, seen) if steps else self.job.progress
 
     def copying(self, history: KeyHistory, outcome: Outcome, owner_id: str, acl: Acl | None) -> Step:
-        assert history.then is not None
-        copy = history.then._replace(owner_id=owner_id, acl=acl, lock=None)
-        self.rights.require_copy(history.then, copy, self.likeness.is_annotated(copy))
+        then = history.then
+        assert then is not None
+        is_exact = then.owner_id == owner_id and then.acl == acl and then.lock is None
+        copy = then if is_exact else then._replace(owner_id=owner_id, acl=acl, lock=None)
+        self.rights.require_copy(then, copy, self.likeness.is_annotated(copy))
         return Step(history, outcome, copy)
 
     def publish(self, copies: Iterable[tuple[Version, Version | None]], operation: str) -> None:
@@ -124,6 +124,22 @@ class Batch(ABC):
         """Return a new id. Its part after the time is the same whenever this job writes this key."""
         digest = hashlib.blake2b(f"{self.job.id}{key}".encode()).hexdigest()
         return (new_version_id()[:VERSION_TIME_DIGITS] + digest)[:IDENTIFIER_LENGTH]
+
+    def _count(self, outcome: Outcome, steps: Sequence[Step]) -> dict[str, int]:
+        """Return the counts for steps that have the same outcome."""
+        copies = [(history, copy) for history, _, copy, _ in steps if copy is not None]
+        counts = {
+            outcome: len(steps),
+            "late_replicas": sum(each.history.has_late_replica for each in steps),
+            "size_bytes": sum(copy.size_bytes for _, copy in copies),
+            "inline_bytes": sum(copy.size_bytes for _, copy in copies if copy.content.is_inline),
+        }
+        if outcome is not Outcome.COPIED:
+            counts["narrowed_acls"] = sum(copy.acl != old.at_cut.acl for old, copy in copies if old.at_cut)
+        if outcome is Outcome.RESTORED:
+            caller = self.principal.writer_id
+            counts["from_others"] = sum((old.newest.writer or old.newest.owner_id) != caller for old, _ in copies)
+        return counts
 
     def _step(self, history: KeyHistory) -> Step:
         try:
@@ -163,12 +179,14 @@ class Batch(ABC):
 
     def _prepare(self, copy: Version, newest: Version | None, operation: str) -> tuple[NewVersion, str]:
         """Return the arguments for `publish_each`. Only the job's own greenlet knows the request that events name."""
-        target, content = self.target, copy.content
+        target, attributes = self.target, copy.attributes
         state = replication_state(target, copy.key, copy.tags, copy.encryption)
+        if attributes.restored is not None or attributes.replication != state:
+            attributes = attributes._replace(restored=None, replication=state)
         now_ms, writer = self.now_ms(), self.principal.writer_id
         new = NewVersion(
             target.name, copy.key, self.version_id(copy.key), copy.owner_id, now_ms, copy.size_bytes, copy.etag,
-            content, copy.attributes._replace(restored=None, replication=state), copy.tags, copy.acl, copy.checksum,
+            copy.content, attributes, copy.tags, copy.acl, copy.checksum,
             lock=lock_for_new_object(None, object_lock.configuration(target), now_ms), encryption=copy.encryption,
             writer=None if writer == copy.owner_id else writer, guard=self.guard(newest),
         )  # fmt: skip

@@ -5,13 +5,16 @@ from __future__ import annotations
 import json
 from contextlib import suppress
 from dataclasses import replace
+from typing import cast
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.authz.fingerprints import fingerprint
+from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.core.encryption import selection as encryption
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.identities import ROOT
 from bleepstore.domain.policy.condition_keys import CALLER
+from bleepstore.domain.policy.model import PatternSet
 from bleepstore.domain.policy.parser import ARN_PREFIX
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Lookup, Version
@@ -28,6 +31,8 @@ class Rights:
         self._reading = replace(request, looked_up=Lookup(source, None))
         self._writing = replace(request, looked_up=Lookup(target, None), target=Target("", "", target.name, None))
         self._accepted: dict[object, Headers | None] = {}  # by the properties of the objects that they describe
+        self._patterns = _resource_patterns(request.principal, source, target)
+        self._permitted: set[object] = set()  # each stands for copies that the policies cannot tell apart
         self._blocked = found.blocked if (found := encryption.configuration(target)) else ()
 
     def require_listing(self, action: str, prefix: str) -> None:
@@ -42,11 +47,21 @@ class Rights:
         self._require(self._writing, "s3:DeleteObject", key, None, {})
 
     def require_copy(self, old: Version, new: Version, is_annotated: bool) -> None:
-        reading, writing = self._reading, self._writing
         if new.encryption is not None and new.encryption.kind in self._blocked:
             raise AccessDenied(f"The bucket's encryption configuration blocks {new.encryption.kind}.")
-        if not reading.enforces_access:
+        if not self._reading.enforces_access:
             return
+        if self._patterns is None:
+            self._require_copy(old, new, is_annotated)
+            return
+        matches = [patterns.holds(prefix + old.key) for prefix, patterns in self._patterns]
+        kind = (old.is_current, old.owner_id, old.acl, is_annotated, _properties(new), *matches)
+        if kind not in self._permitted:
+            self._require_copy(old, new, is_annotated)
+            self._permitted.add(kind)
+
+    def _require_copy(self, old: Version, new: Version, is_annotated: bool) -> None:
+        reading, writing = self._reading, self._writing
         by_id = {} if old.is_current else {"s3:versionid": (old.version_id,)}
         for action in ("s3:GetObject", "s3:GetObjectTagging") if old.tags else ("s3:GetObject",):
             self._require(reading, action, old.key, old, {})
@@ -60,12 +75,11 @@ class Rights:
             self._require(writing, "s3:PutObjectAnnotation", new.key, new, {})
 
     def _require_write(self, new: Version) -> None:
-        request, attributes = self._writing, new.attributes
+        request = self._writing
         if not access.policies_apply(request.principal, request.bucket):
             return self._require(request, "s3:PutObject", new.key, None, {})
         request.target = Target("", "", request.bucket.name, new.key)
-        keys = new.encryption and new.encryption._replace(wrapped_key="", seal=None)
-        properties = (new.tags, new.owner_id, new.acl, keys, attributes.storage_class, attributes.website_redirect)
+        properties = _properties(new)
         # Deriving the headers takes several times as long as checking them.
         if properties in self._accepted:
             request.described = self._accepted[properties]
@@ -113,6 +127,29 @@ def require_discard(request: S3Request, fork: Bucket) -> None:
     request, action = replace(request, looked_up=Lookup(fork, None)), "s3:DeleteBucket"
     if request.enforces_access and access.denies(request.principal, action, fork, None, PolicyContext(request)):
         raise _denial(request, action)
+
+
+def _properties(new: Version) -> object:
+    """Return all that decides whether a version may be written, apart from its key."""
+    keys = new.encryption and new.encryption._replace(wrapped_key="", seal=None)
+    return new.tags, new.owner_id, new.acl, keys, new.attributes.storage_class, new.attributes.website_redirect
+
+
+def _resource_patterns(principal: Principal, *buckets: Bucket) -> set[tuple[str, PatternSet]] | None:
+    """Return the policies' resources that may match only some keys, each with the text that precedes a key.
+
+    Return None if a policy has conditions or variables, with which it can tell any two versions apart.
+    """
+    policies = [(f"{each.name}/", policy) for each in buckets if (policy := access.bucket_policy(each))]
+    if principal.member is not None:
+        own = cast("IamIdentity", principal.member).own_policies
+        if own.is_long:
+            return None
+        policies += [(f"{ARN_PREFIX}{each.name}/", policy) for each in buckets for policy in own.all_policies()]
+    if any(policy.asks_request for _, policy in policies):
+        return None
+    found = ((prefix, each.resources) for prefix, policy in policies for each in policy.statements)
+    return {(prefix, patterns) for prefix, patterns in found if not patterns.holds_below(prefix)}
 
 
 def _denial(request: S3Request, action: str) -> AccessDenied:

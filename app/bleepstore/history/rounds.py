@@ -8,6 +8,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
+from bleepstore import runtime
 from bleepstore.auth.authz.resource import without_policy
 from bleepstore.core.buckets.crud import delete_bucket
 from bleepstore.core.buckets.fork_rules import Fork, fork_of
@@ -21,16 +22,18 @@ from bleepstore.domain.errors import (
     ServiceUnavailable,
     SlowDown,
 )
-from bleepstore.domain.types import Bucket
+from bleepstore.domain.types import Bucket, Page
 from bleepstore.history import checks, fork, jobs
 from bleepstore.history.batches import Batch, Outdated, Step
 from bleepstore.history.jobs import Job, Kind, Outcome, Progress, Refused, State, log
 from bleepstore.history.rewind import RewindBatch
+from bleepstore.history.timeline import KeyHistory
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.s3.request import S3Request
 
 ATTEMPTS_MAX: Final = 50  # at one batch whose keys keep changing
 ERROR_MAX_CHARS: Final = 2_000
+_SKIPPED: Final = (Outcome.DENIED, Outcome.CONCURRENT)
 
 
 class Superseded(Exception):
@@ -54,6 +57,7 @@ class Round:
         self.job = jobs.change(store, job_id, lambda old: old._replace(round=old.round + 1))
         self._store = store
         self._is_fenced = False
+        self._ahead: Page[KeyHistory] | None = None  # the keys that follow the cursor
 
     def step(self) -> None:
         """Process one batch, or end the job. Raises: Superseded; S3Error if a later attempt may succeed."""
@@ -71,7 +75,7 @@ class Round:
             self._end(State.FAILED, error=f"An internal error occurred ({type(error).__name__}). See the server's log.")
 
     def _advance(self) -> None:
-        own = None
+        own, ahead, self._ahead = None, self._ahead, None  # a repeated batch reads its keys again
         if self.job.order.kind is Kind.FORK and self.job.state is State.WRITING:
             own, document = self._own_bucket()
             if document.is_finished:
@@ -79,19 +83,31 @@ class Round:
         self._confirm()
         request = self.job.caller.request(self._store, self.job.id)
         batch = batch_for(self.job, request, own)
-        steps, has_more = batch.next_steps()
-        progress = batch.progress_after(steps)
+        page = ahead or batch.page_after(self.job.progress.after)
+        if page.is_truncated:
+            return self._continue(request, batch, page)
+        progress = self._process(request, batch, page)
         if self.job.state is State.CHECKING:
-            return self._record(progress=progress) if has_more else self._end_check(batch, progress)
-        self._write(request, batch, steps, progress)
-        if batch.revised:
-            progress = batch.progress_after(steps)
-        if has_more:
-            return self._record(progress=progress)
+            return self._end_check(batch, progress)
         self._record(progress=progress, warnings=jobs.abridged(checks.warnings(batch, progress)))
         if own is None:
             return self._conclude(None)
         return fork.amend(self._store, own, document._replace(is_finished=True))
+
+    def _continue(self, request: S3Request, batch: Batch, page: Page[KeyHistory]) -> None:
+        """Process a page while the database reads the next one."""
+        both: list[Callable[[], Page[KeyHistory] | None]] = [
+            lambda: self._record(progress=self._process(request, batch, page)),  # first, or its reads would queue
+            partial(batch.page_after, page.last),
+        ]
+        _, self._ahead = runtime.gather(both, len(both))
+
+    def _process(self, request: S3Request, batch: Batch, page: Page[KeyHistory]) -> Progress:
+        steps = batch.steps_for(page)
+        progress = batch.progress_after(steps)
+        if self.job.state is State.WRITING:
+            self._write(request, batch, steps, progress)
+        return batch.progress_after(steps) if batch.revised else progress
 
     def _end_check(self, batch: Batch, checked: Progress) -> None:
         obstacles = jobs.abridged(checks.obstacles(batch, checked))
@@ -112,7 +128,7 @@ class Round:
         finally:
             REQUEST.reset(token)
         for history, outcome, _, reason in steps:
-            if outcome in (Outcome.DENIED, Outcome.CONCURRENT) or history.has_late_replica:
+            if outcome in _SKIPPED or history.has_late_replica:
                 why = reason or (outcome.value if outcome is Outcome.CONCURRENT else "late replica")
                 log.warning("history.skipped", extra={"job": self.job.id, "key": history.key, "reason": why})
 

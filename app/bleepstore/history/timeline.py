@@ -59,7 +59,7 @@ def page_at(list_versions: Callable[[VersionQuery], Page[Version]], query: Versi
     """Return the keys of one page of versions. The next page starts after the key or common prefix `last`."""
     page, found = list_versions(query), list[KeyHistory]()
     for row in paced(page.entries):
-        if not found or found[-1].key != row.key:
+        if not found or found[-1].newest.key != row.key:
             found.append(KeyHistory(row))
         found[-1].add(row, cut)
     rest = page

@@ -37,7 +37,7 @@ class IdentityPolicies:
     def __init__(self, policies: Sequence[Policy] | None, limits: Sequence[Sequence[Policy]] = ()) -> None:
         self.policies = policies
         self.limits = limits
-        all_policies = [policy for each in self._sets() for policy in each]
+        all_policies = self.all_policies()
         self.is_long = sum(policy.size_chars for policy in all_policies) > YIELD_ABOVE_CHARS
         self.asks_request = any(policy.asks_request for policy in all_policies)
         self._cache: dict[tuple[str, str], bool] = {}
@@ -131,6 +131,10 @@ class IdentityPolicies:
         return all(
             any(policy.might_allow(principal, action) for policy in self.each(policies)) for policies in self._sets()
         )
+
+    def all_policies(self) -> list[Policy]:
+        """Return the policies that grant permissions, and those that limit them."""
+        return [policy for each in self._sets() for policy in each]
 
     def each(self, policies: Sequence[Policy]) -> Iterable[Policy]:
         """Return an iterable over `policies`.
