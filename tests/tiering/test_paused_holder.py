@@ -94,6 +94,20 @@ def test_a_hold_keeps_the_hot_copy_of_a_blob_whose_cold_copy_is_deleted_late(clu
     assert cluster.rebuilt_contents() == {"a": b"right", "b": b"newer"}
 
 
+def test_the_audit_replaces_the_damaged_upload_of_a_former_holder(cluster):
+    def upload_wrongly_and_die():
+        cluster.service.objects[name] = b"wrong"
+        kill()
+
+    old, new, _ = cluster.nodes
+    cluster.service.objects[name := name_of(old.put("a", b"right"))] = b"wrong"
+    pause_at(cluster.service, "delete", lambda: (go_on(new), pause_at(cluster.service, "put", upload_wrongly_and_die)))
+    with pytest.raises(Killed):
+        old.shipper.step()
+    new.compactor.step()
+    assert cluster.rebuilt_contents() == {"a": b"right", "b": b"newer"}
+
+
 def test_a_blob_that_was_replaced_and_evicted_before_the_hold_is_not_deleted(cluster):
     """The former holder was paused after it had checked its lease, so it ships in its successor's timeline."""
     old, new, _ = cluster.nodes

@@ -28,6 +28,11 @@ def audit_blobs(tier: Tier, state: State) -> None:
         tier.ownership.require(state.timeline)
         tier.log.add_strays({each.ref: each.size_bytes for each in page if isinstance(each, BlobInfo)})
         tier.concurrently(partial(ship_blob, tier, state.timeline), [each for each in page if isinstance(each, Blob)])
+    # A former lease holder may have been killed after it had replaced a good copy by a damaged one of the same size.
+    for blob in tier.log.blobs(tier.hot.held()):
+        if not tier.cold.has_blob(blob, reads=True):
+            tier.ownership.require(state.timeline)
+            ship_blob(tier, state.timeline, blob)
 
 
 def count_missing(log: CommitLog, cold: ColdTier) -> int:

@@ -81,6 +81,10 @@ class HotTier(ABC):
         """Keep the evictors of other machines away from a blob while its cold copy is replaced."""
         return nullcontext()
 
+    def held(self) -> Sequence[BlobRef]:
+        """Return the newest shipped blobs whose `holding` has not ended."""
+        return ()
+
     def note_read(self, ref: BlobRef) -> None:
         """Remember a read until the next `save_reads`. This never blocks."""
         self._reads_ns[ref] = time.time_ns()

@@ -61,6 +61,10 @@ DELETE FROM tier_hot WHERE {REFS}
 """
 _LISTED: Final = f"SELECT ref FROM tier_hot WHERE {REFS}"
 _HOLD: Final = "INSERT INTO tier_hot VALUES (:ref, :size_bytes, 0, 1) ON CONFLICT (ref) DO UPDATE SET holds = holds + 1"
+_HELD: Final = f"""
+SELECT ref FROM tier_hot CROSS JOIN tier_blobs USING (ref) CROSS JOIN tier_state
+WHERE holds AND position <= hwm AND dropped IS NULL ORDER BY position DESC LIMIT {PAGE_ROWS}
+"""
 _RELEASE: Final = "UPDATE tier_hot SET holds = holds - 1 WHERE ref = :ref AND holds"
 _USE: Final = f"UPDATE tier_hot SET used = ({NEWEST}) WHERE {REFS}"
 
@@ -145,6 +149,9 @@ class HotPool(HotTier):
                 self.log.write(_RELEASE, ref=blob.ref)
             raise
         self.log.write(_RELEASE, ref=blob.ref)
+
+    def held(self) -> Sequence[BlobRef]:
+        return [ref for (ref,) in self.log.read(_HELD)]
 
     def recount(self) -> Iterator[list[BlobRef]]:
         """List the whole blobs that the table lacks, as the oldest. Yield pages of the remnants of evicted blobs."""
