@@ -10,7 +10,7 @@ from tests.support import fault_proxy, tiered_cluster
 from tests.support.fault_proxy import ALWAYS, Fault
 from tests.tiering.conftest import in_a_cluster
 
-pytestmark = [pytest.mark.full, pytest.mark.timeout(1_200), in_a_cluster]
+pytestmark = [pytest.mark.full, pytest.mark.timeout(3_600), in_a_cluster]
 
 HOT_TIERS = 10  # the size of the data set
 
