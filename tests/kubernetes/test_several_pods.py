@@ -88,7 +88,7 @@ def test_a_cluster_gets_a_cold_tier_outlives_all_volumes_and_reports_only_true_z
     release.wait_for_rollout()
     release.exec("bleepstore", "tier", "rebuild", pod=POD)
     release.assert_serves(keys)
-    release.exec("bleepstore", "tier", "flush", pod=LAST)
+    release.until("has everything", "exec", LAST, "--", "bleepstore", "tier", "flush")
     assert_has_its_machines_zone_or_does_not_start(release)
 
 
