@@ -102,6 +102,7 @@ def test_a_second_drive_is_replaced_and_commands_need_only_the_first(nodes, tmp_
     cluster, (first, second, third, _) = Cluster(tmp_path, 0), nodes
     cluster.start(first, second, third)
     objects = fill(first, "kept")
+    healthy(first)  # a disk that is lost before the first survey has ended must be given up by the operator
     third.terminate()
     shutil.rmtree(lost := third.data_dir / "d2")
     lost.mkdir()

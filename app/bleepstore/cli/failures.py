@@ -39,5 +39,5 @@ def reason_in(config: Config, error: Exception) -> str:
     if not config.manages_rqlite or not isinstance(error, MetadataUnavailable):
         return reason_of(error)
     if config.is_cluster:
-        return f"{reason_of(error)}; the metadata needs a majority of its voters, see `bleepstore cluster status`"
-    return f"{reason_of(error)}; the metadata is on the disks, so the server must be running and ready"
+        return f"{reason_of(error).rstrip('.')}; the metadata needs a majority of its voters, see `bleepstore cluster status`"
+    return f"{reason_of(error).rstrip('.')}; the metadata is on the disks, so the server must be running and ready"

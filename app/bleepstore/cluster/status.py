@@ -27,7 +27,7 @@ from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.core.ownership.check import OwnershipCheck, StorageLocation
 from bleepstore.core.ownership.marker_store import MarkerStore
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
-from bleepstore.healing.status import PoolStatus, pool_status
+from bleepstore.healing.status import PoolStatus, awaited_advice, pool_status
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.storage.base import MAIN, PlaceUnavailable
@@ -239,6 +239,8 @@ class ClusterStatus:
             # While an older release may be running the survey, waiting for the check would stall the upgrade.
             if self._releases == [__version__]:
                 yield "The healer has yet to check the fragments after the upgrade."
+        elif pool.awaited:
+            yield awaited_advice(pool.awaited)
         elif pool.tolerated_unit != "node" or not pool.tolerated:
             yield "Some blobs would not survive the loss of a node."
         elif any(each.is_draining_and_missing for each in pool.disks):

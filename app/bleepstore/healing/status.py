@@ -84,10 +84,12 @@ class PoolStatus:
     def awaited(self) -> list[Member]:
         """The missing, draining disks that may hold all copies of a blob. They stay until the operator decides.
 
-        A write needs only two failure domains, and only their disks record that the blob needs healing.
+        A write needs only two failure domains, and only their disks record that the blob needs healing. A survey
+        that has ended without accounting for all blobs cannot rule out any missing disk.
         """
         missing = [each.member for each in self.disks if each.is_draining_and_missing]
-        if len(set(map(self.layout.domain, missing))) > 1:
+        is_inconclusive = self.survey is not None and not self.survey_sets_left and not self.survey.is_settled
+        if is_inconclusive or len(set(map(self.layout.domain, missing))) > 1:
             return missing
         return [each for each in missing if self.survey is not None and each.id in self.survey.awaited]
 

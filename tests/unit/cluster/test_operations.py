@@ -73,6 +73,7 @@ THREE = layout_of("abc")
         (nodes_of(THREE), healed(THREE, tolerated=0), "Some blobs would not survive the loss of a node."),
         (nodes_of(THREE), healed(THREE, disks=(DiskStatus(disk("b"), "full"),)), "The disk /disk0 of b is full."),
         (nodes_of(THREE), healed(THREE, disks=(DiskStatus(disk("b", 1), "draining"),)), "remove a replaced disk"),
+        (nodes_of(THREE), healed(THREE, disks=tuple(DiskStatus(disk(each), "draining") for each in "ab")), "--force"),
         (nodes_of(THREE), healed(THREE, disks=(DiskStatus(disk("b"), "rebuilding"),)), "fill a disk that was away"),
     ],
 )

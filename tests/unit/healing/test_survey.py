@@ -10,7 +10,7 @@ from itertools import count
 import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.healing import disk_changes, disk_watch, survey
+from bleepstore.healing import disk_changes, disk_watch, survey, survey_state
 from bleepstore.storage.erasure import disk as disk_interface
 from bleepstore.storage.erasure.disks import local
 from tests.support.waiting import wait_until
@@ -256,6 +256,21 @@ def test_two_missing_disks_stay_because_a_write_may_have_reached_only_them(new_r
     rig.plug(0)
     healer.finish()
     assert (rig.is_in_place(ref), rig.conditions()) == (True, ["up"] * 3)
+
+
+@pytest.mark.ci
+def test_a_disk_that_is_lost_before_the_first_survey_is_named_until_the_operator_gives_it_up(new_rig) -> None:
+    rig = new_rig(1, 2, 4)
+    rig.arrange(0, 1, 2)
+    ref, healer = rig.put(), Process(rig)
+    survey_state.update(rig.metadata, rig.pool.layout, lambda _: survey_state.SurveyState((rig.pool.layout,)))
+    rig.unplug(0)
+    rig.arrange(3, 1, 2)
+    healer.finish()
+    (awaited,) = rig.status().awaited
+    disk_changes.abandon(rig.metadata, rig.pool, awaited.id[:8])
+    healer.finish()
+    assert (rig.is_in_place(ref), rig.status().is_healthy) == (True, True)
 
 
 @pytest.mark.ci
