@@ -38,6 +38,7 @@ def reason_in(config: Config, error: Exception) -> str:
     """Like `reason_of`, but add what must be running if the metadata is in the server's own rqlite."""
     if not config.manages_rqlite or not isinstance(error, MetadataUnavailable):
         return reason_of(error)
+    reason = reason_of(error).rstrip(".")
     if config.is_cluster:
-        return f"{reason_of(error).rstrip('.')}; the metadata needs a majority of its voters, see `bleepstore cluster status`"
-    return f"{reason_of(error).rstrip('.')}; the metadata is on the disks, so the server must be running and ready"
+        return f"{reason}; the metadata needs a majority of its voters, see `bleepstore cluster status`"
+    return f"{reason}; the metadata is on the disks, so the server must be running and ready"

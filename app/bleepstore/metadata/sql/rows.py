@@ -89,7 +89,7 @@ def version(bucket_name: str, key: str, row: Row, inline: bytes | None = None) -
         content = Content(None, Manifest(upload_id, _load_runs(runs)))
     else:
         content = _NO_CONTENT
-    return tuple.__new__(Version, (  # twice as fast as the constructor
+    return tuple.__new__(Version, (  # saves the constructor's call in Python
         bucket_name, key, version_id, sequence, is_current == 1, is_marker == 1, owner_id, modified_ms, size_bytes,
         etag, content,
         _DEFAULT_ATTRIBUTES if attributes is None else _load_attributes(attributes),
