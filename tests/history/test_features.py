@@ -3,6 +3,7 @@
 import json
 from dataclasses import replace
 from itertools import islice
+from pathlib import Path
 
 import pytest
 
@@ -13,9 +14,10 @@ from tests.s3 import notified, report_files
 from tests.security import ways_to_write as ways
 from tests.support import comparer, replication
 from tests.support.commands import MASTER_KEY, command
+from tests.support.data_files import blob_files
 from tests.support.jobs import Jobs, generated, outcome
 from tests.support.replication import ON
-from tests.support.waiting import wait_until
+from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
 pytestmark = pytest.mark.full
 
@@ -26,7 +28,8 @@ SSE_S3 = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
     folder = tmp_path_factory.mktemp("features")
-    backends = {name: {"backend": "local", "local": {"root_dir": str(folder / name)}} for name in ("cold", "other")}
+    local = {"backend": "local", "garbage_grace_s": 0}  # a sweep observes the longest grace of any backend
+    backends = {name: local | {"local": {"root_dir": str(folder / name)}} for name in ("cold", "other")}
     backends["cold"]["storage_class"] = "GLACIER"
     with serving(folder, BLEEPSTORE_STORAGE_BACKENDS=json.dumps(backends), BLEEPSTORE_LIFECYCLE_DAY_SECONDS="1") as it:
         yield it
@@ -138,6 +141,29 @@ def test_a_fork_keeps_backend_and_class_and_can_move_while_frozen(scene):
     wait_until(lambda: "expiry-date" in s3.head_object(**at)["Restore"], "the restore")
     sweep(server)
     assert scene.contents() == scene.contents(scene.fork) == before
+
+
+@pytest.mark.parametrize(("kind", "fields"), [("rewind", {}), ("fork", {"read_only": True})])
+def test_the_copy_of_a_restored_object_returns_to_its_class(scene, kind, fields):
+    s3, body = scene.s3, LARGE + kind.encode()
+    version_id = scene.put("z", body, StorageClass="GLACIER")["VersionId"]
+    source = {"Bucket": scene.bucket, "Key": "z", "VersionId": version_id}
+    copy = {"Bucket": scene.fork if kind == "fork" else scene.bucket, "Key": "z"}
+    s3.restore_object(**source, RestoreRequest={"Days": 3_000})
+    wait_until(lambda: "expiry-date" in s3.head_object(**source)["Restore"], "the restore")
+    scene.bad_day().put("z")
+    with scene.holding(kind, **fields) as job:  # which keeps the restore from ending before the copy is made
+        s3.restore_object(**source, RestoreRequest={"Days": 2})
+        assert body in map(Path.read_bytes, blob_files(scene.server.data_dir))
+    assert not scene.error(job)
+    wait_until(lambda: "Restore" not in s3.head_object(**source), "the expiry, which a frozen fork must not hold up")
+    if kind == "fork":
+        assert "expiry-date" in s3.head_object(**copy)["Restore"]
+        JobsOf(scene.root).thaw(scene.fork)
+    wait_until(lambda: "Restore" not in s3.head_object(**copy), "the copy's expiry", LONG_PATIENCE_S)
+    sweep(scene.server)
+    assert body not in map(Path.read_bytes, blob_files(scene.server.data_dir))
+    assert s3.get_object(**copy)["Body"].read() == body
 
 
 @pytest.mark.parametrize("options", [{}, {"ServerSideEncryption": "AES256"}])

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from bleepstore import runtime
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.feed.describe import op_id, replication_state
+from bleepstore.core.lifecycle.transitions import schedule_restore_rechecks
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.errors import AccessDenied, ConditionalRequestConflict, NoSuchBucket, PreconditionFailed, S3Error
 from bleepstore.domain.names import IDENTIFIER_LENGTH, VERSION_TIME_DIGITS, new_version_id
@@ -152,17 +153,20 @@ class Batch(ABC):
             raise Outdated(f"The bucket {self.source.name} has been replaced.")
 
     def _publish_group(self, group: Sequence[tuple[Version, Version | None]], operation: str) -> None:
-        metadata, plain, annotated = self.store.metadata, [], []
+        metadata, plain, annotated, restored = self.store.metadata, [], [], []
         inline = iter(read_each(metadata, self._read_inline, [copy for copy, _ in group if copy.content.is_inline]))
         for planned, newest in runtime.paced(group):
             copy = self._with_bytes(planned, next(inline)) if planned.content.is_inline else planned
             if copy is None:
                 continue
+            if copy.attributes.restored is not None:  # its bytes return to their class's backend only when that expires
+                restored.append((copy, copy.key))
             row = self._prepare(copy, newest, operation)
             if self.likeness.is_annotated(copy):
                 annotated.append(partial(self._publish_annotated, *row, copy))
             else:
                 plain.append(row)
+        schedule_restore_rechecks(self.store, self.target, restored)
         for (new, _), outcome in zip(plain, metadata.publish_each(plain) if plain else (), strict=True):
             require_committed(new.key, outcome)
         runtime.gather(annotated, ANNOTATED_AT_ONCE)
@@ -181,8 +185,8 @@ class Batch(ABC):
         """Return the arguments for `publish_each`. Only the job's own greenlet knows the request that events name."""
         target, attributes = self.target, copy.attributes
         state = replication_state(target, copy.key, copy.tags, copy.encryption)
-        if attributes.restored is not None or attributes.replication != state:
-            attributes = attributes._replace(restored=None, replication=state)
+        if attributes.replication != state:
+            attributes = attributes._replace(replication=state)
         now_ms, writer = self.now_ms(), self.principal.writer_id
         new = NewVersion(
             target.name, copy.key, self.version_id(copy.key), copy.owner_id, now_ms, copy.size_bytes, copy.etag,

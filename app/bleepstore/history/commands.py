@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from bleepstore.core.buckets.fork_rules import Fork, fork_of, require_finished
 from bleepstore.core.store import Store
+from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import ConditionalRequestConflict, InvalidArgument, S3NotImplemented
 from bleepstore.domain.names import check_bucket_name, check_key
@@ -33,7 +34,8 @@ def submit(request: S3Request, order: Order) -> Job:
     if order.kind is not Kind.DISCARD:
         _check(store, job)
     elif _require_fork(bucket).is_finished:
-        raise Refused(f"The fork {bucket.name} has finished. Thaw it, then empty and delete it like any other bucket.")
+        steps = "Thaw, empty" if READ_ONLY in bucket.documents else "Empty"
+        raise Refused(f"The fork {bucket.name} has finished. {steps} and delete it like any other bucket.")
     else:
         rights.require_discard(request, bucket)
         job = job._replace(state=State.WRITING, total=0)

@@ -88,7 +88,8 @@ class Rights:
         try:
             stored_headers.require(request, new, authorise)
         except AccessDenied:
-            raise _denial(request, f"s3:PutObject with {stored_headers.header_names(request, new)}") from None
+            names = stored_headers.header_names(request, new)
+            raise _denial(request, f"s3:PutObject with {names}" if names else "s3:PutObject") from None
         self._accepted[properties] = request.described
         return None
 

@@ -10,6 +10,8 @@ the parts of one upload, a transition of one object also moves the data that the
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from bleepstore.core.feed.describe import update_op_id
 from bleepstore.core.integrity import damage
 from bleepstore.core.lookup import origin_rules
@@ -29,7 +31,7 @@ from bleepstore.domain.errors import (
     NoSuchVersion,
     RestoreAlreadyInProgress,
 )
-from bleepstore.domain.types import Attributes, Restored, Version, VersionChange
+from bleepstore.domain.types import Attributes, Bucket, Restored, Version, VersionChange
 from bleepstore.metadata.features.lifecycle import Reminder
 from bleepstore.storage.base import ObjectStorage
 
@@ -93,6 +95,21 @@ def restore(store: Store, version: Version, days: int) -> bool:
         raise NoSuchVersion(Key=version.key, VersionId=version.version_id)
     store.metadata.remind(bucket, [Reminder(0, version.key)])
     return before is not None
+
+
+def schedule_restore_rechecks(store: Store, bucket: Bucket, pairs: Iterable[tuple[Version, str]]) -> None:
+    """Make sure that a restore still completes and expires in the row that a rename, rewind or fork is about to write.
+
+    The lifecycle worker does both when it rechecks the row's key. Each pair holds an object and its key in `bucket`.
+    """
+    reminders = [
+        Reminder(due_ms, key)
+        for version, key in pairs
+        if version.attributes.restored is not None
+        for due_ms in (store.now_ms() + SOON_MS, version.attributes.restored.until_ms)
+    ]
+    if reminders:
+        store.metadata.remind(bucket, reminders)
 
 
 def _move(store: Store, version: Version, target: ObjectStorage, attributes: Attributes, subject: str) -> None:

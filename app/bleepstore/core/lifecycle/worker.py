@@ -25,6 +25,7 @@ from bleepstore.domain.config.lifecycle import (
     DOCUMENT,
     Configuration,
 )
+from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.errors import (
     InternalError,
     NoSuchBucket,
@@ -116,6 +117,8 @@ class LifecycleRunner(Background):
             return
         except InternalError:
             self._log.exception("lifecycle.unreadable", extra={"bucket": name})  # the bucket is skipped
+            return
+        if READ_ONLY in bucket.documents:  # a fork, whose inherited restores wait until it is writable
             return
         try:
             yield from self._rules_of(bucket, rules, cursors)

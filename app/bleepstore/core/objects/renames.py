@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.feed.describe import marker_state, op_id, replication_state
-from bleepstore.core.lifecycle.transitions import SOON_MS
+from bleepstore.core.lifecycle.transitions import schedule_restore_rechecks
 from bleepstore.core.lookup import origin_rules
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import ConditionalRequestConflict
@@ -17,7 +17,6 @@ from bleepstore.domain.names import new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.renames import Rename, Token
 from bleepstore.domain.types import Bucket, Condition, Published, Version
-from bleepstore.metadata.features.lifecycle import Reminder
 
 
 def rename_object(
@@ -48,7 +47,7 @@ def rename_object(
         seen=0 if seen is None else seen.sequence,
         token=token,
     )
-    _schedule_restore_rechecks(store, bucket, [(seen, key)] if seen else [])
+    schedule_restore_rechecks(store, bucket, [(seen, key)] if seen else [])
     size_bytes, etag = (None, "") if seen is None else (seen.size_bytes, seen.etag)
     operation = op_id(store, bucket, source, key, subject="current", size_bytes=size_bytes, etag=etag)
     return store.metadata.rename([rename], operation)[0]
@@ -63,7 +62,7 @@ def rename_objects(
     checked against the object that is currently at each new key.
     Raises: any error of `Renaming.rename`.
     """
-    _schedule_restore_rechecks(store, bucket, pairs)
+    schedule_restore_rechecks(store, bucket, pairs)
     renames = [
         _rename(store, bucket, version.key, key, owner_id, version)._replace(condition=condition, seen=version.sequence)
         for version, key in pairs
@@ -88,19 +87,3 @@ def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str, 
         replication="" if seen is None else replication_state(bucket, key, seen.tags, seen.encryption),
         marker_replication=marker_state(bucket, source),
     )
-
-
-def _schedule_restore_rechecks(store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]]) -> None:
-    """Make sure that a temporary restore (RestoreObject) still completes and expires after its object is renamed.
-
-    The lifecycle worker completes or expires a restore when it rechecks the object's key. Rechecks are scheduled by
-    key, so this function schedules them again for the new keys. Each pair holds an object and its new key.
-    """
-    reminders = [
-        Reminder(due_ms, key)
-        for version, key in pairs
-        if version.attributes.restored is not None
-        for due_ms in (store.now_ms() + SOON_MS, version.attributes.restored.until_ms)
-    ]
-    if reminders:
-        store.metadata.remind(bucket, reminders)

@@ -57,13 +57,13 @@ def require(
         request.described = Headers([*others, *items])
         with suppress(AccessDenied):
             return check(request)
-    names = header_names(request, stored)
+    names = header_names(request, stored) or "no further headers"
     raise AccessDenied(f"Access Denied. This write is authorised as a PutObject of the same object, with {names}.")
 
 
 def header_names(request: S3Request, stored: Version | Upload) -> str:
     """Name the headers that describe `stored`, for an error message."""
-    return ", ".join(sorted({name for name, _ in next(_descriptions(request, stored))})) or "no further headers"
+    return ", ".join(sorted({name for name, _ in next(_descriptions(request, stored))}))
 
 
 def _descriptions(request: S3Request, stored: Version | Upload) -> Iterator[Items]:
