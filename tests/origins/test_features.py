@@ -35,7 +35,8 @@ COLD = {"Filter": {"ObjectSizeGreaterThan": 1}, "Transitions": [{"Days": 30, "St
 @pytest.fixture(scope="module")
 def gateway(tmp_path_factory):
     folder = tmp_path_factory.mktemp("features")
-    backends = {name: {"backend": "local", "local": {"root_dir": str(folder / name)}} for name in ("cold", "other")}
+    local = {"backend": "local", "garbage_grace_s": 0}  # or the sweep would delete nothing
+    backends = {name: local | {"local": {"root_dir": str(folder / name)}} for name in ("cold", "other")}
     backends["cold"]["storage_class"] = "GLACIER_IR"
     environ = with_origins(nas=write_files(folder / "nas", {})) | {"BLEEPSTORE_STORAGE_BACKENDS": json.dumps(backends)}
     server = RunningServer(folder / "data", environ=environ)
