@@ -19,7 +19,7 @@ from tests import ROOT
 from tests.support.components import require_engine
 from tests.support.ports import free_port
 from tests.support.servers import ServerDied, boto_client
-from tests.support.waiting import PATIENCE_S, attempts
+from tests.support.waiting import LONG_PATIENCE_S, PATIENCE_S, attempts
 
 TAG = "bleepstore:tested"
 BUILD_TIMEOUT_S = 1_200
@@ -129,7 +129,7 @@ def wait_until_answered(container: Container) -> None:
 
 
 def wait_until_healthy(container: Container) -> None:
-    for _ in attempts(2 * PATIENCE_S, pause_s=0.5):
+    for _ in attempts(2 * LONG_PATIENCE_S, pause_s=0.5):
         if container.inspect("{{.State.Health.Status}}") == "healthy":
             return
     raise AssertionError(container.inspect("{{json .State.Health}}"))

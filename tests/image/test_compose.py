@@ -48,12 +48,12 @@ def composed(image: str, tmp_path: Path, request: pytest.FixtureRequest) -> Iter
         "BLEEPSTORE_SECRET_KEY": SECRET_KEY,
         "APP_SECRET_KEY": SECRET_KEY,
     }
-    subprocess.run([*command, "up", "-d"], env=environ, check=True, capture_output=True, timeout=120)
+    subprocess.run([*command, "up", "-d"], env=environ, check=True, capture_output=True)
     try:
         ids = subprocess.run([*command, "ps", "-q"], env=environ, check=True, capture_output=True, text=True).stdout
         yield Container(ids.strip(), port)
     finally:
-        subprocess.run([*command, "down", "-v"], env=environ, check=True, capture_output=True, timeout=120)
+        subprocess.run([*command, "down", "-v"], env=environ, check=True, capture_output=True)
 
 
 def test_example_stores_objects_with_a_read_only_root_file_system(composed: Container) -> None:
@@ -159,7 +159,7 @@ class Compose:
     ports: dict[str, str]
 
     def __call__(self, *arguments: str) -> str:
-        done = subprocess.run([*self.command, *arguments], capture_output=True, text=True, timeout=120, check=False)
+        done = subprocess.run([*self.command, *arguments], capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
@@ -173,14 +173,16 @@ class Compose:
 def up(document: dict[str, Any], images: dict[str, str], directory: Path) -> Iterator[Compose]:
     """Start the Compose file, and wait until its application container has exited.
 
-    The only changes are those that the host's network requires: free ports, and a host name that the engine's own
-    network would have resolved.
+    The host's network requires two changes: free ports, and a host name that the engine's own network would have
+    resolved. Health checks also get the time that they need on a busy machine.
     """
     ports = {"9000": str(free_port()), "9001": str(free_port())}
     for service in document["services"].values():
         service["image"] = images[service["image"]]
         service["network_mode"], service["extra_hosts"] = "host", ["minio:127.0.0.1"]
         service.pop("ports", None)
+        if "healthcheck" in service:
+            service["healthcheck"]["timeout"] = f"{PATIENCE_S:.0f}s"
         given = service.get("environment", {})
         variables = given if isinstance(given, dict) else dict(each.split("=", 1) for each in given)
         service["environment"] = variables | {"BLEEPSTORE_SERVER_PORT": ports["9000"]}
@@ -190,9 +192,7 @@ def up(document: dict[str, Any], images: dict[str, str], directory: Path) -> Ite
     compose = Compose([require("docker-compose"), "-p", f"bleepstore-minio-{ports['9000']}", "-f", str(file)], ports)
     try:
         compose("up", "-d")
-        subprocess.run(
-            [require_engine(), "wait", compose("ps", "-q", "app").strip()], check=True, capture_output=True, timeout=60
-        )
+        subprocess.run([require_engine(), "wait", compose("ps", "-q", "app").strip()], check=True, capture_output=True)
         yield compose
     finally:
         compose("down", "-v")

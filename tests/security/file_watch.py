@@ -25,6 +25,8 @@ LAYOUT = re.compile(
 CODE = tuple(
     f"{place}/" for place in {sys.prefix, sys.base_prefix, str(ROOT / "app"), "/proc/self", "/usr/lib", "/lib"}
 )
+# A worker that has waited long for the write lock reads these, to name the lock's holder.
+LOCK_HOLDERS = re.compile(r"/proc/(locks|\d+/(cmdline|stat))")
 
 _QUOTED = re.compile(r'"((?:[^"\\]|\\.)*)"')
 _CHANGES = re.compile(
@@ -67,4 +69,5 @@ def _is_own(path: str, line: str, data_dir: Path) -> bool:
         return True
     # SQLite checks whether each parent directory is a symbolic link.
     is_above = (root + "/").startswith(path.rstrip("/") + "/")
-    return not _CHANGES.search(line) and (path == "" or is_above or path.startswith(CODE))
+    may_read = path == "" or is_above or path.startswith(CODE) or bool(LOCK_HOLDERS.fullmatch(path))
+    return may_read and not _CHANGES.search(line)
