@@ -24,7 +24,7 @@ CLIENTS = 16
 LEDGER_SHARE = 0.8  # the other requests overwrite, copy, delete and read objects, and so give the sweep work
 RETRY_S = 0.05
 BURST_WRITES = 10  # that each client makes at full speed after a wait, so that the next fault interrupts requests
-REST_S = 1.0  # between a client's later writes, and after SlowDown
+REST_S = 1.0  # after SlowDown; also how much longer a client rests after each write beyond the burst
 RESPONSE_MAX_S = 4 * PATIENCE_S  # longer than any node stays frozen
 UNAVAILABLE = "status=503"  # the only error that a fault excuses
 
@@ -40,8 +40,8 @@ class Client:
 class Load:
     """Creates the buckets, and writes until the `with` block ends. `clock` gives the times in `acknowledged_at`.
 
-    The clients slow down between the calls of `wait_for_writes`. Otherwise they would take the CPU from a repair, and
-    leave thousands of writes to check. With a real clock they never do, because a pause would be measured as a stall.
+    The clients keep slowing down between the calls of `wait_for_writes`. At any fixed rate, a slow machine would have
+    ever more to repair and no CPU for it. With a real clock they never rest, as that would be measured as a stall.
     """
 
     def __init__(self, cluster: Cluster, clock: Callable[[], float] = tick) -> None:
@@ -113,10 +113,15 @@ class Load:
                         let_pass(REST_S)
                 if tally.writes > writes:
                     client.acknowledged_at.append(self.clock())
-                    if len(client.acknowledged_at) > client.rests_after:
-                        let_pass(REST_S)
+                    self._rest(client)
                 elif tally.reads == reads:
                     let_pass(RETRY_S)
+
+    def _rest(self, client: Client) -> None:
+        rests = 0
+        while rests < len(client.acknowledged_at) - client.rests_after and not self._is_over:
+            let_pass(REST_S)
+            rests += 1
 
 
 def create_bucket(node: RunningNode, name: str, *, is_versioned: bool = False) -> None:
