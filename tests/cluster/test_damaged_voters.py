@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import socket
@@ -84,6 +85,34 @@ def test_damage_is_repaired_one_voter_at_a_time(voters: Voters) -> None:
     voters.kill9()
     voters.start()
     wait_until_sound(voters)
+
+
+@pytest.mark.parametrize("is_listed", [False, True])
+def test_a_voter_with_the_members_from_before_its_promotion_learns_of_its_vote(voters: Voters, is_listed: bool) -> None:
+    """Raft leaves this state when it installs an old snapshot again. The voter would never stand for election."""
+    voters.kill9()
+    (path,) = voters.directory(2).glob("rsnapshots/*/meta.json")
+    description = json.loads(path.read_text())
+    members = description["Configuration"]["Servers"]
+    own = next(each for each in members if each["Address"] == raft_address(voters.address(2)))
+    if is_listed:
+        own["Suffrage"] = 1  # no vote
+    else:
+        members.remove(own)
+    path.write_text(json.dumps(description))
+
+    def knows_its_vote() -> bool:
+        with suppress(OSError), voters.api(2) as api:
+            return any(each.id == own["ID"] and each.is_voter for each in api.members())
+        return False
+
+    voters.start()
+    wait_until(knows_its_vote, "the current list of members", 2 * PATIENCE_S)
+    for server in voters.servers:
+        server.wait_until_ready()
+    os.kill(voters.pid(1), signal.SIGSTOP)  # the majority now needs the repaired voter
+    voters.succeed("put_object", Key="after", Body=b"after")
+    wait_until(lambda: voters.holds(2, b"after"), "the commit")
 
 
 @pytest.mark.parametrize("voters", ["nodes"], indirect=True)

@@ -215,7 +215,7 @@ class Machine:
         """Start the voters that can start. If one of them knows the leader, return its list of members."""
         members: list[RaftMember] = []
         guide, failure = "", None
-        running: list[Seat] = []
+        running: dict[Seat, list[RaftMember]] = {}  # with the members that each one knows
         is_founding = not any(each.has_joined for each in roster.seats)
         for number in sorted(homes, key=lambda each: not roster.seats[each].has_joined):
             seat, address = roster.seats[number], self._addresses[number]
@@ -229,8 +229,7 @@ class Machine:
                     continue  # the next step finds the seat vacant
                 if process.is_running():
                     process.guard([each.latest_operation for each in self._processes.values() if each is not process])
-                    seen = process.members()
-                    running.append(seat)
+                    running[seat] = seen = process.members()
                     # The leader's own list is preferred, because that of a member which is catching up is outdated.
                     if any(each.is_leader and (each.id == seat.id or not guide) for each in seen):
                         members, guide = seen, address
@@ -265,12 +264,11 @@ class Machine:
             self._joiners[seat.id].check_start(guide)
         process.start(seat.id, rqlited.join_flags([guide], is_voter=not roster.is_formed))
 
-    def _promote(self, seats: list[Seat], members: list[RaftMember], guide: str) -> None:
-        """Take the next step in promoting each seat that has no vote. The S3 server does not wait for this."""
-        voters = {each.id for each in members if each.is_voter}
-        for seat in seats:
+    def _promote(self, running: Mapping[Seat, list[RaftMember]], members: list[RaftMember], guide: str) -> None:
+        """Take the next step for each seat that has no vote, or does not know of it. The S3 server does not wait."""
+        for seat, seen in running.items():
             try:
-                if seat.id not in voters:
+                if not _has_vote(seat, members) or (seen and not _has_vote(seat, seen)):
                     self._log_progress(seat, self._joiners[seat.id].advance(seat.id, guide, may_vote=True))
                 elif seat.has_joined:
                     self._joiners[seat.id].finish()
@@ -287,7 +285,7 @@ class Machine:
             process = self._processes.get(seat.id)
             # The voter's own view counts, because only then does its directory hold the cluster's configuration.
             seen = process.members() if process and not seat.has_joined else []
-            if process and any(each.id == seat.id and each.is_voter for each in seen):
+            if process and _has_vote(seat, seen):
                 roster = self._publish(roster.with_seat(number, replace(seat, has_joined=True)))
                 _log.info("metadata.voter_joined", extra={"raft_id": seat.id, "directory": process.directory})
         if not roster.is_formed and all(each.has_joined for each in roster.seats):
@@ -312,6 +310,10 @@ class Machine:
 def _joined(roster: Roster, homes: Mapping[int, VoterDisk]) -> list[int]:
     """Return the usable seats that have their votes."""
     return [number for number in homes if roster.seats[number].has_joined]
+
+
+def _has_vote(seat: Seat, members: list[RaftMember]) -> bool:
+    return any(each.id == seat.id and each.is_voter for each in members)
 
 
 def _unused_seat() -> Seat:

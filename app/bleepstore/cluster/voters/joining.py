@@ -90,10 +90,10 @@ class Joiner:
                 return "waiting for rqlite's leader to list this node as a member"
             if progress := self._progress(leader.position()):
                 return progress
-            if not own.is_voter and not self._lists_itself(raft_id):
+            if not self._lists_itself(raft_id, is_voter=own.is_voter):
                 # Raft can install a snapshot twice, and then forgets the changes of members that followed it.
-                self._rejoin(leader, raft_id, is_voter=False)
-                return "joining again, because rqlite has an outdated list of members"
+                leader.resend_members()
+                return "updating rqlite's outdated list of members"
             if own.is_voter or not may_vote:
                 return "waiting for rqlite to reach its leader"
             self._rejoin(leader, raft_id, is_voter=True)
@@ -122,9 +122,9 @@ class Joiner:
         leader.remove(raft_id)
         join_request.add_member(self._config, leader.address, raft_id, self._address, is_voter=is_voter)
 
-    def _lists_itself(self, raft_id: str) -> bool:
+    def _lists_itself(self, raft_id: str, *, is_voter: bool) -> bool:
         with closing(_Api(self._config, self._address)) as api:
-            return any(each.id == raft_id for each in api.members())
+            return any((each.id, each.is_voter) == (raft_id, is_voter) for each in api.members())
 
     def _progress(self, target: _Position) -> str:
         """Return how far the member is from `target`, or "" if it has caught up."""

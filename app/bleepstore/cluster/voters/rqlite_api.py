@@ -54,6 +54,10 @@ class RqliteApi:
         """Remove a member through the leader. This also succeeds if there is no such member."""
         self._request("DELETE", "/remove", json.dumps({"id": raft_id}))
 
+    def resend_members(self) -> None:
+        """Make the leader send its list of members to all of them. The list, and so the majority, stays as it is."""
+        self.remove("nobody")  # Raft commits the whole list after any removal, and every real id contains a hyphen
+
     def hand_over(self, raft_id: str) -> None:
         """Make another voter the leader."""
         self._request("POST", "/leader?wait=true", json.dumps({"id": raft_id}))
