@@ -32,9 +32,13 @@ def voters(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Voters]:
 
 
 def fill(disk: Path, free_bytes: int = 0) -> None:
-    """Take the space in one call, because a gradual writer would also take the room of the ballast."""
+    """Take the space in one call, because a gradual writer would also take the room of the ballast.
+
+    The call fails if a voter writes meanwhile. The ballast may be gone by then, so the size never grows.
+    """
+    size_bytes = shutil.disk_usage(disk).total
     with open(disk / "filler", "ab") as filler:
-        while (size_bytes := shutil.disk_usage(disk).free - free_bytes) > 0:
+        while (size_bytes := min(size_bytes, shutil.disk_usage(disk).free - free_bytes)) > 0:
             with suppress(OSError):
                 os.posix_fallocate(filler.fileno(), filler.tell(), size_bytes)
                 break
