@@ -110,7 +110,8 @@ class Broker(ABC):
     def _launch(self) -> subprocess.Popen[bytes]: ...
 
     @abstractmethod
-    def _ping(self) -> None: ...
+    def _ping(self) -> None:
+        """Raise an error unless every listener is ready for clients."""
 
     def _spawn(self, command: Sequence[object], **environ: object) -> subprocess.Popen[bytes]:
         with (self.folder / "log").open("ab") as log:
@@ -219,7 +220,7 @@ class RabbitMq(Broker):
 
     def _ping(self) -> None:
         with self.channel():
-            pass
+            _connect_to(self.tls_port)  # the listeners open one after another
 
 
 class Kafka(Broker):
@@ -233,7 +234,8 @@ class Kafka(Broker):
             require("java"), "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", TOOLS / "kafka/libs/*",
         ]  # fmt: skip
         self.url = self.address = f"127.0.0.1:{self.port}"
-        self._with_login, controller = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
+        self._login_port = free_port()
+        self._with_login, controller = f"127.0.0.1:{self._login_port}", f"127.0.0.1:{free_port()}"
         settings = {
             "process.roles": "broker,controller",
             "node.id": 1,
@@ -294,6 +296,7 @@ class Kafka(Broker):
     def _ping(self) -> None:
         producer = self._kafka.Producer({"bootstrap.servers": self.address, "log_level": 0, "error_cb": lambda _: None})
         assert producer.list_topics(timeout=1).brokers
+        _connect_to(self._login_port, self.tls_port)
 
 
 class Nats(Broker):
@@ -391,7 +394,7 @@ class Sqs(Broker):
         return self._spawn([sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", self.port])
 
     def _ping(self) -> None:
-        socket.create_connection(("127.0.0.1", self.port)).close()
+        _connect_to(self.port)
 
 
 class Sns(Sqs):
@@ -404,3 +407,8 @@ class Sns(Sqs):
         topic = self.sns.create_topic(**options)["TopicArn"]
         self.sns.subscribe(TopicArn=topic, Protocol="sqs", Endpoint=queue, Attributes={"RawMessageDelivery": "true"})
         return {"name": name, "type": "sns", "topic_arn": topic, "endpoint_url": self.url, **self._login}
+
+
+def _connect_to(*ports: int) -> None:
+    for port in ports:
+        socket.create_connection(("127.0.0.1", port)).close()
