@@ -9,6 +9,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import urllib.error
 import urllib.request
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
@@ -219,8 +220,17 @@ class Rqlite(Database):
         return _quietly([*self._command, *args, self._data])
 
     def dump(self) -> bytes:
-        with urllib.request.urlopen(f"{self.url}/db/backup", timeout=PATIENCE_S) as answer:
-            return bytes(answer.read())
+        """Return a copy of the database. Wait while rqlite takes a Raft snapshot, during which it refuses."""
+        for _ in attempts():
+            try:
+                with urllib.request.urlopen(f"{self.url}/db/backup", timeout=PATIENCE_S) as answer:
+                    return bytes(answer.read())
+            except urllib.error.HTTPError as error:
+                with error:
+                    reason = error.read().decode()
+            if "CAS conflict" not in reason:
+                break
+        raise AssertionError(f"rqlite refuses a backup: {reason}")
 
     def load(self, dump: bytes) -> None:
         request = urllib.request.Request(f"{self.url}/db/load", dump, {"Content-Type": "application/octet-stream"})
