@@ -13,6 +13,7 @@ import pytest
 
 from bleepstore import managed_rqlite, registry
 from bleepstore.cluster import hello, state
+from bleepstore.cluster.arrival import patiently
 from bleepstore.healing import layout_changes
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.layout import Layout
@@ -134,8 +135,8 @@ def test_the_sixth_node_does_not_vote_until_a_voter_has_left(tmp_path: Path) -> 
     with Cluster(tmp_path, 5).running() as cluster:
         first, leaving, sixth = cluster.nodes[0], cluster.nodes[1], cluster.add_node()
         sixth.start(wait=False).wait_for("waiting", "bleepstore cluster join")
-        node, disks = hello.prepare(first.config(), sixth.address)
-        assert hello.prepare(first.config(), sixth.address) == (node, disks)
+        node, disks = patiently(lambda: hello.prepare(first.config(), sixth.address), print)
+        assert patiently(lambda: hello.prepare(first.config(), sixth.address), print) == (node, disks)
         _change(first, lambda old: placement.rebalanced(old, [*old.disks, *disks], [*old.nodes, node]))
         sixth.wait_until_ready()
         assert _voters(sixth) == ["node1", "node2", "node3", "node4", "node5"]

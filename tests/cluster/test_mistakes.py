@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.cluster import hello
+from bleepstore.cluster.arrival import patiently
 from bleepstore.cluster.state import Refusal
 from tests import ROOT
 from tests.cluster.operating import healthy
@@ -141,12 +142,12 @@ def test_a_node_restored_from_a_snapshot_does_not_vote(formed: Cluster, tmp_path
     formed.kill9()  # the node remembers the verdict without its witnesses
     third.start(wait=False).wait_for("refused", "restored from a snapshot")
     assert third.log().count("rqlited.started") == started
-    node, _ = hello.prepare(first.config(), third.address)
+    node, _ = patiently(lambda: hello.prepare(first.config(), third.address), print)
     assert node.incarnation != old.incarnation
     third.wait_for("waiting", "bleepstore cluster replace node3")
     formed.start(first, second).nodes[0].assert_intact()
     with pytest.raises(Refusal, match="belongs to a cluster already"):
-        hello.prepare(first.config(), second.address)
+        patiently(lambda: hello.prepare(first.config(), second.address), print)
 
 
 def test_an_operator_may_accept_a_restored_node(shared: Cluster, tmp_path: Path) -> None:
