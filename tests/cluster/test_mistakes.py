@@ -14,12 +14,13 @@ import pytest
 from bleepstore.cluster import hello
 from bleepstore.cluster.arrival import patiently
 from bleepstore.cluster.state import Refusal
+from bleepstore.storage.peers.errors import PeerUnavailable
 from tests import ROOT
 from tests.cluster.operating import healthy
 from tests.server.clocked import Clock
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.servers import RunningServer
-from tests.support.waiting import PATIENCE_S, wait_until
+from tests.support.waiting import PATIENCE_S, attempts, wait_until
 
 
 @pytest.fixture(scope="module")
@@ -146,8 +147,13 @@ def test_a_node_restored_from_a_snapshot_does_not_vote(formed: Cluster, tmp_path
     assert node.incarnation != old.incarnation
     third.wait_for("waiting", "bleepstore cluster replace node3")
     formed.start(first, second).nodes[0].assert_intact()
-    with pytest.raises(Refusal, match="belongs to a cluster already"):
-        patiently(lambda: hello.prepare(first.config(), second.address), print)
+    for _ in attempts():
+        with pytest.raises((Refusal, PeerUnavailable)) as refused:
+            hello.prepare(first.config(), second.address)
+        if "still starting" not in str(refused.value):
+            break
+    assert isinstance(refused.value, Refusal)
+    assert "belongs to a cluster already" in str(refused.value)
 
 
 def test_an_operator_may_accept_a_restored_node(shared: Cluster, tmp_path: Path) -> None:
