@@ -31,6 +31,7 @@ from bleepstore.domain.errors import (
     NoSuchBucket,
 )
 from bleepstore.domain.types import Bucket
+from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -80,15 +81,29 @@ class LifecycleRunner(Background):
         self._batches = None
 
     def _round(self) -> Iterator[None]:
-        """Apply the rules to every bucket once. The generator yields after each batch, so that the caller can pause."""
+        """Apply the rules to every bucket once. The generator yields after each batch, so that the caller can pause.
+
+        An error in one bucket is raised only at the end, so that it does not hold up the other buckets.
+        """
         cursors, saved_s = ScanCursors(self._store.metadata), self._monotonic()
+        failure = None
         for name in self._names():
-            for _ in self._bucket(name, cursors):
-                if self._monotonic() - saved_s > SAVE_EVERY_S:
-                    saved_s = self._monotonic()
-                    if not cursors.save():
-                        return  # another process is applying the rules
+            try:
+                for _ in self._bucket(name, cursors):
+                    if self._monotonic() - saved_s > SAVE_EVERY_S:
+                        saved_s = self._monotonic()
+                        if not cursors.save():
+                            return  # another process is applying the rules
+                    yield
+            except MetadataUnavailable:
+                raise
+            except Exception as error:
+                self._log.warning("lifecycle.postponed", extra={"bucket": name, "reason": type(error).__name__})
+                failure = failure or error
                 yield
+        if failure is not None:
+            cursors.save()
+            raise failure
         cursors.drop_others()
         cursors.save()
 

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
+from json import JSONDecodeError
 from pathlib import Path
 
+import apsw
 import pytest
 
 from bleepstore.core.lifecycle import rules as lifecycle
@@ -16,7 +19,7 @@ from bleepstore.core.objects.versions import put_tags
 from bleepstore.domain.config.lifecycle import DAY_MS, Configuration, Filter, Rule, due_verdict
 from bleepstore.domain.config.replication import rules_of
 from bleepstore.domain.replication_state import COMPLETED, Copy
-from bleepstore.domain.types import Removal, Upload, Version, Versioning
+from bleepstore.domain.types import NewBucket, Removal, Upload, Version, Versioning
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.sqlite.store import SqliteStore
@@ -82,6 +85,29 @@ def test_objects_expire_at_the_first_midnight_after_reaching_their_age(world: Wo
     run(world, runner)
     assert keys(world) == ["other"]
     assert runner.report.objects_expired == 2
+
+
+def test_an_error_in_one_bucket_is_raised_after_the_other_buckets_are_done(tmp_path, caplog):
+    engine = SqliteStore.from_path(tmp_path / "metadata.db")
+    engine.migrate()
+    engine.open()
+    with closing(engine), closing(apsw.Connection(str(tmp_path / "metadata.db"))) as database:
+        world = World(engine)
+        engine.create_bucket(NewBucket("broken", OWNER, "us-east-1", world.clock_ms), world.op())
+        broken = engine.bucket("broken")
+        lifecycle.put_configuration(world.store, broken, Configuration((expire(),)))
+        rules(world, expire())
+        world.put_inline("damaged", b"d")
+        database.execute("UPDATE versions SET bucket_id = ?, tags = 'not JSON'", (broken.id,))
+        world.put_inline("due", b"d")
+        world.later(2 * DAY_S)
+        with pytest.raises(JSONDecodeError):
+            run(world)
+        assert engine.look_up(BUCKET, "due").version is None
+        assert [each.bucket for each in caplog.records if each.message == "lifecycle.postponed"] == ["broken"]
+        database.execute("UPDATE versions SET tags = NULL")
+        run(world)
+        assert keys(world) == []
 
 
 def test_each_version_is_scanned_once_until_the_rules_change(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
