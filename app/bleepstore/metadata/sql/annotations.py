@@ -43,6 +43,7 @@ LIST_ANNOTATIONS: Final = f"""
 SELECT {_COLUMNS} FROM annotations
 WHERE sequence = :sequence AND name >= :prefix AND name > :after AND name < :end ORDER BY name LIMIT :limit
 """  # noqa: S608 - constants
+ANY_ANNOTATION: Final = "SELECT sequence FROM annotations WHERE sequence >= :first ORDER BY sequence LIMIT 1"
 WITH_ANNOTATIONS: Final = """
 SELECT given.value FROM json_each(:sequences) AS given
 WHERE EXISTS (SELECT 1 FROM annotations WHERE sequence = given.value)
@@ -204,7 +205,10 @@ class SqlAnnotations(SqlWrites):
         return [_annotation(row) for row in self._opened.rows(LIST_ANNOTATIONS, named)]
 
     def possibly_annotated(self, versions: Sequence[Version]) -> Sequence[Version]:
-        named: params.Named = {"sequences": json.dumps([each.sequence for each in versions])}
+        sequences = [each.sequence for each in versions]
+        if not self._opened.rows(ANY_ANNOTATION, {"first": min(sequences, default=0)}):  # most stores have none
+            return []
+        named: params.Named = {"sequences": json.dumps(sequences)}
         found = {row[0] for row in self._opened.scan_rows(WITH_ANNOTATIONS, named)}
         return [each for each in versions if each.sequence in found]
 

@@ -18,6 +18,7 @@ from bleepstore.metadata.sql.version_ids import NEXT_NEWER
 T = TypeVar("T")
 V = TypeVar("V", bound=ListedVersion)
 Row = Sequence[Any]
+Columns = list[list[Any]]  # of a page; the first has the keys
 
 KEY_MAX_BYTES: Final = 1_024
 _LAST_CHARACTER: Final = "\U0010ffff"
@@ -110,10 +111,7 @@ def successor(prefix: str) -> str | None:
 
 
 def list_current(read: Read, bucket_id: int, query: ListQuery) -> Page[Version]:
-    make = _version_factory(query)
-    return _current(
-        read, bucket_id, query, _FLAT_CURRENT, _WALK_CURRENT, lambda rows: map(make, zip(*rows, strict=False))
-    )
+    return _current(read, bucket_id, query, _FLAT_CURRENT, _WALK_CURRENT, partial(_full_versions, query.bucket))
 
 
 def list_current_briefly(read: Read, bucket_id: int, query: ListQuery) -> Page[CurrentRow]:
@@ -123,11 +121,11 @@ def list_current_briefly(read: Read, bucket_id: int, query: ListQuery) -> Page[C
 
 
 def list_versions(read: Read, bucket_id: int, query: VersionQuery) -> Page[Version]:
-    return _versions(read, bucket_id, query, _FLAT_VERSIONS, _WALK_VERSIONS, _version_factory(query))
+    return _versions(read, bucket_id, query, _FLAT_VERSIONS, _WALK_VERSIONS, partial(_full_versions, query.bucket))
 
 
 def list_versions_briefly(read: Read, bucket_id: int, query: VersionQuery) -> Page[VersionRow]:
-    return _versions(read, bucket_id, query, _FLAT_VERSIONS_SHOWN, _WALK_VERSIONS_SHOWN, _version_row)
+    return _versions(read, bucket_id, query, _FLAT_VERSIONS_SHOWN, _WALK_VERSIONS_SHOWN, _version_rows)
 
 
 def list_uploads(read: Read, bucket_id: int, query: UploadQuery) -> Page[Upload]:
@@ -149,11 +147,11 @@ def list_uploads(read: Read, bucket_id: int, query: UploadQuery) -> Page[Upload]
         "seed_id": query.after_upload_id,
     }
     found = read(_WALK_UPLOADS, params)
-    return _page(found[0], query.limit, lambda row: rows.upload(query.bucket, row[1:]), lambda row: row.upload_id)
+    return _page(found[0], query.limit, partial(_uploads, query.bucket), lambda row: row.upload_id)
 
 
 def _current(
-    read: Read, bucket_id: int, query: ListQuery, flat: str, walk: str, make: Callable[[list[list[Any]]], Iterable[T]]
+    read: Read, bucket_id: int, query: ListQuery, flat: str, walk: str, make: Callable[[Columns], Iterable[T]]
 ) -> Page[T]:
     """Read one page of a listing of current objects.
 
@@ -166,7 +164,7 @@ def _current(
     found = read(walk if query.delimiter else flat, _params(bucket_id, query))
     common, *arrays = found[0]
     prefixes: list[str] = [] if common is None else _decode(common)
-    columns: list[list[Any]] = [_decode(array) for array in arrays]
+    columns = [_decode(array) for array in arrays]
     keys: list[str] = columns[0]
     is_truncated = len(keys) + len(prefixes) > query.limit
     if is_truncated:
@@ -177,7 +175,7 @@ def _current(
     return Page(tuple(make(columns)), tuple(prefixes), is_truncated, max((*keys[-1:], *prefixes[-1:]), default=""))
 
 
-def _current_rows(columns: list[list[Any]]) -> Iterable[CurrentRow]:
+def _current_rows(columns: Columns) -> Iterable[CurrentRow]:
     """Convert the result of an object listing query, which has one list per column, into one `CurrentRow` per object.
 
     The columns are those of `CURRENT_SHOWN` or `WITH_OWNER` in listing_statements.py.
@@ -203,7 +201,7 @@ def _checksums(encoded: list[int | str | None]) -> tuple[Iterable[str | None], I
 
 
 def _versions(
-    read: Read, bucket_id: int, query: VersionQuery, flat: str, walk: str, make: Callable[[Row], V]
+    read: Read, bucket_id: int, query: VersionQuery, flat: str, walk: str, make: Callable[[Columns], Iterable[V]]
 ) -> Page[V]:
     if query.limit < 1:
         return Page(())
@@ -234,13 +232,17 @@ def _resume_sequence(read: Read, bucket_id: int, key: str, version_id: str) -> i
     return found[0][0] if found else None
 
 
-def _version_factory(query: ListQuery | VersionQuery) -> Callable[[Row], Version]:
-    return lambda row: rows.version(query.bucket, row[0], row[1:])
+def _full_versions(bucket: str, columns: Columns) -> Iterable[Version]:
+    return map(rows.version, repeat(bucket), columns[0], zip(*columns[1:], strict=True))
 
 
-def _version_row(row: Row) -> VersionRow:
-    *shown, is_current, is_marker = row
-    return VersionRow._make((*shown, is_current == 1, is_marker == 1))
+def _version_rows(columns: Columns) -> Iterable[VersionRow]:
+    *shown, is_current, is_marker = columns
+    return map(VersionRow._make, zip(*shown, map(bool, is_current), map(bool, is_marker), strict=True))
+
+
+def _uploads(bucket: str, columns: Columns) -> Iterable[Upload]:
+    return map(rows.upload, repeat(bucket), zip(*columns[1:], strict=True))
 
 
 def _params(bucket_id: int, query: ListQuery | VersionQuery | UploadQuery) -> dict[str, Any]:
@@ -283,25 +285,24 @@ def _is_inside(query: VersionQuery | UploadQuery) -> bool:
     return query.after.startswith(query.prefix) and not _is_common_prefix(query)
 
 
-def _page(found: Sequence[Any], limit: int, make: Callable[[Row], T], id_of: Callable[[T], str]) -> Page[T]:
+def _page(
+    found: Sequence[Any], limit: int, make: Callable[[Columns], Iterable[T]], id_of: Callable[[T], str]
+) -> Page[T]:
     """Build a page from the result of a listing statement, which is one JSON array for each column.
 
     The statement fetches one item more than `limit`. If that extra item exists, it is left out and the page is marked
     as truncated.
     """
     is_common: list[int] | None = None if found[0] is None else _decode(found[0])
-    columns: list[list[Any]] = [_decode(array) for array in found[1:]]
+    columns = [_decode(array) for array in found[1:]]
     shown: list[str] = columns[0]
-    page = islice(zip(*columns, strict=True), limit)
     prefixes: tuple[str, ...] = ()
     ends_on_entry = True
-    if is_common is None or not any(is_common):
-        entries = tuple(map(make, page))
-    else:
-        commons = is_common[:limit]
-        prefixes = tuple(compress(shown, commons))
-        entries = tuple(make(row) for row, is_prefix in zip(page, commons, strict=True) if not is_prefix)
-        ends_on_entry = not commons[-1]
+    if is_common is not None and any(is_common):
+        prefixes = tuple(compress(shown, is_common[:limit]))
+        is_entry = [not each for each in is_common[:limit]]
+        columns, ends_on_entry = [list(compress(column, is_entry)) for column in columns], is_entry[-1]
+    entries = tuple(islice(make(columns), limit))
     last = shown[min(limit, len(shown)) - 1] if shown else ""
     last_id = id_of(entries[-1]) if entries and ends_on_entry else None
     return Page(entries, prefixes, len(shown) > limit, last, last_id)

@@ -82,20 +82,20 @@ def version(bucket_name: str, key: str, row: Row, inline: bytes | None = None) -
         upload_id, runs, attributes, tags, acl, algorithm, value, type_, lock, encryption, writer,
     ) = row  # fmt: skip
     if blob is not None:
-        content = Content(blob)
+        content = _new(Content, (blob, None, False, None))
     elif is_inline:
         content = Content(None, None, True, inline)
     elif upload_id is not None:
         content = Content(None, Manifest(upload_id, _load_runs(runs)))
     else:
         content = _NO_CONTENT
-    return tuple.__new__(Version, (  # saves the constructor's call in Python
+    return _new(Version, (
         bucket_name, key, version_id, sequence, is_current == 1, is_marker == 1, owner_id, modified_ms, size_bytes,
         etag, content,
         _DEFAULT_ATTRIBUTES if attributes is None else _load_attributes(attributes),
         () if tags is None else _load_pairs(tags),
         None if acl is None else _load_acl(acl),
-        None if algorithm is None else Checksum(algorithm, value, type_),
+        None if algorithm is None else _new(Checksum, (algorithm, value, type_)),
         None if lock is None else _load_lock(lock),
         None if encryption is None else encryptions.load(encryption),
         writer,
@@ -193,6 +193,7 @@ _DEFAULT_ATTRIBUTES = Attributes()
 _NO_CONTENT = Content()
 
 
+_new = tuple.__new__  # builds a named tuple without its constructor's call in Python
 _dump = json.JSONEncoder(separators=(",", ":")).encode
 
 

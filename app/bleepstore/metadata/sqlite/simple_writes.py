@@ -46,24 +46,24 @@ SELECT id, versioning, (SELECT body FROM bucket_documents WHERE bucket_id = id A
 generation, EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = id AND kind = '{READ_ONLY}')
 FROM buckets WHERE name = ?1
 """  # noqa: S608 - constants
-# Returns whether the key has any rows besides a current object, followed by the current object's columns.
+# Returns whether the key's other rows rule out a simple write, whether the blob ?4 is condemned, and the current object's
+# columns. If a version with the id ?3 is to supersede that object, only a row with the same id matters.
 _ROW: Final = f"""
-SELECT EXISTS (SELECT 1 FROM versions WHERE bucket_id = ?1 AND key = ?2 AND {HIDDEN}),
+SELECT CASE WHEN ?3 IS NULL OR row.sequence IS NULL
+THEN EXISTS (SELECT 1 FROM versions WHERE bucket_id = ?1 AND key = ?2 AND {HIDDEN})
+ELSE EXISTS (SELECT 1 FROM versions WHERE bucket_id = ?1 AND key = ?2 AND version_id = ?3 AND NOT is_current) END,
+CASE WHEN ?4 IS NOT NULL THEN EXISTS (SELECT 1 FROM condemned WHERE blob = ?4) END,
 row.sequence, row.version_id, row.modified_ms, row.is_inline, row.blob, row.upload_id, row.size_bytes, row.lock,
 {COUNTED_WRITER}
 FROM (SELECT 1) LEFT JOIN versions AS row
 ON row.bucket_id = ?1 AND row.key = ?2 AND row.is_current AND NOT row.is_marker
 """  # noqa: S608 - constants
-_IS_NONCURRENT: Final = (
-    "SELECT 1 FROM versions WHERE bucket_id = ?1 AND key = ?2 AND version_id = ?3 AND NOT is_current"
-)
 _CURRENT: Final = f"""
 SELECT {rows.VERSION_COLUMNS} FROM versions AS version WHERE bucket_id = ?1 AND key = ?2 AND {LISTED} AND version_id = ?3
 """  # noqa: S608 - constants
 _HAS_LIFECYCLE: Final = f"SELECT 1 FROM bucket_documents WHERE bucket_id = ?1 AND kind = '{LIFECYCLE}'"  # noqa: S608
 _RECHECK: Final = "INSERT INTO reminders (bucket_id, due_ms, key) VALUES (?1, 0, ?2) ON CONFLICT DO NOTHING"
 _SET_ATTRIBUTES: Final = "UPDATE versions SET attributes = ?2 WHERE sequence = ?1"
-_CONDEMNED: Final = "SELECT 1 FROM condemned WHERE blob = ?1"
 _SUPERSEDE: Final = "UPDATE versions SET is_current = 0 WHERE sequence = ?1"
 _DROP_BYTES: Final = "DELETE FROM inline_data WHERE sequence = ?1"
 _DROP_ROW: Final = "DELETE FROM versions WHERE sequence = ?1"
@@ -156,19 +156,17 @@ class SimpleWriter:
         bucket_id, versioning = bucket.id, bucket.versioning
         is_versioned = versioning is Versioning.ENABLED
         execute, key, content = self._execute, new.key, new.content
-        has_hidden, old_sequence, old_id, modified_ms, is_inline, blob, upload_id, old_bytes, lock, old_writer = (
-            execute(_ROW, (bucket_id, key)).get
-        )
+        (
+            is_ruled_out, is_condemned, old_sequence, old_id, modified_ms, is_inline, blob, upload_id, old_bytes, lock,
+            old_writer,
+        ) = execute(_ROW, (bucket_id, key, new.version_id if is_versioned else None, content.blob)).get  # fmt: skip
         supersedes = is_versioned and old_sequence is not None
-        if (new.is_replica and not is_versioned) or not (
-            self._can_supersede(bucket_id, new, old_id, has_hidden)
-            if supersedes
-            else not has_hidden and lock is None and old_id in (None, NULL_VERSION)
-        ):
+        fits = _can_supersede(new, old_id) if supersedes else lock is None and old_id in (None, NULL_VERSION)
+        if is_ruled_out or not fits or (new.is_replica and not is_versioned):
             return None
         if (rejection := bucket.rejection(new.guard, old_sequence)) is not None:
             return rejection
-        if content.blob is not None and execute(_CONDEMNED, (content.blob,)).get is not None:
+        if is_condemned:
             return s3_error("blob_condemned")
         old_bytes = 0 if supersedes else old_bytes  # a noncurrent version keeps its bytes
         objects, size_bytes = (1, new.size_bytes) if old_sequence is None else (0, new.size_bytes - old_bytes)
@@ -218,8 +216,8 @@ class SimpleWriter:
         if bucket.versioning is not Versioning.UNVERSIONED:
             return None
         execute, key = self._execute, removal.key
-        has_hidden, old_sequence, version_id, _, is_inline, blob, upload_id, old_bytes, lock, old_writer = execute(
-            _ROW, (bucket_id, key)
+        has_hidden, _, old_sequence, version_id, _, is_inline, blob, upload_id, old_bytes, lock, old_writer = execute(
+            _ROW, (bucket_id, key, None, None)
         ).get
         if has_hidden or lock is not None or (old_sequence is not None and version_id != NULL_VERSION):
             return None
@@ -259,14 +257,6 @@ class SimpleWriter:
         self._schedule_recheck(bucket, key)
         self._sequence += 1
         return version._replace(attributes=attributes)
-
-    def _can_supersede(self, bucket_id: int, new: NewVersion, current_id: str, has_hidden: int) -> bool:
-        """Return whether `new` simply goes on top of the current version, and does not repeat an earlier request."""
-        if new.is_replica or current_id in (NULL_VERSION, new.version_id):
-            return False
-        if is_same_version_id(current_id, new.version_id):
-            return False
-        return not has_hidden or self._execute(_IS_NONCURRENT, (bucket_id, new.key, new.version_id)).get is None
 
     def _schedule_recheck(self, bucket: _Bucket, key: str) -> None:
         """Have the bucket's lifecycle rules evaluate a key again, as `REMIND_OF_CHANGE` does."""
@@ -327,3 +317,10 @@ class SimpleWriter:
 _VERSIONING: Final = {each.value: each for each in Versioning}
 _NOTHING_REMOVED: Final = Removed(Versioning.UNVERSIONED)
 _NULL_REMOVED: Final = Removed(Versioning.UNVERSIONED, NULL_VERSION)
+
+
+def _can_supersede(new: NewVersion, current_id: str) -> bool:
+    """Return whether `new` simply goes on top of the current version, and does not repeat the request that wrote it."""
+    if new.is_replica or current_id in (NULL_VERSION, new.version_id):
+        return False
+    return not is_same_version_id(current_id, new.version_id)
