@@ -52,7 +52,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if arguments[:1] in (["serve"], ["server"]):
         for name in DEFERRED_SHUTIL_IMPORTS:
             import_later(name)
-        gc.set_threshold(YOUNG_OBJECTS_AT_START)
+    gc.set_threshold(YOUNG_OBJECTS_AT_START)
     if arguments[:1] == ["gateway"]:
         from bleepstore.cli.gateway import advice
 
@@ -181,10 +181,11 @@ def _parser(
     parsers slows down startup. If `groups` names `serve` or `server`, all other commands are omitted too.
     """
     is_server = "serve" in groups or "server" in groups
-    server_settings = _settings_parser(SHORT_FLAGS)
+    settings = _settings_parser(SHORT_FLAGS if is_server else ())
+    server_settings = _settings_parser(SHORT_FLAGS) if words is None else settings
     parser = argparse.ArgumentParser("bleepstore", description="An S3-compatible object store.", allow_abbrev=False)
     parser.add_argument("--version", action="version", version=VERSION_LINE, help="print the version and exit")
-    commands = Commands(parser, server_settings if is_server else _settings_parser(), words=words)
+    commands = Commands(parser, settings, words=words)
     add = partial(commands.add, settings=server_settings)
     add("serve", serve, "Run the server. Options without a command do the same.")
     _add_server(add("server", server, "Run the server with MinIO's command line: server DIR --address :9000."))

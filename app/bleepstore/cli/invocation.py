@@ -54,10 +54,13 @@ class Commands:
         """Add a command, which finds its name in `options.action`. `arguments` ends its usage line."""
         # Write the usage line by hand. A generated one would list the flag of every setting and bury error messages.
         usage = f"{self._path} {name} [OPTION …] {arguments}".rstrip()
-        parents = [settings or self._settings] if self._words is None or name in self._words else []
+        parents = [settings or self._settings] if self.may_run(name) else []
         parser = self.add_parser(name, help=text, description=text, parents=parents, usage=usage)
         parser.set_defaults(command=command, action=name)
         return parser
+
+    def may_run(self, name: str) -> bool:
+        return self._words is None or name in self._words
 
     def group(self, name: str, text: str, description: str | None = None) -> Commands:
         parser = self.add_parser(name, help=text, description=description)

@@ -8,8 +8,6 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any, Final
 
-import yaml
-
 from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Add, Options, print_rows, prints_json
 from bleepstore.cli.terminal import printable_lines
@@ -99,10 +97,11 @@ def _diff(row: Row) -> Iterator[str]:
 
 
 def _as_yaml(value: object) -> str:
-    return yaml.dump(value, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=120)
+    import yaml  # imported lazily: every admin command loads this module
 
+    class Dumper(yaml.SafeDumper):
+        def represent_scalar(self, tag: str, value: str, style: str | None = None) -> yaml.ScalarNode:
+            """Only double quotes preserve every character. In single quotes, U+0085 would be read as a space."""
+            return super().represent_scalar(tag, value, style if value.isprintable() else '"')
 
-class _Dumper(yaml.SafeDumper):
-    def represent_scalar(self, tag: str, value: str, style: str | None = None) -> yaml.ScalarNode:
-        """Only double quotes preserve every character. In single quotes, U+0085 would be read as a space."""
-        return super().represent_scalar(tag, value, style if value.isprintable() else '"')
+    return yaml.dump(value, Dumper=Dumper, sort_keys=False, allow_unicode=True, width=120)

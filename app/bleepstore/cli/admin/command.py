@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import atexit
+import gc
 import os
 import sys
 from contextlib import closing
@@ -39,7 +41,8 @@ def add_commands(commands: Commands) -> None:
 
         def add_to_group(name: str, action: Action, text: str, arguments: str = "") -> argparse.ArgumentParser:
             parser = inner.add(name, partial(_run, action), text, arguments)
-            _add_options(parser)
+            if inner.may_run(name):
+                _add_options(parser)
             return parser
 
         return add_to_group
@@ -78,6 +81,7 @@ def _add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _run(action: Action, invocation: Invocation) -> int:
+    atexit.register(gc.freeze)  # a final collection would only delay the exit
     """Connect to the server and run `action`. Return 1 if the server rejects a request or does not respond."""
     options = invocation.options
     client = AdminClient(

@@ -23,7 +23,6 @@ from bleepstore.cli.admin.common import (
     show,
 )
 from bleepstore.cli.admin.user_input import expiry, policy_of, read_file, secret_from_stdin
-from bleepstore.domain.identities import replacement_warning
 
 _USER_COLUMNS: Final = ("name", "enabled", "source", "groups", "policies", "access_keys")
 _KEY_COLUMNS: Final = ("access_key", "user", "enabled", "expires", "source", "created", "narrowed", "label")
@@ -201,6 +200,8 @@ def _list_policies(client: AdminClient, options: Options) -> None:
     print_rows(found, ("name", "source", "description"), options)
     for each in found:
         if each.get("replaces_built_in"):  # older servers omit this field
+            from bleepstore.domain.identities import replacement_warning  # imported lazily: it slows every command
+
             print(f"bleepstore: {replacement_warning(each['name'])}", file=sys.stderr)
 
 

@@ -43,10 +43,12 @@ class Work(NamedTuple):
 def wait(client: AdminClient, work: Work, report: Report, is_over: Callable[[Report], bool]) -> Report:
     """Return the first report that satisfies `is_over`, even if the server restarts. Raises: AdminError."""
     (pause_s, pause_max_s), answered_s = POLL_EVERY_S, time.monotonic()
+    began_s, share_left = answered_s, 0.0
     try:
         with Display() as display:
             while not is_over(report):
-                time.sleep(pause_s)
+                # Polls take time from the work, so they are rarer while its end is known to be far off.
+                time.sleep(min(max(pause_s, (answered_s - began_s) * share_left / 3), pause_max_s))
                 pause_s = min(pause_s * 1.02, pause_max_s)
                 try:
                     report, answered_s = client.request("GET", *work.path), time.monotonic()
@@ -58,7 +60,8 @@ def wait(client: AdminClient, work: Work, report: Report, is_over: Callable[[Rep
                     _show(display, Activity("waiting for the server to respond"))
                 else:
                     if not is_over(report):
-                        _show(display, work.activity_of(report))
+                        _show(display, activity := work.activity_of(report))
+                        share_left = 1 - activity.share if activity.total else 0.0
     except KeyboardInterrupt:
         print(work.goes_on, file=sys.stderr)
         raise
