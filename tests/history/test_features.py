@@ -93,7 +93,8 @@ def test_encryption_by_an_intruder_is_undone_under_new_keys_and_inline_limits(tm
         assert "blocks SSE-C" in scene.refusal("rewind")
         s3.put_bucket_encryption(**at, ServerSideEncryptionConfiguration={"Rules": [SSE_S3]})
         assert scene.run("fork")["counts"]["inline_bytes"] == 4 * 60_000
-        scene.run("rewind")
+        [warning] = scene.run("rewind")["warnings"]
+        assert "encryption of 9 of the objects has changed" in warning  # the metadata cannot tell customer keys apart
         scene.run("fork", time=None, target="rewound")  # the comparer cannot read the intruder's versions
         scene.delete_source()
         sweep(server)

@@ -127,13 +127,13 @@ def check_key(key: str) -> None:
         raise KeyTooLongError(Size=str(size_bytes), MaxSizeAllowed=str(KEY_MAX_BYTES))
 
 
-def new_version_id() -> str:
+def new_version_id(suffix: str = "") -> str:
     """Return a new version id: 32 characters of [A-Za-z0-9._].
 
     The id needs no escaping and never looks like a command-line option. It is not a secret, because it grants no
-    access.
+    access. It consists of the time and 16 more characters, which are random unless `suffix` supplies them.
     """
-    return f"{time.time_ns() // 1_000:016d}{_text(random.getrandbits(96).to_bytes(12, 'big'))}"
+    return f"{time.time_ns() // 1_000:016d}{suffix or _text(random.getrandbits(96).to_bytes(12, 'big'))}"
 
 
 def new_seed_id() -> str:

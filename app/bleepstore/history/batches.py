@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import hashlib
 from abc import ABC, abstractmethod
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from functools import partial
+from itertools import chain
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -27,7 +28,8 @@ from bleepstore.history.timeline import Cut, KeyHistory
 from bleepstore.metadata.base import BlobCondemned
 from bleepstore.s3.request import S3Request
 
-PAGE_ROWS: Final = 1_000
+PAGE_ROWS: Final = 2_000
+COPIES_AT_ONCE: Final = 512  # the writes of clients queue behind them
 INLINE_MAX_BYTES: Final = 2 << 20  # held in memory at once
 ANNOTATED_AT_ONCE: Final = 16  # each may hold one annotation in memory
 
@@ -51,6 +53,7 @@ class Batch(ABC):
         self.principal = request.principal
         self.rights = Rights(request, source, target)
         self.likeness = Likeness(self.store.metadata)
+        self._writer_id, self._lock_configuration = self.principal.writer_id, object_lock.configuration(target)
         self.revised: dict[str, Step] = {}  # by key: what `write` has done instead of the planned step
 
     @property
@@ -79,7 +82,7 @@ class Batch(ABC):
 
     def steps_for(self, page: Page[KeyHistory]) -> list[Step]:
         self.require_listing()
-        self.likeness.load(row for each in page.entries for row in (each.newest, each.previous, each.then))
+        self.likeness.load(chain.from_iterable(map(attrgetter("newest", "previous", "then"), page.entries)))
         self._require_source(self.store.metadata.bucket(self.source.name))
         return [self._step(each) for each in runtime.paced(page.entries)]
 
@@ -87,8 +90,10 @@ class Batch(ABC):
         if self.revised:
             steps = [self.revised.get(each.history.key, each) for each in steps]
         counts, seen = Counter[str](keys=len(steps)), []
-        for outcome in Outcome:
-            alike = [each for each in steps if each.outcome is outcome]
+        by_outcome = defaultdict(list)
+        for step in steps:
+            by_outcome[step.outcome].append(step)
+        for outcome, alike in by_outcome.items():
             counts.update(self._count(outcome, alike))
             if outcome is not Outcome.UNCHANGED:
                 seen += [Example(outcome, each.history.key, each.reason) for each in alike[:EXAMPLES_MAX]]
@@ -109,7 +114,7 @@ class Batch(ABC):
         for each in copies:
             group.append(each)
             size_bytes += each[0].size_bytes * each[0].content.is_inline
-            if size_bytes >= INLINE_MAX_BYTES:
+            if size_bytes >= INLINE_MAX_BYTES or len(group) == COPIES_AT_ONCE:
                 self._publish_group(group, operation)
                 group, size_bytes = [], 0
         self._publish_group(group, operation)
@@ -124,7 +129,7 @@ class Batch(ABC):
     def version_id(self, key: str) -> str:
         """Return a new id. Its part after the time is the same whenever this job writes this key."""
         digest = hashlib.blake2b(f"{self.job.id}{key}".encode()).hexdigest()
-        return (new_version_id()[:VERSION_TIME_DIGITS] + digest)[:IDENTIFIER_LENGTH]
+        return new_version_id(digest[: IDENTIFIER_LENGTH - VERSION_TIME_DIGITS])
 
     def _count(self, outcome: Outcome, steps: Sequence[Step]) -> dict[str, int]:
         """Return the counts for steps that have the same outcome."""
@@ -136,9 +141,10 @@ class Batch(ABC):
             "inline_bytes": sum(copy.size_bytes for _, copy in copies if copy.content.is_inline),
         }
         if outcome is not Outcome.COPIED:
+            counts["reverted_encryption"] = sum(_reverts_encryption(old.newest_object, copy) for old, copy in copies)
             counts["narrowed_acls"] = sum(copy.acl != old.at_cut.acl for old, copy in copies if old.at_cut)
         if outcome is Outcome.RESTORED:
-            caller = self.principal.writer_id
+            caller = self._writer_id
             counts["from_others"] = sum((old.newest.writer or old.newest.owner_id) != caller for old, _ in copies)
         return counts
 
@@ -187,11 +193,11 @@ class Batch(ABC):
         state = replication_state(target, copy.key, copy.tags, copy.encryption)
         if attributes.replication != state:
             attributes = attributes._replace(replication=state)
-        now_ms, writer = self.now_ms(), self.principal.writer_id
+        now_ms, writer = self.now_ms(), self._writer_id
         new = NewVersion(
             target.name, copy.key, self.version_id(copy.key), copy.owner_id, now_ms, copy.size_bytes, copy.etag,
             copy.content, attributes, copy.tags, copy.acl, copy.checksum,
-            lock=lock_for_new_object(None, object_lock.configuration(target), now_ms), encryption=copy.encryption,
+            lock=lock_for_new_object(None, self._lock_configuration, now_ms), encryption=copy.encryption,
             writer=None if writer == copy.owner_id else writer, guard=self.guard(newest),
         )  # fmt: skip
         described = op_id(
@@ -205,6 +211,13 @@ class Batch(ABC):
             self.store.metadata.publish_annotated(new, None, described, source)
         except S3Error as error:
             require_committed(new.key, error)
+
+
+def _reverts_encryption(newest: Version | None, copy: Version) -> bool:
+    """Return whether `newest` is encrypted, and the copy that supersedes it has another kind or master key, or none."""
+    if newest is None or (now := newest.encryption) is None:
+        return False
+    return copy.encryption is None or (copy.encryption.kind, copy.encryption.key_id) != (now.kind, now.key_id)
 
 
 def require_committed(key: str, outcome: object) -> None:

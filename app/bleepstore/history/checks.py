@@ -104,6 +104,11 @@ def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
         )
     if count := progress.of("narrowed_acls"):
         yield f"The ACLs of {count:,} of the objects lose grants, which are blocked or which a later version lacks."
+    if count := progress.of("reverted_encryption"):
+        yield (
+            f"The encryption of {count:,} of the objects has changed since that time. They get their earlier "
+            "encryption back, or none, and need the keys of that time."
+        )
     if order.kind is Kind.FORK and source.versioning is not Versioning.ENABLED:
         yield f"Versioning is not enabled in {source.name}, so the fork is exact only if nobody writes there meanwhile."
     if order.kind is Kind.REWIND and any(map(progress.of, (Outcome.RESTORED, Outcome.UNDELETED, Outcome.DELETED))):

@@ -95,7 +95,7 @@ class Progress(NamedTuple):
     """How far one pass over the keys has come."""
 
     after: str = ""
-    counts: Mapping[str, int] = {}  # by the names in COUNTS
+    counts: Mapping[str, int] = {}  # the API shows those in COUNTS
     examples: tuple[Example, ...] = ()
 
     def of(self, name: str) -> int:

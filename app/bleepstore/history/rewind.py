@@ -50,6 +50,7 @@ class RewindBatch(Batch):
                 copies.append((copy, history.newest))
             elif outcome is Outcome.DELETED:
                 removals.append(self._removal(history.newest))
+        copies.sort(key=lambda pair: pair[1].sequence)  # in the table's order, each commit changes fewer pages
         self.publish(copies, "CopyObject")
         if removals:
             for (removal, _, _), result in zip(removals, self.store.metadata.remove_all(removals), strict=True):

@@ -97,10 +97,10 @@ class Round:
     def _continue(self, request: S3Request, batch: Batch, page: Page[KeyHistory]) -> None:
         """Process a page while the database reads the next one."""
         both: list[Callable[[], Page[KeyHistory] | None]] = [
-            lambda: self._record(progress=self._process(request, batch, page)),  # first, or its reads would queue
             partial(batch.page_after, page.last),
+            lambda: self._record(progress=self._process(request, batch, page)),
         ]
-        _, self._ahead = runtime.gather(both, len(both))
+        self._ahead, _ = runtime.gather(both, len(both))
 
     def _process(self, request: S3Request, batch: Batch, page: Page[KeyHistory]) -> Progress:
         steps = batch.steps_for(page)

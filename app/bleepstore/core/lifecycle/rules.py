@@ -116,7 +116,7 @@ def evaluate(rules: Configuration, versions: Iterable[Version], day_ms: int) -> 
 
 def written_here_ms(version: Version) -> int:
     """Return when a version was written to this store. A replica's sender cannot backdate this time."""
-    if version.attributes.replication_status != REPLICA:
+    if not version.attributes.replication or version.attributes.replication_status != REPLICA:
         return version.modified_ms
     from bleepstore.domain.replication_state import State  # imported lazily: most servers receive no replicas
 
