@@ -50,7 +50,7 @@ from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 # commits it, and continues the group in a new transaction without releasing the write lock.
 GROUP_ROWS_MAX: Final = 256
 GROUP_BYTES_MAX: Final = 4 << 20
-GROUP_MS_MAX: Final = 20
+GROUP_MS_MAX: Final = 50  # enough for a full group of simple writes, whose callers would only wait for a second sync
 
 
 class Writer:
