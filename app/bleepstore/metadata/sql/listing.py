@@ -20,6 +20,7 @@ V = TypeVar("V", bound=ListedVersion)
 Row = Sequence[Any]
 Columns = list[list[Any]]  # of a page; the first has the keys
 
+LONG_ARRAY_CHARS: Final = 1_000
 KEY_MAX_BYTES: Final = 1_024
 _LAST_CHARACTER: Final = "\U0010ffff"
 # A string that sorts after every possible key. It repeats the highest code point and is longer than any key.
@@ -53,8 +54,14 @@ _decoder: Final = json.JSONDecoder()
 def _decode(array: str) -> list[Any]:
     """Parse a JSON array that SQLite returned.
 
-    This avoids json.loads, which would spend time looking for whitespace before and after the array.
+    This avoids json.loads, which would spend time looking for whitespace before and after the array. Most columns
+    have the same value in all rows of a page, and a long one of those is recognised without parsing each item.
     """
+    if len(array) > LONG_ARRAY_CHARS:
+        first, end = _decoder.raw_decode(array, 1)
+        count, rest = divmod(len(array) - 1, end)
+        if not rest and array.endswith(f",{array[1:end]}" * (count - 1) + "]"):
+            return [first] * count
     found: list[Any] = _decoder.raw_decode(array)[0]
     return found
 

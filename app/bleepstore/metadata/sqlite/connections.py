@@ -22,6 +22,7 @@ from bleepstore.runtime.back_off import retry
 
 PAGE_SIZE_BYTES: Final = 4_096  # of new database files
 POINT_CACHE_KIB: Final = 8_192
+WRITER_CACHE_KIB: Final = 4_096  # holds the pages that a full group of writes changes, even if its keys are scattered
 OTHER_CACHE_KIB: Final = 2_048
 IDLE_READERS_MAX: Final = 4
 STATEMENTS_MAX: Final = 256  # prepared statements cached per connection: enough for all of ours
@@ -46,7 +47,7 @@ def open_writer(path: str, synchronous: str, vfs: str | None = None) -> apsw.Con
 
     Raises: SchemaMismatch, apsw.Error.
     """
-    connection = _open(path, OTHER_CACHE_KIB, vfs)
+    connection = _open(path, WRITER_CACHE_KIB, vfs)
     connection.execute("PRAGMA wal_autocheckpoint = 0")
     connection.execute("PRAGMA synchronous = NORMAL" if synchronous == "normal" else "PRAGMA synchronous = FULL")
     return connection

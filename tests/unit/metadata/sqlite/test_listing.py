@@ -1,8 +1,9 @@
-"""How many database pages a listing reads, and the constraint that the listing index does not enforce."""
+"""How many database pages a listing reads, how it is decoded, and the constraint that its index does not enforce."""
 
 from __future__ import annotations
 
 import hashlib
+import json
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -99,3 +100,14 @@ def test_verify_reports_a_key_with_two_current_rows(tmp_path: Path) -> None:
     connection.close()
     assert [problem for problem in store.verify() if problem.startswith("is_current of")]
     store.close()
+
+
+@pytest.mark.parametrize(
+    ("usual", "odd"), [(None, 1234), (1, 111), ("a", "b"), ("ä\0", "ä"), ('","', ","), ("", "abc")]
+)
+@pytest.mark.parametrize("position", [None, 0, 1, 300, 599])
+def test_a_long_column_keeps_its_only_different_value(usual, odd, position):
+    column = [odd if each == position else usual for each in range(600)]
+    array = json.dumps(column, separators=(",", ":"), ensure_ascii=False)
+    assert len(array) > listing.LONG_ARRAY_CHARS
+    assert listing._decode(array) == column
