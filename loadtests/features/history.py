@@ -48,24 +48,28 @@ TIMEOUT_S = 3_600
 
 
 class Site(NamedTuple):
-    """A server, a client of it, and the environment for its commands."""
+    """A server, clients of it, and the environment for its commands."""
 
     server: peers.Server
-    s3: Any
+    clients: Sequence[Any]  # one for each thread, because a client changes its TLS context whenever it connects
     environ: dict[str, str]
+
+    @property
+    def s3(self) -> Any:
+        return self.clients[0]
 
     def overwrite(self, count: int) -> str:
         """Write each key twice, and return a time in between."""
 
-        def put(age: str, number: int) -> None:
-            self.s3.put_object(Bucket=SOURCE, Key=key_of(number), Body=_content(age, number))
+        def put(age: str, s3: Any, number: int) -> None:
+            s3.put_object(Bucket=SOURCE, Key=key_of(number), Body=_content(age, number))
 
         self.s3.create_bucket(Bucket=SOURCE)
         self.s3.put_bucket_versioning(Bucket=SOURCE, VersioningConfiguration={"Status": "Enabled"})
-        _for_each(partial(put, "old"), range(count))
+        self._for_each(partial(put, "old"), range(count))
         then = exact_time((int(time.time()) + 1) * 1_000)
         time.sleep(2)
-        _for_each(partial(put, "new"), range(count))
+        self._for_each(partial(put, "new"), range(count))
         return then
 
     def run(self, *command: str, sample_every_s: float | None = None) -> Cost:
@@ -83,11 +87,16 @@ class Site(NamedTuple):
     def check(self, bucket: str, numbers: range, content: bytes | None = None) -> None:
         """Read the objects, which must have `content`, or else their own old bytes."""
 
-        def get(number: int) -> None:
-            found = self.s3.get_object(Bucket=bucket, Key=key_of(number))["Body"].read()
+        def get(s3: Any, number: int) -> None:
+            found = s3.get_object(Bucket=bucket, Key=key_of(number))["Body"].read()
             expect(found == (content or _content("old", number)), f"{self.server.name}: {key_of(number)} is wrong")
 
-        _for_each(get, numbers)
+        self._for_each(get, numbers)
+
+    def _for_each(self, call: Callable[[Any, int], object], numbers: range) -> None:
+        waiting = iter(numbers)
+        with ThreadPoolExecutor(CLIENTS) as pool:
+            list(pool.map(lambda s3: [call(s3, each) for each in waiting], self.clients))
 
 
 def compare(data_dir: Path, objects: int = OBJECTS) -> Iterator[Result]:
@@ -145,13 +154,8 @@ def _content(age: str, number: int) -> bytes:
     return shake_128(f"{age} {number}".encode()).digest(SIZE_BYTES)
 
 
-def _for_each(call: Callable[[int], None], numbers: range) -> None:
-    with ThreadPoolExecutor(CLIENTS) as pool:
-        list(pool.map(call, numbers))
-
-
-def _client(user: Signer, trusted: str) -> Any:
-    return boto_client(user.endpoint, user.access_key, user.secret_key, verify=trusted)
+def _clients(user: Signer, trusted: str) -> list[Any]:
+    return [boto_client(user.endpoint, user.access_key, user.secret_key, verify=trusted) for _ in range(CLIENTS)]
 
 
 @contextmanager
@@ -174,7 +178,7 @@ def _bleepstore(data_dir: Path, workers: str) -> Iterator[tuple[Site, Path]]:
             "PYTHONPATH": str(ROOT / "app"),
             "BLEEPSTORE_ADMIN_ENDPOINT": f"https://{settings['BLEEPSTORE_SERVER_ADMIN_BIND']}",
         }
-        yield Site(server, _client(user, trusted), environ), Path(own)
+        yield Site(server, _clients(user, trusted), environ), Path(own)
 
 
 @contextmanager
@@ -185,7 +189,7 @@ def _minio(data_dir: Path, program: str) -> Iterator[Site]:
     ):
         user, trusted = server.signer, str(setups.certificate(Path(own, "certs"))[0])
         alias = user.endpoint.replace("//", f"//{user.access_key}:{user.secret_key}@")
-        yield Site(server, _client(user, trusted), {"HOME": own, "SSL_CERT_FILE": trusted, "MC_HOST_m": alias})
+        yield Site(server, _clients(user, trusted), {"HOME": own, "SSL_CERT_FILE": trusted, "MC_HOST_m": alias})
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
