@@ -81,8 +81,8 @@ def _add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _run(action: Action, invocation: Invocation) -> int:
-    atexit.register(gc.freeze)  # a final collection would only delay the exit
     """Connect to the server and run `action`. Return 1 if the server rejects a request or does not respond."""
+    atexit.register(gc.freeze)  # a final collection would only delay the exit
     options = invocation.options
     client = AdminClient(
         invocation.config, options.endpoint or os.environ.get(ENDPOINT_VARIABLE, ""), options.cert_file
