@@ -58,3 +58,9 @@ def rehearsed(bench, kind, fields):
 def test_random_histories_equal_the_model(engine, keys_count, tmp_path):
     with opened(engine, tmp_path, page_rows=keys_count // 10) as bench:
         check_histories(bench, 1, keys_count)
+
+
+def test_a_batch_that_is_written_in_several_groups_equals_the_model(tmp_path, monkeypatch):
+    monkeypatch.setattr(batches, "WRITES_AT_ONCE", 2)
+    with opened("memory", tmp_path, page_rows=200) as bench:
+        check_histories(bench, 1, 100)

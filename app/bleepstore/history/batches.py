@@ -7,7 +7,6 @@ from abc import ABC, abstractmethod
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from functools import partial
-from itertools import chain
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -15,11 +14,12 @@ from bleepstore import runtime
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.feed.describe import op_id, replication_state
 from bleepstore.core.lifecycle.transitions import schedule_restore_rechecks
+from bleepstore.core.store import Store
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.errors import AccessDenied, ConditionalRequestConflict, NoSuchBucket, PreconditionFailed, S3Error
 from bleepstore.domain.names import IDENTIFIER_LENGTH, VERSION_TIME_DIGITS, new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
-from bleepstore.domain.types import Bucket, Guard, NewVersion, Page, Version, VersionQuery
+from bleepstore.domain.types import Bucket, Guard, NewVersion, Page, Removal, Version, VersionQuery
 from bleepstore.history import timeline
 from bleepstore.history.jobs import EXAMPLES_MAX, Example, Job, Outcome, Progress, Refused
 from bleepstore.history.likeness import Likeness, is_same_object, read_each
@@ -29,7 +29,7 @@ from bleepstore.metadata.base import BlobCondemned
 from bleepstore.s3.request import S3Request
 
 PAGE_ROWS: Final = 2_000
-COPIES_AT_ONCE: Final = 512  # the writes of clients queue behind them
+WRITES_AT_ONCE: Final = 512  # the writes of clients queue behind them
 INLINE_MAX_BYTES: Final = 2 << 20  # held in memory at once
 ANNOTATED_AT_ONCE: Final = 16  # each may hold one annotation in memory
 
@@ -82,7 +82,7 @@ class Batch(ABC):
 
     def steps_for(self, page: Page[KeyHistory]) -> list[Step]:
         self.require_listing()
-        self.likeness.load(chain.from_iterable(map(attrgetter("newest", "previous", "then"), page.entries)))
+        self.likeness.load(row for each in page.entries for row in (each.newest, each.previous, each.then))
         self._require_source(self.store.metadata.bucket(self.source.name))
         return [self._step(each) for each in runtime.paced(page.entries)]
 
@@ -114,7 +114,7 @@ class Batch(ABC):
         for each in copies:
             group.append(each)
             size_bytes += each[0].size_bytes * each[0].content.is_inline
-            if size_bytes >= INLINE_MAX_BYTES or len(group) == COPIES_AT_ONCE:
+            if size_bytes >= INLINE_MAX_BYTES or len(group) == WRITES_AT_ONCE:
                 self._publish_group(group, operation)
                 group, size_bytes = [], 0
         self._publish_group(group, operation)
@@ -174,7 +174,7 @@ class Batch(ABC):
                 plain.append(row)
         schedule_restore_rechecks(self.store, self.target, restored)
         for (new, _), outcome in zip(plain, metadata.publish_each(plain) if plain else (), strict=True):
-            require_committed(new.key, outcome)
+            _require_committed(new.key, outcome)
         runtime.gather(annotated, ANNOTATED_AT_ONCE)
 
     def _read_inline(self, copy: Version) -> Version | None:
@@ -210,7 +210,7 @@ class Batch(ABC):
         try:
             self.store.metadata.publish_annotated(new, None, described, source)
         except S3Error as error:
-            require_committed(new.key, error)
+            _require_committed(new.key, error)
 
 
 def _reverts_encryption(newest: Version | None, copy: Version) -> bool:
@@ -220,7 +220,15 @@ def _reverts_encryption(newest: Version | None, copy: Version) -> bool:
     return copy.encryption is None or (copy.encryption.kind, copy.encryption.key_id) != (now.kind, now.key_id)
 
 
-def require_committed(key: str, outcome: object) -> None:
+def commit_removals(store: Store, removals: Sequence[tuple[Removal, None, str]]) -> None:
+    """Raises: Outdated, Refused, S3Error."""
+    for start in range(0, len(removals), WRITES_AT_ONCE):
+        group = removals[start : start + WRITES_AT_ONCE]
+        for (removal, _, _), outcome in zip(group, store.metadata.remove_all(group), strict=True):
+            _require_committed(removal.key, outcome)
+
+
+def _require_committed(key: str, outcome: object) -> None:
     """Raise if the outcome of a commit is an error: Outdated, Refused, or the error itself if it may pass."""
     if isinstance(outcome, BlobCondemned):
         raise Outdated(f"The bytes of {key!r} have been deleted.")

@@ -19,7 +19,7 @@ from bleepstore.domain.errors import AccessDenied, BucketAlreadyExists, BucketAl
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import NULL_VERSION, Bucket, Guard, ListQuery, Removal, Version, Versioning
-from bleepstore.history.batches import PAGE_ROWS, Batch, Step, require_committed
+from bleepstore.history.batches import PAGE_ROWS, Batch, Step, commit_removals
 from bleepstore.history.jobs import Job, Outcome, Refused
 from bleepstore.history.rights import private_policy
 from bleepstore.history.timeline import Cut, KeyHistory
@@ -137,8 +137,7 @@ def _remove(store: Store, bucket: Bucket, rows: Sequence[Version]) -> None:
         )
         for row in paced(rows)
     ]
-    for row, outcome in zip(rows, store.metadata.remove_all(removals) if rows else (), strict=True):
-        require_committed(row.key, outcome)
+    commit_removals(store, removals)
 
 
 def _taken(bucket: Bucket) -> Refused:

@@ -11,7 +11,7 @@ from bleepstore.domain.annotations import COUNT_MAX
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.names import is_same_version_id
 from bleepstore.domain.types import Removal, Version
-from bleepstore.history.batches import Batch, Step, require_committed
+from bleepstore.history.batches import Batch, Step, commit_removals
 from bleepstore.history.jobs import Outcome
 from bleepstore.history.likeness import is_same_object
 from bleepstore.history.timeline import Cut, KeyHistory
@@ -52,9 +52,7 @@ class RewindBatch(Batch):
                 removals.append(self._removal(history.newest))
         copies.sort(key=lambda pair: pair[1].sequence)  # in the table's order, each commit changes fewer pages
         self.publish(copies, "CopyObject")
-        if removals:
-            for (removal, _, _), result in zip(removals, self.store.metadata.remove_all(removals), strict=True):
-                require_committed(removal.key, result)
+        commit_removals(self.store, removals)
 
     def _is_own(self, row: Version) -> bool:
         return row.modified_ms > self.job.began_ms and is_same_version_id(row.version_id, self.version_id(row.key))
