@@ -86,26 +86,31 @@ class LifecycleRunner(Background):
         An error in one bucket is raised only at the end, so that it does not hold up the other buckets.
         """
         cursors, saved_s = ScanCursors(self._store.metadata), self._monotonic()
-        failure = None
+        failures: list[Exception] = []
+        for _ in self._buckets(cursors, failures):
+            if self._monotonic() - saved_s > SAVE_EVERY_S:
+                saved_s = self._monotonic()
+                if not cursors.save():
+                    return  # another process is applying the rules
+            yield
+        if failures:
+            cursors.save()
+            raise failures[0]
+        cursors.drop_others()
+        cursors.save()
+
+    def _buckets(self, cursors: ScanCursors, failures: list[Exception]) -> Iterator[None]:
+        """Yield after each batch of each bucket. Skip a bucket that fails, and put the first error into `failures`."""
         for name in self._names():
             try:
-                for _ in self._bucket(name, cursors):
-                    if self._monotonic() - saved_s > SAVE_EVERY_S:
-                        saved_s = self._monotonic()
-                        if not cursors.save():
-                            return  # another process is applying the rules
-                    yield
+                yield from self._bucket(name, cursors)
             except MetadataUnavailable:
                 raise
             except Exception as error:
                 self._log.warning("lifecycle.postponed", extra={"bucket": name, "reason": type(error).__name__})
-                failure = failure or error
+                if not failures:
+                    failures.append(error)
                 yield
-        if failure is not None:
-            cursors.save()
-            raise failure
-        cursors.drop_others()
-        cursors.save()
 
     def _names(self) -> Iterator[str]:
         """Yield the names of the buckets to visit in this round, in ascending order.
