@@ -14,6 +14,7 @@ import os
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -94,9 +95,13 @@ class Site(NamedTuple):
         self._for_each(get, numbers)
 
     def _for_each(self, call: Callable[[Any, int], object], numbers: range) -> None:
-        waiting = iter(numbers)
-        with ThreadPoolExecutor(CLIENTS) as pool:
-            list(pool.map(lambda s3: [call(s3, each) for each in waiting], self.clients))
+        unused, own = list(self.clients), threading.local()
+
+        def take_client() -> None:
+            own.s3 = unused.pop()
+
+        with ThreadPoolExecutor(len(unused), initializer=take_client) as pool:
+            list(pool.map(lambda number: call(own.s3, number), numbers))
 
 
 def compare(data_dir: Path, objects: int = OBJECTS) -> Iterator[Result]:
