@@ -75,6 +75,21 @@ def test_the_error_suggests_the_config_flag_when_default_keys_are_rejected(
     assert "default keys. If the server has a configuration file, name it with --config" in capsys.readouterr().err
 
 
+@pytest.mark.full
+def test_default_keys_that_were_accepted_are_not_blamed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    server = MakeRun(tmp_path / "data", access_key="bleepstore", secret_key=DEFAULT_SECRET_KEY)
+    try:
+        server.start().client().create_bucket(Bucket="photos")
+        port = ("--port", str(server.port))
+        assert main(["admin", "buckets", "fork", "photos", "frozen", "--read-only", *port]) == 0
+        assert main(["admin", "buckets", "rewind", "frozen", "--to", "1s", *port]) == 1
+    finally:
+        server.kill9()
+    said = capsys.readouterr().err
+    assert "read-only" in said
+    assert "default keys" not in said
+
+
 def test_the_admin_token_is_not_sent_to_a_guessed_address() -> None:
     port = free_port()
     with socket.create_server(("127.0.0.1", port + 2)) as other:

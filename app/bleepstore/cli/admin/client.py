@@ -140,7 +140,8 @@ class AdminClient:
                 "its address?",
                 status,
             )
-        if status in (401, 403) and not self._auth.admin_token and self._auth.secret_key == DEFAULT_SECRET_KEY:
+        is_stranger = status == 401 or error["code"] in ("InvalidAccessKeyId", "SignatureDoesNotMatch")
+        if is_stranger and not self._auth.admin_token and self._auth.secret_key == DEFAULT_SECRET_KEY:
             reason += f". The request was signed with the default keys. {_CONFIG_HINT}, or set the server's variables"
         return AdminError(reason, status, error["code"])
 
