@@ -6,7 +6,7 @@ from hashlib import md5
 import pytest
 
 from tests.admin.callers import allow, done
-from tests.history.scene import NEW, OLD, Scene, serving
+from tests.history.scene import NEW, OLD, Scene, moment, serving
 from tests.support.origins import Attached, with_origins, write_files
 
 pytestmark = pytest.mark.ci
@@ -43,6 +43,23 @@ def test_a_time_needs_versioning(scene):
         assert "exact only if nobody writes" in scene.run("fork", time=None)["warnings"][0]
         scene.bucket, scene.fork = scene.fork, f"{scene.fork}-2"
         assert scene.contents() == NEW
+
+
+def test_deleting_back_to_before_the_bucket_says_what_would_go(scene):
+    assert "--delete takes every key" in scene.refusal("rewind", time="9w", delete=True)
+
+
+@pytest.mark.parametrize("kind", BOTH)
+def test_later_writes_without_versioning_cause_a_warning(scene, kind):
+    scene.s3.put_bucket_versioning(Bucket=scene.bucket, VersioningConfiguration={"Status": "Suspended"})
+    for keys in ("abc", "ab"):
+        scene.then = moment()
+        for key in keys:
+            scene.put(key)
+    scene.s3.put_bucket_versioning(Bucket=scene.bucket, VersioningConfiguration={"Status": "Enabled"})
+    scene.put("a")
+    assert "off during a later write to 2 of the keys" in scene.run(kind, dry_run=True)["warnings"][0]
+    assert scene.run(kind, time=moment())["warnings"] == []
 
 
 def test_only_rules_that_can_have_reached_the_time_are_gaps(scene):

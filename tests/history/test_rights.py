@@ -10,6 +10,7 @@ from tests.admin.callers import IAM_ARN, allow, deny, done, element, new_name, t
 from tests.history.scene import CARL, NEW, OLD, JobsOf, Scene, moment, serving
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.support.cases import ci_except
+from tests.support.servers import boto_client
 from tests.support.signing import Keys
 
 ALL, BOTH = allow("*"), ("fork", "rewind")
@@ -178,6 +179,27 @@ def test_a_rewind_publishes_nothing_anew(scene, is_blocked):
     assert f"The ACLs of {1 + is_blocked} of the objects lose grants" in scene.run("rewind")["warnings"][0]
     public = [key for key in acls if "AllUsers" in str(scene.s3.get_object_acl(Bucket=scene.bucket, Key=key))]
     assert public == ([] if is_blocked else ["both"])
+
+
+@pytest.mark.ci
+def test_a_rewind_takes_back_access_that_came_with_the_same_bytes(scene):
+    carl, path = replace(scene.root, keys=Keys(CARL["access_key"], CARL["secret_key"])), f"/{scene.bucket}"
+    scene.s3.put_bucket_acl(Bucket=scene.bucket, GrantWrite=f"id={canonical_id('carl')}")
+    acls = {"opened": "private", "taken": "private", "closed": "public-read", "open": "public-read"}
+    for key, acl in acls.items():
+        scene.put(key, b"same", ACL=acl)
+    scene.then = moment()
+    for key, acl in {"opened": "public-read", "closed": "private", "open": "public-read"}.items():
+        scene.put(key, b"same", ACL=acl)
+    as_carl = boto_client(scene.server.endpoint, CARL["access_key"], CARL["secret_key"])
+    as_carl.put_object(Bucket=scene.bucket, Key="taken", Body=b"same")
+
+    def readable():
+        return [key for key in acls if carl.s3("GET", f"{path}/{key}").status == 200]
+
+    assert readable() == ["opened", "taken", "open"]
+    assert [scene.run("rewind")["counts"]["restored"] for _ in range(2)] == [2, 0]
+    assert readable() == ["open"]
 
 
 def assert_private(scene, creator, readers, strangers):

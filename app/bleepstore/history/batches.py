@@ -137,6 +137,7 @@ class Batch(ABC):
         counts = {
             outcome: len(steps),
             "late_replicas": sum(each.history.has_late_replica for each in steps),
+            "later_nulls": sum(each.history.has_later_null for each in steps),
             "size_bytes": sum(copy.size_bytes for _, copy in copies),
             "inline_bytes": sum(copy.size_bytes for _, copy in copies if copy.content.is_inline),
         }

@@ -42,7 +42,8 @@ def gaps(store: Store, order: Order, source: Bucket) -> Iterator[str]:
     if order.at_ms is None:
         return
     if order.at_ms < source.created_ms and not order.trusts_replicas:
-        yield f"The bucket {source.name} was only created at {exact_time(source.created_ms)}."
+        effect = ", so --delete takes every key for a new one and deletes it" if order.deletes else ""
+        yield f"The bucket {source.name} was only created at {exact_time(source.created_ms)}{effect}."
     for rule in _expiring(order, source):
         days = rule.noncurrent_days
         if days is None or due_after(order.at_ms, days, store.limits.lifecycle_day_s * 1_000) <= store.now_ms():
@@ -88,7 +89,8 @@ def obstacles(batch: Batch, checked: Progress) -> Iterator[str]:
                 "Versions count in full, even if they share their bytes."
             )
         if objects and quota.max_objects is not None and (needed := quota.objects + objects) > quota.max_objects:
-            yield f"The quota of {whose} is {quota.max_objects:,} objects, but must be at least {needed:,}."
+            why = " Keys may come back before others are deleted." if checked.of(Outcome.DELETED) else ""
+            yield f"The quota of {whose} is {quota.max_objects:,} objects, but must be at least {needed:,}.{why}"
 
 
 def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
@@ -101,6 +103,11 @@ def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
         yield (
             f"Replicas of {count:,} of the keys are dated before that time, but arrived after it. They are ignored, and "
             "their keys are not deleted. If you trust their sender, as after a migration, add --trust-replica-times."
+        )
+    if count := progress.of("later_nulls"):
+        yield (
+            f"Versioning was off during a later write to {count:,} of the keys. What such a write replaced is lost, so "
+            "these keys may look as if they had been absent, or had an older version."
         )
     if count := progress.of("narrowed_acls"):
         yield f"The ACLs of {count:,} of the objects lose grants, which are blocked or which a later version lacks."

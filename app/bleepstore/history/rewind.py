@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from bleepstore.core.feed.describe import marker_state, removal_op_id, update_op_id
 from bleepstore.core.lifecycle.rules import written_here_ms
-from bleepstore.domain.acl import Acl
+from bleepstore.domain.acl import Acl, Grant
 from bleepstore.domain.annotations import COUNT_MAX
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.names import is_same_version_id
@@ -28,7 +28,7 @@ class RewindBatch(Batch):
         newest, then = history.newest, history.then
         if self._is_own(newest):
             newest = history.previous or newest  # decide as the attempt that wrote it did
-        if newest is then or (newest.is_delete_marker if then is None else self.likeness.is_same(newest, then)):
+        if newest is then or (newest.is_delete_marker if then is None else self._is_as_before(newest, then)):
             return Step(history, Outcome.UNCHANGED)
         if written_here_ms(newest) > self.job.began_ms:
             return Step(history, Outcome.CONCURRENT)
@@ -57,12 +57,17 @@ class RewindBatch(Batch):
     def _is_own(self, row: Version) -> bool:
         return row.modified_ms > self.job.began_ms and is_same_version_id(row.version_id, self.version_id(row.key))
 
+    def _is_as_before(self, newest: Version, then: Version) -> bool:
+        """Return whether readers get the same, and nobody has gained access. Revoked grants do not count."""
+        if newest.owner_id != then.owner_id or not self.likeness.is_same(newest, then):
+            return False
+        return all(_is_granted(each, then.acl, then.owner_id) for each in (newest.acl.grants if newest.acl else ()))
+
     def _acl(self, then: Version, newest: Version) -> Acl | None:
         """Keep only the grants that both versions have. The old ones may be revoked, and the new ones an attacker's."""
         if then.acl is None:
             return None
-        granted = () if newest.acl is None else newest.acl.grants
-        kept = (each for each in then.acl.grants if each in granted or each.grantee == then.owner_id)
+        kept = (each for each in then.acl.grants if _is_granted(each, newest.acl, then.owner_id))
         acl = Acl(then.acl.owner_id, tuple(kept))
         return acl.without_public_grants() if block_of(self.target.documents).blocks_public_acls else acl
 
@@ -82,3 +87,7 @@ class RewindBatch(Batch):
             for each in metadata.annotations(source, "", "", COUNT_MAX):
                 if each.name not in present and (found := metadata.annotation(source, each.name)):
                     metadata.put_annotation(own, *found, update_op_id(self.store, own))
+
+
+def _is_granted(grant: Grant, acl: Acl | None, owner_id: str) -> bool:
+    return grant.grantee == owner_id or (acl is not None and grant in acl.grants)

@@ -8,7 +8,7 @@ from math import inf
 from typing import NamedTuple
 
 from bleepstore.core.lifecycle.rules import written_here_ms
-from bleepstore.domain.types import Page, Version, VersionQuery
+from bleepstore.domain.types import NULL_VERSION, Page, Version, VersionQuery
 from bleepstore.runtime import paced
 
 
@@ -31,6 +31,7 @@ class KeyHistory:
     newest_object: Version | None = None  # the newest row that is not a delete marker, if it is no older than the cut's
     at_cut: Version | None = None
     has_late_replica: bool = False  # one that is dated before the cut, but arrived after it
+    has_later_null: bool = False  # a row written without versioning, which may have replaced the one at the cut
 
     @property
     def key(self) -> str:
@@ -53,6 +54,8 @@ class KeyHistory:
             self.at_cut = row
         elif row.modified_ms <= cut.at_ms:
             self.has_late_replica = True
+        elif row.version_id == NULL_VERSION:
+            self.has_later_null = True
 
 
 def page_at(list_versions: Callable[[VersionQuery], Page[Version]], query: VersionQuery, cut: Cut) -> Page[KeyHistory]:
