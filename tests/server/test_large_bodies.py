@@ -166,6 +166,20 @@ def test_a_chunked_payload_is_complete_after_the_read_that_reaches_its_end() -> 
         assert payload.finish() == {}
 
 
+@pytest.mark.parametrize("sent", [b"5\r\nabcd", b"4\r\nabcd", b"2\r\nab\r\n2\r\ncd\r\n0\r\n"])
+def test_a_truncated_chunked_payload_counts_the_bytes_that_arrived_with_the_close(sent: bytes) -> None:
+    with body_in_process(b"Transfer-Encoding: chunked") as (wire, client):
+        payload = RequestPayload(wire, Authenticated(OWNER, UNSIGNED), Headers([]))
+        client.sendall(sent)
+        client.shutdown(socket.SHUT_WR)
+        room = memoryview(bytearray(100))
+        assert payload.read_into(room) == payload.received_bytes == 4
+        with pytest.raises(IncompleteBody):
+            payload.finish()
+        with pytest.raises(IncompleteBody):
+            payload.read_into(room)
+
+
 @pytest.mark.full
 def test_clients_that_pause_hold_no_thread(app_server: AppServer) -> None:
     """There are three times as many clients as threads. Each starts its body quickly and then pauses."""

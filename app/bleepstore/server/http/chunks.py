@@ -118,9 +118,14 @@ class ChunkedDecoder:
         """Decode the input that has arrived into `room`, without waiting. Return the number of bytes."""
         source, filled = self._source, 0
         for _ in range(PIECES_MAX):
-            if filled == len(room) or source.transport.is_fragmented or not self.advance(source.fill_now):
-                return filled
-            count = source.take_into(room[filled : filled + self._rest])
+            try:
+                if filled == len(room) or source.transport.is_fragmented or not self.advance(source.fill_now):
+                    return filled
+                count = source.take_into(room[filled : filled + self._rest])
+            except IncompleteBody:
+                if filled:
+                    return filled  # these bytes count as received, and the next read meets the end of input again
+                raise
             if not count:
                 return filled
             self._rest -= count
