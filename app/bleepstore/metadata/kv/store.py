@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Mapping, Sequence
+from functools import partial
 from itertools import islice
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
@@ -26,7 +27,7 @@ from bleepstore.metadata.kv.replicas import Replicas
 from bleepstore.metadata.kv.rows import dump, load
 from bleepstore.metadata.kv.sweeping import Sweeping
 from bleepstore.metadata.kv.uploads import Uploads
-from bleepstore.metadata.kv.verify import verify_bucket
+from bleepstore.metadata.kv.verify import confirmed, verify_bucket
 
 
 class KeyValueStore(
@@ -87,7 +88,7 @@ class KeyValueStore(
         problems: list[str] = []
         for bucket_id in self._scope_ids():
             problems += verify_bucket(self._keyspace, bucket_id)
-            problems += self._miscounted(bucket_id)
+            problems += confirmed(partial(self._miscounted, bucket_id))
         return problems
 
     def lease(self, name: str, holder: str, now_ms: int, ttl_ms: int) -> bool:

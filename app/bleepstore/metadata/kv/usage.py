@@ -25,6 +25,7 @@ from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.rows import dump, load, load_version
 from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, SHARDS, Tally, Used, total
+from bleepstore.metadata.kv.verify import Suspicion
 
 WRITERS_MAX: Final = 10_000  # (user, bucket) pairs that a process caches
 # The name of the system property that records that `migrate` has initialised the counters.
@@ -150,14 +151,16 @@ class Counters(KeyValueBase, MetadataStore):
                 found[row_key] = total(found.get(row_key, NOTHING), change)
         return found
 
-    def _miscounted(self, bucket_id: int) -> Iterator[str]:
-        """Recount a bucket's usage, and yield a message for each stored counter that differs. Used by `verify`."""
+    def _miscounted(self, bucket_id: int) -> Iterator[Suspicion]:
+        """Recount a bucket's usage, and yield each stored counter that differs. Used by `verify`."""
         counted = self._counted(bucket_id)
-        stored = {key: _load(entry.value) for key, entry in self._under(layout.bucket_scope(bucket_id), layout.USED)}
+        stored = dict(self._under(layout.bucket_scope(bucket_id), layout.USED))
         for row_key in sorted(counted.keys() | stored.keys()):
-            if counted.get(row_key) != stored.get(row_key):
-                user_id = layout.split_text(row_key[1:])[0]
-                yield f"bucket {bucket_id}: the usage counters of {user_id or 'the bucket'} are wrong"
+            used, entry = counted.get(row_key), stored.get(row_key)
+            if used != (entry and _load(entry.value)):
+                whose = layout.split_text(row_key[1:])[0] or "the bucket"
+                evidence = (row_key, used, entry and entry.token)
+                yield f"bucket {bucket_id}: the usage counters of {whose} are wrong", evidence
 
 
 def counters_of(new: NewVersion) -> list[bytes]:
