@@ -100,6 +100,7 @@ def test_a_frozen_fork_is_shown_and_thawed_with_the_printed_command(server, buck
 def test_failures_name_their_cause_and_set_the_exit_code(server, buckets):
     bucket, then = damaged(server)
     assert "such as 2h" in buckets("fork", bucket, "new", "--at", "", status=2)[1]
+    assert buckets("fork", bucket, "new", "--to", "2h", status=2)[1].endswith("unrecognized arguments: --to\n")
     assert "in the future" in buckets("rewind", bucket, "--to", "2999-01-01", status=1)[1]
     assert "--prefix selects" in buckets("rewind", f"s3://{bucket}/a/", "--to", then, status=2)[1]
     assert "no such job" in buckets("wait", "0" * 16, status=1)[1]
@@ -139,6 +140,7 @@ def test_waiting_survives_a_restart_and_an_interrupted_fork_is_cancelled_and_dis
     discard = pasted(buckets(*follow, status=1)[0])
     assert "fork, cancelled" in buckets(*cancel)[0]
     assert "unfinished" in buckets("show", "unwanted")[0]
+    assert buckets("list")[1] == f"warning: unwanted is an unfinished fork of {bucket}.\n"
     assert "4 keys deleted\n\nThe bucket unwanted is gone" in buckets(*discard)[0]
     assert [each["Name"] for each in server.client().list_buckets()["Buckets"]] == [bucket, "wanted"]
 

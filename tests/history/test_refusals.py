@@ -46,7 +46,8 @@ def test_a_time_needs_versioning(scene):
 
 
 def test_deleting_back_to_before_the_bucket_says_what_would_go(scene):
-    assert "--delete takes every key" in scene.refusal("rewind", time="9w", delete=True)
+    assert "--delete takes every key for" in scene.refusal("rewind", time="9w", delete=True)
+    assert "every key that begins with 'a'" in scene.refusal("rewind", time="9w", delete=True, prefix="a")
 
 
 @pytest.mark.parametrize("kind", BOTH)

@@ -42,7 +42,8 @@ def gaps(store: Store, order: Order, source: Bucket) -> Iterator[str]:
     if order.at_ms is None:
         return
     if order.at_ms < source.created_ms and not order.trusts_replicas:
-        effect = ", so --delete takes every key for a new one and deletes it" if order.deletes else ""
+        scope = f" that begins with {order.prefix!r}" if order.prefix else ""
+        effect = f", so --delete takes every key{scope} for a new one and deletes it" if order.deletes else ""
         yield f"The bucket {source.name} was only created at {exact_time(source.created_ms)}{effect}."
     for rule in _expiring(order, source):
         days = rule.noncurrent_days

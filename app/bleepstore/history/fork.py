@@ -26,7 +26,7 @@ from bleepstore.history.timeline import Cut, KeyHistory
 from bleepstore.runtime import paced
 
 CLOCKS_APART_MAX_MS: Final = 60_000
-WHY_FROZEN: Final = "it is a frozen fork. An administrator can thaw it"
+WHY_FROZEN: Final = "it is a frozen fork. An administrator can thaw it, unless it is unfinished"
 WHY_UNFINISHED: Final = "it is a fork that has not finished"
 
 

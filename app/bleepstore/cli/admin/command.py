@@ -29,7 +29,7 @@ from bleepstore.cli.admin.common import (
 from bleepstore.cli.admin.events import add_events
 from bleepstore.cli.admin.replication import add_replication
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
-from bleepstore.cli.terminal import printable_lines
+from bleepstore.cli.terminal import printable, printable_lines
 from bleepstore.config.display import Shown
 
 _BUCKET_COLUMNS: Final = ("name", "owner", "objects", "size_bytes", "max_bytes", "versioning", "created")
@@ -173,4 +173,8 @@ def _add_buckets(add: Add) -> None:
 
 
 def _list_buckets(client: AdminClient, options: Options) -> None:
-    print_rows(list(client.all("buckets", prefix=options.prefix)), _BUCKET_COLUMNS, options)
+    buckets = list(client.all("buckets", prefix=options.prefix))
+    print_rows(buckets, _BUCKET_COLUMNS, options)
+    for each in buckets:
+        if each.get("fork_state") == "unfinished":
+            print(printable(f"warning: {each['name']} is an unfinished fork of {each['fork_of']}."), file=sys.stderr)

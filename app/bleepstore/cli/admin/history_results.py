@@ -73,7 +73,7 @@ def _conclusion(job: Report, command: CommandLine) -> Iterator[str]:
     else:
         yield f"Only its creator ({job['by']}) and root can read {target}. To share it, replace its bucket policy."
         if job["read_only"]:
-            yield f"It is frozen. To write to it or delete it, first run: {command('thaw', target)}"
+            yield f"It was created frozen. To allow writes and its deletion, run: {command('thaw', target)}"
 
 
 def _after_rewind(job: Report, command: CommandLine) -> Iterator[str]:
