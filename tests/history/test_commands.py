@@ -160,4 +160,6 @@ def test_every_operation_responds_as_documented(server):
     assert admin.ask("POST", "/admin/buckets/documented/discard").status == 409
     documented = {name for name, each in operations().items() if each.node["tags"] == ["Rewind and fork"]}
     assert admin.answered == documented - {"DiscardFork"}
-    assert admin.ask("GET", "/admin/buckets/documented").body["fork_state"] == "writable"
+    shown = admin.ask("GET", "/admin/buckets/documented").body
+    assert shown["fork_state"] == "writable"
+    assert shown in admin.ask("GET", "/admin/buckets").body["buckets"]

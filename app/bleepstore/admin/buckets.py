@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -16,6 +17,7 @@ from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud as buckets, quotas
 from bleepstore.domain.config.names import FORK, READ_ONLY
 from bleepstore.domain.dates import exact_time
+from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.types import Bucket, BucketQuery, BucketUsage
 
 bp = flask.Blueprint("buckets", __name__)
@@ -78,7 +80,10 @@ def _limits() -> Fields:
 
 def _all(prefix: str, after: str) -> Iterator[Bucket]:
     """Yield the buckets of all owners in name order, starting after `after`."""
-    return iterate.entries(partial(buckets.list_buckets, call().store), BucketQuery(None, prefix, after, _PAGE))
+    store = call().store
+    for listed in iterate.entries(partial(buckets.list_buckets, store), BucketQuery(None, prefix, after, _PAGE)):
+        with suppress(NoSuchBucket):  # deleted since it was listed
+            yield lookup.bucket(store, listed.name)  # a listing lacks the document that marks a fork
 
 
 def _usage() -> dict[str, BucketUsage]:
