@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 import os
-from contextlib import suppress
 from typing import Final
 
 from bleepstore.backup.repository import BackupError
@@ -55,8 +54,6 @@ class RestoreMarker:
         if self._database is not None:
             properties.RESTORING.swap(self._database, self._snapshot, None)
             return
-        with suppress(FileNotFoundError):
-            os.unlink(f"{self._path}.tmp")
         durable_files.replace(self._path, json.dumps({"snapshot": self._snapshot}).encode(), f"{self._path}.tmp")
 
     def remove(self) -> None:

@@ -229,8 +229,7 @@ class Conversion:
         path = os.path.join(self._root, MARK_NAME)
         # Releases that do not know the field `cluster` refuse the marker because of its format.
         retired = json.loads(state.read(path) or b"") | {"cluster": pool_id, "format": marker.FORMAT + 1}
-        files.unlink(temporary := os.path.join(self._root, TMP, MARK_NAME))
-        durable_files.replace(path, json.dumps(retired, indent=1).encode(), temporary)
+        durable_files.replace(path, json.dumps(retired, indent=1).encode(), os.path.join(self._root, TMP, MARK_NAME))
 
     def _take_over_files(self) -> None:
         # The disks come from the layout, because the settings may have changed since an interrupted attempt.

@@ -19,7 +19,6 @@ from typing import Any, Final
 from bleepstore.config import cluster as settings
 from bleepstore.managed_rqlite import SECRET_FILE
 from bleepstore.storage.erasure.layout import LAYOUT_FILE, Layout, Node
-from bleepstore.storage.local import files
 from bleepstore.util import durable_files, file_modes
 
 FORMAT: Final = 1
@@ -133,9 +132,8 @@ def read(path: str) -> bytes | None:
 
 def write(path: str, content: bytes) -> None:
     """Replace a file atomically and durably. Only one thread at a time may write to a path. Raises: OSError."""
-    files.unlink(f"{path}.new")
     try:
-        durable_files.replace(path, content, f"{path}.new")
+        durable_files.replace(path, content)
     except OSError as error:
         error.filename = path
         raise

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 
 from bleepstore.util import file_modes, syscalls
 
@@ -19,11 +20,15 @@ def create(path: str, mode: int | None = None) -> int:
     return fd
 
 
-def replace(path: str, content: bytes, temporary: str) -> None:
+def replace(path: str, content: bytes, temporary: str = "") -> None:
     """Replace a file's content durably and atomically, by writing the file `temporary` and renaming it to `path`.
 
-    Both paths must be on the same file system.
+    `temporary` is `PATH.new` by default, and must be on the same file system. What an interrupted call has left there
+    is removed, so only one writer at a time may use that name.
     """
+    temporary = temporary or f"{path}.new"
+    with suppress(FileNotFoundError):
+        os.unlink(temporary)
     with open(create(temporary), "wb") as file:
         file.write(content)
         file.flush()

@@ -55,5 +55,4 @@ def _record(data_dir: str, reason: str) -> None:
     if not reason:
         files.unlink(path)
     elif reason != last_error(data_dir):
-        files.unlink(f"{path}.new")
-        durable_files.replace(path, reason.encode(errors="replace"), f"{path}.new")
+        durable_files.replace(path, reason.encode(errors="replace"))
