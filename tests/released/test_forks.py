@@ -13,7 +13,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster import hurried
 from tests.guard import no_safety_net
 from tests.history import held
 from tests.history.scene import error_of, moment
@@ -21,12 +20,11 @@ from tests.released.dump import differences, dump
 from tests.released.fill import fill_versions
 from tests.released.make import local_server, pack
 from tests.released.stores import StoreServer, recorded, resumed
-from tests.reliability.aftermath import NO_GRACE
+from tests.released.sweeping import sweep_garbage
 from tests.support import replication
 from tests.support.bucket_jobs import BucketJobs
-from tests.support.commands import administered, command, start_command
+from tests.support.commands import administered, command
 from tests.support.origins import assert_serves
-from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
 pytestmark = pytest.mark.full
 
@@ -87,10 +85,7 @@ def test_the_forks_of_a_released_store_are_served_and_outlive_their_source(relea
     for each in replication.listing(s3, SOURCE):
         s3.delete_object(Bucket=SOURCE, Key=each["Key"], VersionId=each["VersionId"])
     s3.delete_bucket(Bucket=SOURCE)
-    # A moved store deletes nothing until several heartbeats have passed. This module shortens them.
-    released.module = hurried.__name__
-    released.restart()
-    assert "blobs deleted 0" not in wait_until(lambda: _sweep(released), "a complete sweep", LONG_PATIENCE_S)
+    sweep_garbage(released)
     assert differences({name: before[name] for name in FORKS}, dump(s3, *FORKS)) == []
 
     assert "read-only" in error_of(s3.put_object, Bucket="frozen", Key="new", Body=b"new")
@@ -112,13 +107,6 @@ def test_the_rewinds_and_forks_of_a_released_store_are_remembered_and_finished(r
         assert Counter(replication.keys(s3, name)) == dict.fromkeys(OLD, versions)
         s3.put_object(Bucket=name, Key="new", Body=b"new")
     assert "errors 0" in command(released, "fsck", "--config", "bleepstore.yaml")[0]
-
-
-def _sweep(server: StoreServer) -> str | None:
-    """Sweep without a grace period. Return the report, or None if the sweep was incomplete."""
-    with start_command(server, "sweep", "--config", "bleepstore.yaml", *NO_GRACE) as process:
-        report, _ = process.communicate()
-    return None if process.returncode else report
 
 
 if __name__ == "__main__":

@@ -17,12 +17,12 @@ from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.released.dump import differences, dump
 from tests.released.identities import dump_identities, outcomes
 from tests.released.stores import NAMES, WITHOUT_IDENTITIES, StoreServer, database_of, restored, unpack
+from tests.released.sweeping import sweep_garbage
 from tests.support.databases import Redis
 from tests.support.waiting import PATIENCE_S, wait_until
 
-# Acceptable reasons for a command to refuse: the store uses the memory backend, or it has just been moved from another
-# machine.
-REFUSALS = ("are in the memory of the server process", "may still be running elsewhere")
+IN_MEMORY = "are in the memory of the server process"  # why commands refuse a store with the memory backend
+SINGLE_PROCESS = ("schema5-memory", "lines1-local", "rocksdb1-local")  # no command can run beside their server
 QUICK = "schema8-v0.4-local"  # the store that `make test` opens
 READ_WHOLE = ("schema5-local", QUICK)  # in the other stores, only the scrub reads all of the similar objects
 ERASURE = "schema8-v0.6-erasure"  # three disks with the code 2+1; the third was away when the last blob was written
@@ -51,20 +51,33 @@ def _is_sampled(key: str) -> bool:
 def test_data_stored_by_a_released_version_is_served_unchanged(
     name: str, is_read: Callable[[str], bool], tmp_path: Path
 ) -> None:
-    """R-31: two starts and a sweep lose and change nothing. Responses may have gained fields.
+    """R-31: two starts lose and change nothing. Responses may have gained fields.
 
     `test_dump_comparison_detects_a_missing_blob` shows that this comparison can fail.
     """
     with restored(name, tmp_path) as server:
         before = _dumped(tmp_path, is_read)
         server.start().kill9()
-        _command(server, "sweep")
         now = dump(server.start().client(), is_read=is_read)  # the second start reads what the first one converted
         server.kill9()
         assert list(now) == list(before)
         assert differences(before, now) == []
         _command(server, "fsck")
         _command(server, "scrub")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("name", [name for name in NAMES if name not in SINGLE_PROCESS])
+def test_a_sweep_deletes_nothing_that_a_released_store_needs(name: str, tmp_path: Path) -> None:
+    with restored(name, tmp_path) as server:
+        before, s3 = _dumped(tmp_path, _is_sampled), server.start().client()
+        s3.create_bucket(Bucket="garbage")
+        s3.put_object(Bucket="garbage", Key="deleted", Body=bytes(1 << 20))
+        s3.delete_object(Bucket="garbage", Key="deleted")
+        sweep_garbage(server)
+        assert differences(before, dump(s3, *before, is_read=_is_sampled)) == []
+        server.kill9()
+        _command(server, "fsck")
 
 
 @pytest.mark.parametrize(
@@ -157,4 +170,4 @@ def _command(server: StoreServer, name: str) -> None:
     done = subprocess.run(
         command, cwd=server.cwd, env=server.environment(), capture_output=True, text=True, timeout=2 * PATIENCE_S
     )
-    assert done.returncode == 0 or any(each in done.stderr for each in REFUSALS), f"{done.stdout[-2000:]}{done.stderr}"
+    assert done.returncode == 0 or IN_MEMORY in done.stderr, f"{done.stdout[-2000:]}{done.stderr}"
