@@ -6,12 +6,16 @@ import urllib.error
 import urllib.request
 from functools import partial
 
+import boto3
 import pytest
 from botocore.exceptions import ClientError
 
+from bleepstore.cli.admin.client import AdminError
 from tests.support import tiered_cluster, tiers
 from tests.support.advice import advised
 from tests.support.cluster import SAMPLE, Cluster
+from tests.support.commands import admin_request, administered
+from tests.support.components import require_python
 from tests.support.servers import STORAGE_PREFIX, RunningServer, boto_client
 from tests.support.tiered_cluster import command
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
@@ -26,7 +30,7 @@ def test_a_store_that_waits_for_its_rebuild_does_not_deny_its_buckets_and_users(
     site.put("kept", b"data")
     site.run("tier", "flush")
     site.server.kill9()
-    environ = tiers.tiered(site.gateway) | {"BLEEPSTORE_SERVER_WEBSITE_DOMAIN": "web.test"}
+    environ = tiers.tiered(site.gateway) | {"BLEEPSTORE_SERVER_WEBSITE_DOMAIN": "web.test"} | administered()
     cluster = Cluster(site.folder, 1, environ=environ)
     site.use(cluster.nodes[0] if is_cluster else RunningServer(site.folder / "new", environ=environ))
     user = boto_client(site.server.endpoint, "a-key-in-the-cold-tier", "its-secret")
@@ -36,6 +40,7 @@ def test_a_store_that_waits_for_its_rebuild_does_not_deny_its_buckets_and_users(
     with pytest.raises(urllib.error.HTTPError, match="503") as refusal:
         urllib.request.urlopen(urllib.request.Request(site.server.endpoint, headers={"Host": f"{BUCKET}.web.test"}))
     refusal.value.close()
+    _assert_only_the_status_is_administered(site.server)
     (earlier := site.folder / "export").write_text("of the lost store")
     for words in (("export", str(earlier)), ("backup", str(site.folder / "backup")), ("fsck",)):
         said = command(site.server, *words, code=1) if is_cluster else site.run(*words, code=1)
@@ -49,6 +54,24 @@ def test_a_store_that_waits_for_its_rebuild_does_not_deny_its_buckets_and_users(
     assert site.get("kept") == b"data"
     with pytest.raises(ClientError, match="NoSuchBucket"):  # although this store is fenced too
         site.s3.list_objects_v2(Bucket="never-made")
+
+
+def _assert_only_the_status_is_administered(server):
+    """An empty answer would make Terraform drop its users, and `admin state export` replace a good file."""
+    keys = {"aws_access_key_id": server.access_key, "aws_secret_access_key": server.secret_key}
+    iam = boto3.client("iam", "us-east-1", endpoint_url=server.endpoint, config=server.client().meta.config, **keys)
+    for call in (iam.list_users, partial(iam.get_user, UserName="ann")):
+        with pytest.raises(ClientError, match=r"ServiceUnavailable.*bleepstore tier rebuild"):
+            call()
+    for path in ("users", "buckets", "state"):
+        with pytest.raises(AdminError, match="bleepstore tier rebuild"):
+            admin_request(server, "GET", path)
+    assert admin_request(server, "GET", "status")["version"]
+    root = require_python("minio.credentials").StaticProvider(server.access_key, server.secret_key)
+    minio = require_python("minio").MinioAdmin(endpoint=f"{server.host}:{server.port}", credentials=root, secure=False)
+    with pytest.raises(Exception, match="503"):
+        minio.user_list()
+    assert "online" in minio.info()
 
 
 def test_a_recovery_points_to_the_later_writes_in_the_cold_tier(site):

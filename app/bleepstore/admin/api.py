@@ -48,6 +48,7 @@ BLUEPRINTS: Final = (
     monitoring.bp, cluster.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp, replication.bp, events.bp, reports.bp,
     access.bp, audit.bp, declared.bp, origins.bp, history.bp,
 )  # fmt: skip
+_SERVED_BEFORE_REBUILD: Final = {f"admin.{each.name}" for each in (monitoring.bp, cluster.bp)}
 _FALLBACK: Final = "nothing_here"
 
 _log = logging.getLogger("bleepstore.admin")
@@ -76,6 +77,8 @@ def admin_blueprint(server: Server) -> flask.Blueprint:
         principal, body = callers.receive(request.method, target, headers, wire)
         outcome.principal, outcome.bytes_in = principal, len(body)
         flask.g.call = Call(server, outcome, principal, body)
+        if request.blueprint not in _SERVED_BEFORE_REBUILD:
+            server.store.require_rebuilt()
 
     api.after_request(_end)
     api.register_error_handler(Exception, _error_response)

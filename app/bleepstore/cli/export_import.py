@@ -20,7 +20,7 @@ from bleepstore.cli.export_blobs import BlobFinder, report_missing
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import Invocation
 from bleepstore.cli.progress import Display
-from bleepstore.cli.store import opened, require_rebuilt
+from bleepstore.cli.store import opened
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.feed import status
 from bleepstore.core.import_state import require_finished
@@ -46,7 +46,7 @@ def export(invocation: Invocation) -> int:
         try:
             export_target.require_replaceable(config, options.file)
             require_finished(store.metadata)  # a partly imported store must not yield an export that looks complete
-            require_rebuilt(store)
+            store.require_rebuilt()
             scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix=".export-", dir=directory))
             display = stack.enter_context(Display())
             exporter = Exporter(

@@ -65,7 +65,7 @@ def fsck(invocation: Invocation) -> int:
         return 1
     with opened(config) as store:
         try:
-            require_rebuilt(store)
+            store.require_rebuilt()
             is_settled = not options.adopt or _adopt(config, store)
             report = run(store, Progress(), verify_bytes=not options.quick)
         except S3Error as error:
@@ -126,14 +126,6 @@ def _missing_disks(config: Config) -> list[str]:
 
     with closing(Pool.from_config(config)) as pool:
         return [each.member.name for each in pool_status(pool, None).disks if each.condition == "missing"]
-
-
-def require_rebuilt(store: Store) -> None:
-    """Keep a store that waits for `tier rebuild` from passing for a sound, empty one. Raises: S3Error."""
-    if store.tiered is not None:
-        from bleepstore.tiering import status
-
-        status.require_rebuilt(store)
 
 
 def sweep(invocation: Invocation) -> int:

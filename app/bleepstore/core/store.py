@@ -19,7 +19,7 @@ from bleepstore.core.ownership.delete_gate import DeleteGate, OpenDeleteGate
 from bleepstore.core.placement import Placement
 from bleepstore.domain.errors import S3NotImplemented, ServiceUnavailable
 from bleepstore.domain.names import new_version_id
-from bleepstore.domain.types import BlobRef, Body, Version
+from bleepstore.domain.types import BlobRef, Body, BucketQuery, Version
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.util.frozen import frozen_dataclass
@@ -82,6 +82,9 @@ class TieredBackend(Protocol):
 
     def begin_write(self, bucket: str | None, key: str | None) -> Callable[[], None]:
         """Return a function like `acknowledge` for a write that starts now. It also fails if the data is lost."""
+
+    def is_fenced_from_start(self) -> bool:
+        """Return whether the cold tier has belonged to another store ever since this one was created."""
 
     def is_hot(self, ref: BlobRef) -> bool:
         """Return whether the hot tier has a copy of a blob. This blocks."""
@@ -172,6 +175,18 @@ class Store:
         """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""
         if reason := self.why_read_only():
             raise ServiceUnavailable(reason)
+
+    def require_rebuilt(self) -> None:
+        """Keep a new store that waits for `tier rebuild` from passing for an empty one. Raises: S3Error.
+
+        Call this before reporting what the store contains, or that something does not exist.
+        """
+        is_fenced = self.tiered is not None and self.tiered.is_fenced_from_start()
+        if is_fenced and not self.metadata.list_buckets(BucketQuery(None, limit=1)).entries:
+            raise ServiceUnavailable(
+                "This store is empty and read-only, because its cold tier holds another store. It waits for "
+                "`bleepstore tier rebuild`. See `bleepstore tier status`."
+            )
 
     def needs_scrub(self, storage: ObjectStorage) -> bool:
         """Return whether a backend is on the store's own disks, and only the rows can reveal damage to its blobs."""

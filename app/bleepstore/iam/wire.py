@@ -77,6 +77,8 @@ def _dispatch(request: S3Request) -> S3Response:
     if action.service == "iam" and not request.principal.origin.may_call_iam:
         call.identities.log(call.by, name, "", SessionMayNotCallIam.code)
         raise SessionMayNotCallIam
+    if action.service == "iam" or name.startswith("Assume"):
+        request.store.require_rebuilt()
     if not name.startswith(("Assume", "Get", "List", "Simulate")):
         request.store.require_writable()
     result = action.view(call)

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore.core.store import Store
-from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.domain.types import BucketQuery, Health
+from bleepstore.domain.types import Health
 from bleepstore.metadata import properties
 from bleepstore.observe.metrics.store_collector import gauge
 from bleepstore.tiering.history import parse_name
@@ -87,18 +86,6 @@ def shared_problems(state: State, lost: int) -> dict[str, str]:
         "blobs lost": f"{lost}; `bleepstore fsck` names their objects" if lost else "",
     }
     return {kind: text for kind, text in problems.items() if text}
-
-
-def require_rebuilt(store: Store) -> None:
-    """Raise ServiceUnavailable if a store is new and empty, and has found another store in its cold tier."""
-    log = Tier.of(store).log
-    if not (log.is_active and log.is_fenced()) or log.recent_state().timeline:
-        return
-    if not store.metadata.list_buckets(BucketQuery(None, limit=1)).entries:
-        raise ServiceUnavailable(
-            "This store is empty and read-only, because its cold tier holds another store. It waits for "
-            "`bleepstore tier rebuild`. See `bleepstore tier status`."
-        )
 
 
 def health(store: Store) -> Health:

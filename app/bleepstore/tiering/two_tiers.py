@@ -100,6 +100,10 @@ class TwoTiers(Wrapper):
         except S3Error as error:  # in doubt, change nothing
             return error.message
 
+    def is_fenced_from_start(self) -> bool:
+        log = self._active_log()
+        return log is not None and log.is_fenced() and not log.recent_state().timeline
+
     def create(self, size_hint: int | None = None) -> BlobWriter:
         log = self._active_log()
         if log is None:

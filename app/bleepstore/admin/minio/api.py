@@ -67,6 +67,8 @@ def _dispatch(request: S3Request) -> S3Response:
     call.permissions.require(*operation.actions)
     if request.method != operation.method:
         raise MethodNotAllowed(headers=(("Allow", operation.method),))
+    if name != "info":
+        request.store.require_rebuilt()
     try:
         return operation.view(call)
     except NoSuchEntity as error:

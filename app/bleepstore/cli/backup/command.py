@@ -32,7 +32,7 @@ from bleepstore.cli.exclusive import exclusive_use
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import Invocation
 from bleepstore.cli.progress import Display
-from bleepstore.cli.store import opened, require_rebuilt
+from bleepstore.cli.store import opened
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.maintenance.uncopied import Uncopied
@@ -71,7 +71,7 @@ def restore(invocation: Invocation) -> int:
 def _back_up(options: argparse.Namespace, config: Config) -> int:
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
-        require_rebuilt(store)
+        store.require_rebuilt()
         reject_data_directory(options.repository, config)
         needed_bytes = engines.snapshot_bytes(config, store.metadata)
         directory = stack.enter_context(scratch(options.scratch or config.data_dir or ".", needed_bytes))

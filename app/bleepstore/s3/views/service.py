@@ -10,7 +10,7 @@ from bleepstore.core import lookup
 from bleepstore.core.buckets import crud as buckets
 from bleepstore.domain.errors import AccessDenied, NoSuchBucket
 from bleepstore.domain.types import Bucket, BucketQuery
-from bleepstore.s3 import awaited_rebuild, xml
+from bleepstore.s3 import xml
 from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
@@ -46,7 +46,7 @@ def list_buckets(request: S3Request) -> S3Response:
         ),
     )
     if not page.entries:
-        awaited_rebuild.require_rebuilt(request.store)
+        request.store.require_rebuilt()
     identity = request.principal.member
     if request.enforces_access and identity is not None and not _may(request, "s3:ListAllMyBuckets", None):
         visible = tuple(each for each in runtime.paced(page.entries) if _is_visible(request, each.name))
