@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 import shutil
+import urllib.request
 from dataclasses import replace
 from pathlib import Path
 
@@ -105,6 +106,7 @@ def _assert_kept_until_adopted(node: RunningNode, said: str, lost: Objects) -> N
     assert found.count("its object may have been lost with the metadata") >= len(bodies)
     assert recovery_flag.REASON in found
     assert f"No blobs are deleted, because {recovery_flag.REASON}" in node.run("disk", "status").stdout
+    assert _deletes_suspended(node) == "1.0"
     unguarded = replace(node, environ={**node.environ, **no_safety_net.ENVIRON})
     assert recovery_flag.REASON in fails(unguarded, "sweep", "--confirm-orphans", *no_safety_net.FLAGS)
 
@@ -113,6 +115,14 @@ def _assert_kept_until_adopted(node: RunningNode, said: str, lost: Objects) -> N
     listed = node.client().list_objects_v2(Bucket="lost-and-found")["Contents"]
     assert {_body(node, "lost-and-found", each["Key"]) for each in listed} == bodies
     assert recovery_flag.REASON not in succeeds(node, "fsck") + node.run("disk", "status").stdout
+    assert _deletes_suspended(node) == "0.0"
+
+
+def _deletes_suspended(node: RunningNode) -> str:
+    with urllib.request.urlopen(f"{node.endpoint}/metrics") as response:
+        return re.findall(
+            r'^bleepstore_deletes_suspended{backend="main"} (.+)', response.read().decode(), re.MULTILINE
+        )[0]
 
 
 def _body(node: RunningNode, bucket: str, key: str) -> bytes:

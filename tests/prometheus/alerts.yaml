@@ -259,6 +259,18 @@ tests:
       - {series: 'bleepstore_orphan_deletion_suspended{job="bleepstore", instance="s3:9000", backend="main"}', values: '1x10 0x20'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasManyOrphans", alertstate="firing"})', eval_time: 15m, exp_samples: []}
+  - name: BleepStoreDeletesAreSuspended fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_deletes_suspended{job="bleepstore", instance="s3:9000", backend="main"}', values: '0x10 1x80'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreDeletesAreSuspended", alertstate="firing"})', eval_time: 80m, exp_samples: [{labels: '{alertname="BleepStoreDeletesAreSuspended", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreDeletesAreSuspended is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_deletes_suspended{job="bleepstore", instance="s3:9000", backend="main"}', values: '1x50 0x40'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreDeletesAreSuspended", alertstate="firing"})', eval_time: 80m, exp_samples: []}
   - name: BleepStoreGarbageWasAlive fires
     interval: 1m
     input_series:

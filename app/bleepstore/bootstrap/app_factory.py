@@ -203,6 +203,7 @@ def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
         files=lambda: scraped.file_gauges(metadata.file_bytes()),
         disks=partial(scraped.disk_gauges, scraped.disks_of(config)),
         orphans=lambda: scraped.orphan_gauges(quarantines(store)),
+        deletes=lambda: scraped.suspension_gauges(store.delete_gate.why_suspended, store.storage.members()),
         damage=lambda: scraped.damage_gauges(damage.read(metadata)),
         clock=lambda: scraped.clock_gauges(StoreClock(store).difference_s()),
         processes=process_metrics,

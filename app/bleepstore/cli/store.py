@@ -106,9 +106,8 @@ def _adopt(config: Config, store: Store) -> bool:
     """Turn orphans (blobs that have no metadata) into objects. Return false if a disk may have more. Raises: S3Error."""
     from bleepstore.core.maintenance.lost_and_found import adopt_orphans
 
-    gate = store.delete_gate
-    is_suspended = isinstance(gate, OwnershipMonitor) and gate.why_suspended(MAIN)
-    missing = _missing_disks(config) if is_suspended and config.storage.uses_pool else []
+    # Only the main backend can be a pool of disks.
+    missing = _missing_disks(config) if config.storage.uses_pool and store.delete_gate.why_suspended(MAIN) else []
     report = adopt_orphans(store, root(config).id, Progress(), resumes_deletes=not missing)
     where = f" in the bucket {report.bucket}" if report.bucket else ""
     print(f"fsck --adopt: {_counts(report)}{where}")

@@ -27,6 +27,7 @@ from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.locations import describe_locations
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.core.ownership.check import OwnershipCheck, StorageLocation, advice_for
+from bleepstore.core.ownership.marker import OwnershipRecord
 from bleepstore.core.ownership.marker_store import MarkerStore
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.healing.status import PoolStatus, awaited_advice, pool_status
@@ -149,6 +150,7 @@ class ClusterStatus:
 
     def to_json(self) -> dict[str, Any]:
         nodes, obstacles, zone_obstacles = self.nodes, self.obstacles, self.zone_obstacles
+        storage = self.storage_json()
         is_degraded = bool(obstacles or self.pool.lost or nodes.cold_tier_errors)
         return {
             "health": "unavailable" if not self.is_available else "degraded" if is_degraded else "healthy",
@@ -156,11 +158,11 @@ class ClusterStatus:
             "obstacles": obstacles,
             "can_lose_zone": not zone_obstacles,
             "zone_obstacles": zone_obstacles,
-            "warnings": self.warnings,
+            "warnings": storage["warnings"],
             "leader": nodes.leader and nodes.leader.node.id,
             "spare_voters": nodes.spare_voters if nodes.has_raft else None,
             "nodes": nodes.to_json(),
-            "storage": self.storage_json(),
+            "storage": storage,
         }
 
     def storage_json(self) -> dict[str, Any]:
@@ -283,12 +285,15 @@ def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -
         with suppress(ServiceUnavailable, SlowDown):
             faults += [_RESTORING] if properties.RESTORING.text(metadata) or properties.LOADING.text(metadata) else []
             is_complete = nodes.reports and all(each.state is not None for each in blobs.disks)
-            faults += [_NOT_RECOGNISED] if is_complete and not _recognises(config, metadata, pool) else []
+            markers = MarkerStore(metadata, str, "", runtime.now_ms)
+            record = markers.record(MAIN)
+            if is_complete and not _recognises(config, metadata, pool, markers, record):
+                faults.append(_NOT_RECOGNISED)
             if config.storage.backend == "tiered":
                 from bleepstore.cluster import cold_tier
 
                 warnings += cold_tier.warnings(metadata)
-            if (record := MarkerStore(metadata, str, "", runtime.now_ms).record(MAIN)) and record.unsettled:
+            if record is not None and record.unsettled:
                 warnings.append(f"No blobs are deleted, because {record.unsettled}. {advice_for(record)}.")
     nodes = replace(nodes, faults=tuple(faults))
     program = (shutil.which(config.cluster.rqlited) or "") if nodes.unpatched else ""
@@ -297,16 +302,15 @@ def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -
     )
 
 
-def _recognises(config: Config, metadata: MetadataStore, pool: Pool) -> bool:
+def _recognises(
+    config: Config, metadata: MetadataStore, pool: Pool, markers: MarkerStore, record: OwnershipRecord | None
+) -> bool:
     """Return whether the workers accept the disks as this metadata's storage."""
     if (store_id := properties.STORE_ID.text(metadata)) is None:
         return True  # no server has started yet
-    markers = MarkerStore(metadata, str, "", runtime.now_ms)
     check = OwnershipCheck(metadata, store_id, "", markers.known_as)
     try:
-        check.decide(
-            StorageLocation(MAIN, _storage_on(pool), describe_locations(config)["storage"]), markers.record(MAIN)
-        )
+        check.decide(StorageLocation(MAIN, _storage_on(pool), describe_locations(config)["storage"]), record)
     except PlaceUnavailable:
         return False
     return True

@@ -183,6 +183,14 @@ groups:
           summary: BleepStore at {{ $labels.instance }} has found many orphaned blobs on the backend {{ $labels.backend }}
           description: More blobs belong to no object than interrupted writes can explain, so metadata may have been lost. No orphans are deleted until you decide what to do.
           runbook: specs/alerts.md#bleepstorehasmanyorphans
+      - alert: BleepStoreDeletesAreSuspended
+        expr: bleepstore_deletes_suspended == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} deletes no blobs on the backend {{ $labels.backend }}
+          description: The metadata was recovered or rolled back, so it may lack objects. Deleted data stays on disk until you decide what to do with their blobs.
+          runbook: specs/alerts.md#bleepstoredeletesaresuspended
       - alert: BleepStoreGarbageWasAlive
         expr: increase(bleepstore_background_actions_total{task="sweep", action="garbage_spared"}[1d]) > 0
         labels: {severity: warning}

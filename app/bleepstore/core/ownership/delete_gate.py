@@ -14,6 +14,9 @@ class DeleteGate(Protocol):
         This call may block while it reads from the backend.
         """
 
+    def why_suspended(self, backend: str, /) -> str:
+        """Return why deletes are suspended until the operator decides, or "". This reads only the metadata."""
+
 
 class OpenDeleteGate:
     """A `DeleteGate` that allows every delete.
@@ -23,3 +26,6 @@ class OpenDeleteGate:
 
     def rejection(self, backend: str) -> str | None:
         return None
+
+    def why_suspended(self, backend: str, /) -> str:
+        return ""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from bleepstore.domain.types import BucketUsage, Usage
@@ -135,6 +135,12 @@ def orphan_gauges(states: Mapping[str, Quarantine]) -> list[Metric]:
         gauge("orphans", "Orphaned blobs in quarantine", orphans, "backend"),
         gauge("orphan_deletion_suspended", "1 while orphan deletion waits for the operator", suspended, "backend"),
     ]
+
+
+def suspension_gauges(why_suspended: Callable[[str], str], backends: Iterable[str]) -> list[Metric]:
+    """Return the backends on which no blob is deleted, because the metadata may have lost commits."""
+    suspended: Samples = {(name,): int(bool(why_suspended(name))) for name in backends}
+    return [gauge("deletes_suspended", "1 while all deletes of blobs wait for the operator", suspended, "backend")]
 
 
 class Damage(Protocol):
