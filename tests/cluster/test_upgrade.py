@@ -27,7 +27,8 @@ from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
-PREVIOUS_RELEASE = "a76e71e15fe5731909ae9f4f1a7594debeae9dab"  # the commit of 0.20.7
+PREVIOUS_RELEASE = "10e43c491359e132f4ff15469948c56548b3b0d6"  # the commit of 0.21.0
+BEFORE_PATCHES = "a76e71e15fe5731909ae9f4f1a7594debeae9dab"  # 0.20.7, which came with a stock rqlited
 BEFORE_ORIGINS = "0f3227348a6cd28a270ea8a770ca60773617d2d3"  # 0.14.0, which knows neither origins nor forks
 BEFORE_ARRIVALS = "04733c38b0e812907a3cb92d1bef594c37c84d20"  # 0.11.2, which cannot read the arrival times of replicas
 WRITES_EACH = 3
@@ -64,13 +65,13 @@ def warnings_of(status: dict[str, Any]) -> list[str]:
 
 @pytest.mark.parametrize(
     "commit",
-    [PREVIOUS_RELEASE, BEFORE_ORIGINS, pytest.param(BEFORE_ARRIVALS, marks=pytest.mark.nightly)],
-    ids=["previous", "0.14.0", "0.11.2"],
+    [PREVIOUS_RELEASE, BEFORE_PATCHES, BEFORE_ORIGINS, pytest.param(BEFORE_ARRIVALS, marks=pytest.mark.nightly)],
+    ids=["previous", "0.20.7", "0.14.0", "0.11.2"],
 )
 def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, commit: str) -> None:
     """Each node also replaces its stock rqlited. tests/mutants/test_cluster_mutants.py shows that the checks can fail."""
     cluster = Cluster(tmp_path, environ={**REAL_TIMEOUTS, RQLITED: require_stock_rqlited()})
-    previous, is_older = unpack_release(commit, tmp_path / "previous"), commit != PREVIOUS_RELEASE
+    previous, is_older = unpack_release(commit, tmp_path / "previous"), commit in (BEFORE_ORIGINS, BEFORE_ARRIVALS)
     for node in cluster.nodes:
         node.cwd = previous  # `python -m` looks in the working directory first
     cluster.nodes[0].environ = {**cluster.nodes[0].environ, "BLEEPSTORE_SERVER_ADMIN_BIND": f"127.0.0.1:{free_port()}"}
