@@ -11,6 +11,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from bleepstore.cli.admin.client import AdminError
+from tests.console.site import Site, settings
 from tests.support import tiered_cluster, tiers
 from tests.support.advice import advised
 from tests.support.cluster import SAMPLE, Cluster
@@ -63,15 +64,36 @@ def _assert_only_the_status_is_administered(server):
     for call in (iam.list_users, partial(iam.get_user, UserName="ann")):
         with pytest.raises(ClientError, match=r"ServiceUnavailable.*bleepstore tier rebuild"):
             call()
-    for path in ("users", "buckets", "state"):
+    for path in ("users", "buckets", "state", "storage/stats"):
         with pytest.raises(AdminError, match="bleepstore tier rebuild"):
-            admin_request(server, "GET", path)
+            admin_request(server, "GET", *path.split("/"))
     assert admin_request(server, "GET", "status")["version"]
     root = require_python("minio.credentials").StaticProvider(server.access_key, server.secret_key)
     minio = require_python("minio").MinioAdmin(endpoint=f"{server.host}:{server.port}", credentials=root, secure=False)
-    with pytest.raises(Exception, match="503"):
+    with pytest.raises(Exception, match=r"409(?s:.*)bleepstore tier rebuild"):
         minio.user_list()
     assert "online" in minio.info()
+
+
+def test_a_state_file_that_was_applied_while_the_cold_tier_was_away_does_not_hide_the_rebuild(site):
+    site.start()
+    site.put("kept", b"data")
+    site.run("tier", "flush")
+    site.server.kill9()
+    site.proxy.go_away()
+    (file := site.folder / "state.yaml").write_text(f"buckets: [{{name: {BUCKET}}}]")
+    environ = tiers.tiered(site.gateway) | settings(site.folder) | {"BLEEPSTORE_SERVER_STATE_FILE": str(file)}
+    site.use(RunningServer(site.folder / "new", environ=environ))
+    wait_until(lambda: site.s3.list_buckets()["Buckets"], "the state file")
+    site.proxy.come_back()
+    wait_until(lambda: "fenced" in site.run("tier", "status", code=None), "the fence", LONG_PATIENCE_S)
+    for call in (partial(site.get, "kept"), partial(site.s3.list_objects_v2, Bucket=BUCKET), site.s3.list_buckets):
+        with pytest.raises(ClientError, match=r"ServiceUnavailable.*bleepstore tier rebuild"):
+            call()
+    assert "bleepstore tier rebuild" in site.run("backup", str(site.folder / "backup"), code=1)
+    visitor = Site(site.server).client()
+    for page in ("/overview", "/jobs"):
+        assert "bleepstore tier rebuild" in visitor.get(page).text
 
 
 def test_a_recovery_points_to_the_later_writes_in_the_cold_tier(site):

@@ -104,6 +104,7 @@ def get_storage_stats() -> dict[str, Any]:
     text = call().query("largest").text("largest") or "100"
     if not (text.isascii() and text.isdigit()) or len(text) > 9 or int(text) > _LARGEST_MAX:
         raise ValidationError(f"largest has to be a number from 0 to {_LARGEST_MAX}.")
+    call().store.require_rebuilt()
     usage = runtime.offload_scan(call().store.metadata.usage, int(text))
     return {
         "buckets": usage.buckets,

@@ -61,8 +61,8 @@ def _into_directory(
     path, address = config.metadata.sqlite.path, backend.cold.address
     if os.path.lexists(path):
         raise ServiceUnavailable(
-            f"{path} exists already. Rebuild into an empty directory, with --data-dir. "
-            "Paths that the configuration names take precedence over --data-dir."
+            f"{path} exists already. Stop the server and move its data directory away, or rebuild into an empty "
+            "directory with --data-dir. Paths that the configuration names take precedence over --data-dir."
         )
     if is_read_only and backend.read_mark() is not None:
         raise ServiceUnavailable(f"{backend.hot.address} is in use. Give the copy its own storage.local.root_dir.")

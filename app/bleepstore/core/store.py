@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import field
 from typing import TYPE_CHECKING, Any, Protocol
 
+from bleepstore import runtime
 from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.select import Select
 from bleepstore.core.access_logs.spool import Spool
@@ -19,8 +20,8 @@ from bleepstore.core.ownership.delete_gate import DeleteGate, OpenDeleteGate
 from bleepstore.core.placement import Placement
 from bleepstore.domain.errors import S3NotImplemented, ServiceUnavailable
 from bleepstore.domain.names import new_version_id
-from bleepstore.domain.types import BlobRef, Body, BucketQuery, Version
-from bleepstore.metadata.base import MetadataStore
+from bleepstore.domain.types import BlobRef, Body, Version
+from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.util.frozen import frozen_dataclass
 
@@ -176,13 +177,20 @@ class Store:
         if reason := self.why_read_only():
             raise ServiceUnavailable(reason)
 
-    def require_rebuilt(self) -> None:
+    def require_rebuilt(self, *, tolerates_outage: bool = False) -> None:
         """Keep a new store that waits for `tier rebuild` from passing for an empty one. Raises: S3Error.
 
-        Call this before reporting what the store contains, or that something does not exist.
+        Call this before reporting what the store contains, or that something does not exist. With `tolerates_outage`,
+        the check passes while the metadata is unavailable.
         """
-        is_fenced = self.tiered is not None and self.tiered.is_fenced_from_start()
-        if is_fenced and not self.metadata.list_buckets(BucketQuery(None, limit=1)).entries:
+        try:
+            is_fenced = self.tiered is not None and self.tiered.is_fenced_from_start()
+        except MetadataUnavailable:
+            if tolerates_outage:
+                return
+            raise
+        # Buckets and users prove nothing: a state file may have made them while the cold tier was away.
+        if is_fenced and not runtime.offload_scan(self.metadata.usage, 0).versions:
             raise ServiceUnavailable(
                 "This store is empty and read-only, because its cold tier holds another store. It waits for "
                 "`bleepstore tier rebuild`. See `bleepstore tier status`."

@@ -31,6 +31,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.names import READER_HEADER, bucket_of_host, check_key, new_request_id
 from bleepstore.domain.types import Bucket
+from bleepstore.s3 import awaited_rebuild
 from bleepstore.s3.access.authorize import authorise, look_up_target
 from bleepstore.s3.error_responses import ErrorResponder, with_admin_hint
 from bleepstore.s3.outcome import Counts, HandledOutcome, Recorder, RequestTracker
@@ -381,6 +382,8 @@ def _admit(request: S3Request) -> None:
     if request.headers.beginning_with(MINIO_HEADERS):
         minio_headers.reject_unsupported(request)  # first, or a file inside a ZIP would be reported as missing
     authorise(request)
+    if request.store.tiered is not None:
+        awaited_rebuild.check(request)
     if request.target.key is not None and request.rule.operation != "PutObject":
         reject_write_offset(request.headers)
 

@@ -53,6 +53,7 @@ class TwoTiers(Wrapper):
         self.refills = False  # only workers refill, so that a backup or fsck does not displace what clients read
         self._refills = Refills(hot, self.cold)
         self._is_open = False
+        self._has_timeline = False  # remembered, because every request asks
 
     def open(self) -> None:
         self._below.open()
@@ -101,8 +102,10 @@ class TwoTiers(Wrapper):
             return error.message
 
     def is_fenced_from_start(self) -> bool:
-        log = self._active_log()
-        return log is not None and log.is_fenced() and not log.recent_state().timeline
+        if self._has_timeline or (log := self._active_log()) is None:
+            return False
+        self._has_timeline = bool(log.recent_state().timeline)
+        return not self._has_timeline and log.is_fenced()
 
     def create(self, size_hint: int | None = None) -> BlobWriter:
         log = self._active_log()

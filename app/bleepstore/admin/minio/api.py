@@ -19,7 +19,7 @@ from typing import Final
 
 from bleepstore.admin.minio.call import Call, MinioError, NoSuchOperation, absent
 from bleepstore.admin.minio.operations import OPERATIONS, advice
-from bleepstore.domain.errors import AccessDenied, MethodNotAllowed, S3Error
+from bleepstore.domain.errors import AccessDenied, MethodNotAllowed, S3Error, ServiceUnavailable
 from bleepstore.domain.identity_errors import MalformedPolicyDocument, NoSuchEntity
 from bleepstore.domain.names import HOST_ID, shown
 from bleepstore.s3.request import S3Request, S3Response, Target
@@ -67,8 +67,12 @@ def _dispatch(request: S3Request) -> S3Response:
     call.permissions.require(*operation.actions)
     if request.method != operation.method:
         raise MethodNotAllowed(headers=(("Allow", operation.method),))
-    if name != "info":
-        request.store.require_rebuilt()
+    try:
+        if name != "info":
+            request.store.require_rebuilt()
+    except ServiceUnavailable as error:
+        # mc would retry a 503 for minutes, without showing the message.
+        raise MinioError("XMinioAdminConflict", 409, error.message) from None
     try:
         return operation.view(call)
     except NoSuchEntity as error:

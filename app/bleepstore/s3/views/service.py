@@ -45,8 +45,6 @@ def list_buckets(request: S3Request) -> S3Response:
             region=query.get("bucket-region") or None,
         ),
     )
-    if not page.entries:
-        request.store.require_rebuilt()
     identity = request.principal.member
     if request.enforces_access and identity is not None and not _may(request, "s3:ListAllMyBuckets", None):
         visible = tuple(each for each in runtime.paced(page.entries) if _is_visible(request, each.name))
