@@ -20,7 +20,7 @@ from tests.cluster.voters import Voters
 from tests.guard import no_safety_net
 from tests.support.advice import advised
 from tests.support.cluster import Cluster, RunningNode
-from tests.support.waiting import LONG_PATIENCE_S, wait_until
+from tests.support.waiting import LONG_PATIENCE_S, attempts, wait_until
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -93,6 +93,27 @@ def test_deletes_stay_suspended_while_a_missing_disk_may_have_further_blobs(tmp_
         assert recovery_flag.REASON in machine.run("fsck").stdout
         away.rename(machine.disks[3])
         wait_until(lambda: machine.run("fsck", "--adopt").returncode == 0, "the adoption", LONG_PATIENCE_S)
+        assert recovery_flag.REASON not in succeeds(machine, "fsck")
+
+
+def test_deletes_stay_suspended_until_the_replaced_disks_are_given_up(tmp_path: Path) -> None:
+    with Voters("machine", tmp_path).running() as voters:
+        (machine,) = voters.servers
+        machine.terminate()
+        lost = [disk for disk in machine.disks if any(voters.directory(each).is_relative_to(disk) for each in (1, 2))]
+        for disk in lost:
+            shutil.rmtree(disk)
+            disk.mkdir()
+        succeeds(machine, *RECOVER)
+        machine.start(wait=False)
+        for disk in map(str, lost):
+            wait_until(lambda disk=disk: not machine.run("disk", "replace", disk).returncode, disk, LONG_PATIENCE_S)
+        wait_until(lambda: "deletes stay suspended" in fails(machine, "fsck", "--adopt"), "a verdict", LONG_PATIENCE_S)
+        for _ in attempts(LONG_PATIENCE_S, pause_s=1):
+            if found := re.search(r"disk remove --force (\w+)", machine.run("disk", "status").stdout):
+                succeeds(machine, "disk", "remove", "--force", found[1])
+            elif machine.run("fsck", "--adopt").returncode == 0:
+                break
         assert recovery_flag.REASON not in succeeds(machine, "fsck")
 
 

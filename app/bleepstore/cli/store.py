@@ -107,24 +107,29 @@ def _adopt(config: Config, store: Store) -> bool:
     from bleepstore.core.maintenance.lost_and_found import adopt_orphans
 
     # Only the main backend can be a pool of disks.
-    missing = _missing_disks(config) if config.storage.uses_pool and store.delete_gate.why_suspended(MAIN) else []
+    missing = (
+        _missing_disks(config, store) if config.storage.uses_pool and store.delete_gate.why_suspended(MAIN) else []
+    )
     report = adopt_orphans(store, root(config).id, Progress(), resumes_deletes=not missing)
     where = f" in the bucket {report.bucket}" if report.bucket else ""
     print(f"fsck --adopt: {_counts(report)}{where}")
     if missing:
         print(
             "fsck --adopt: deletes stay suspended, because these disks are missing and may have further blobs: "
-            f"{', '.join(missing)}. Bring them back or replace them, and run this command again"
+            f"{', '.join(missing)}. Bring them back, or replace them and follow `bleepstore disk status`. "
+            "Then run this command again"
         )
     return not missing
 
 
-def _missing_disks(config: Config) -> list[str]:
+def _missing_disks(config: Config, store: Store) -> list[str]:
+    """Return the disks that are missing, except the replaced ones for which the healer does not wait."""
     from bleepstore.healing.status import pool_status
     from bleepstore.storage.erasure.pool import Pool
 
     with closing(Pool.from_config(config)) as pool:
-        return [each.member.name for each in pool_status(pool, None).disks if each.condition == "missing"]
+        found = pool_status(pool, store.metadata)
+    return [each.member.name for each in found.disks if each.condition == "missing" or each.member in found.awaited]
 
 
 def sweep(invocation: Invocation) -> int:
