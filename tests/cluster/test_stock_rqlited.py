@@ -11,6 +11,7 @@ import pytest
 
 from tests.cluster.test_upgrade import RQLITED
 from tests.cluster.voters import SETUPS, Voters
+from tests.console.site import Site, settings
 from tests.support.components import require_database, require_stock_rqlited
 from tests.support.waiting import LONG_PATIENCE_S, attempts
 
@@ -23,7 +24,7 @@ def test_the_warning_lasts_until_our_build_runs(setup: str, tmp_path: Path) -> N
     server, commands = voters.servers[0], ["disk", "cluster"] if setup == "nodes" else ["disk"]
     program.symlink_to(require_stock_rqlited())
     for each in voters.servers:
-        each.environ = {**each.environ, RQLITED: str(program)}
+        each.environ = {**each.environ, **settings(tmp_path), RQLITED: str(program)}
 
     def unpatched() -> str:
         with urllib.request.urlopen(f"{server.endpoint}/metrics") as response:
@@ -37,6 +38,7 @@ def test_the_warning_lasts_until_our_build_runs(setup: str, tmp_path: Path) -> N
         for text in (server.log(), server.run("config", "check").stderr, *map(healthy_status, commands)):
             assert RISK in text
             assert f"{COMMAND} {tmp_path}`" in text
+        assert RISK in Site(server).client().get("/overview").text
         assert RISK in json.loads(server.run("disk", "status", "--json").stdout)["warnings"][0]
 
         program.unlink()
@@ -45,6 +47,8 @@ def test_the_warning_lasts_until_our_build_runs(setup: str, tmp_path: Path) -> N
         logged = len(server.log())
         for each in voters.servers:
             each.restart().assert_intact()
+            if each is not voters.servers[-1]:
+                assert f"{COMMAND} /usr/local/bin`" in healthy_status("cluster"), "another node's directory is unknown"
         for text in (server.log()[logged:], server.run("config", "check").stderr, *map(healthy_status, commands)):
             assert RISK not in text
         assert unpatched() == "0.0"

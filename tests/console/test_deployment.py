@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import socket
 import subprocess
 import sys
@@ -171,6 +172,22 @@ def test_session_works_on_every_node_and_the_overview_shows_a_lost_one(tmp_path)
         wait_until(
             lambda: all(each in client.get("/overview").text for each in (">Down<", ">Missing<")), "the lost node"
         )
+
+
+@pytest.mark.full
+@pytest.mark.needs_sqlite
+def test_the_overview_says_that_deletes_are_suspended(start_site):
+    site = start_site()
+    server, older = site.server, site.server.data_dir.with_name("older.db")
+    server.terminate()
+    shutil.copy(server.data_dir / "metadata.db", older)
+    server.start()
+    site.bucket({"later": bytes(1 << 20)})
+    assert "nothing is deleted" not in site.client().get("/overview").text
+    server.restart().terminate()
+    older.replace(server.data_dir / "metadata.db")
+    server.start()
+    assert "nothing is deleted here: the metadata is older" in site.client().get("/overview").text
 
 
 @pytest.mark.full

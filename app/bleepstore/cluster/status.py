@@ -60,7 +60,7 @@ class ClusterStatus:
     pool: PoolStatus
     metadata_disk: str = ""  # the disk of the pool that holds the only copy of the metadata, if one does
     recorded_warnings: tuple[str, ...] = ()  # what the metadata says about the cold tier and about deletes
-    rqlited: str = ""  # the path of the program on this machine
+    rqlited: str = ""  # the path of this machine's program, if that is a stock build
 
     @property
     def spare(self) -> int | None:
@@ -296,7 +296,8 @@ def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -
             if record is not None and record.unsettled:
                 warnings.append(f"No blobs are deleted, because {record.unsettled}. {advice_for(record)}.")
     nodes = replace(nodes, faults=tuple(faults))
-    program = (shutil.which(config.cluster.rqlited) or "") if nodes.unpatched else ""
+    is_here = nodes.unpatched and (not config.is_cluster or config.cluster.node_id in nodes.unpatched)
+    program = (shutil.which(config.cluster.rqlited) or "") if is_here else ""
     return ClusterStatus(
         nodes, without_down_nodes(blobs, nodes), _metadata_disk(config, blobs), tuple(warnings), program
     )

@@ -230,8 +230,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: BleepStore at {{ $labels.instance }} keeps its metadata in an rqlited without BleepStore's patches
-          description: A power cut can lose acknowledged writes. Use this release's image, or run `sh rqlite/build.sh /usr/local/bin` in BleepStore's source directory. Then restart one node at a time.
+          summary: The store at {{ $labels.instance }} has a voter whose rqlited lacks BleepStore's patches
+          description: A power cut can lose acknowledged writes. `bleepstore disk status` names the voters. Use this release's image, or run `sh rqlite/build.sh /usr/local/bin` in BleepStore's source directory. Then restart one node at a time.
           runbook: specs/alerts.md#bleepstorerqliteisunpatched
       - alert: BleepStoreNodeLags
         expr: bleepstore_cluster_raft_lag_entries > 1000

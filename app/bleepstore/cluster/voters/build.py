@@ -28,7 +28,9 @@ def command(program: str = "") -> str:
 
 def warning(subject: str, program: str = "") -> str:
     """Return the warning about a stock build. `subject` says which rqlited it is."""
+    where = "" if program else " (with the directory of that program)"
     return (
         f"{subject} lacks BleepStore's patches, so a power cut can lose acknowledged writes and damage the metadata. "
-        f"Replace it by running {command(program)}, or use this release's image. Then restart, one node at a time."
+        f"Replace it by running {command(program)}{where}, or use this release's image. "
+        "Then restart, one node at a time."
     )
