@@ -16,7 +16,7 @@ def check(request: S3Request) -> None:
 
 def instead_of(error: S3Error, store: Store) -> S3Error:
     """Return the error to send: `error`, unless it denies something that the rebuild may bring."""
-    if isinstance(error, NoSuchBucket | NoSuchKey | InvalidAccessKeyId):
+    if store.tiered is not None and isinstance(error, NoSuchBucket | NoSuchKey | InvalidAccessKeyId):
         try:
             store.require_rebuilt()
         except S3Error as reason:

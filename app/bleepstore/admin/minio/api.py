@@ -69,7 +69,7 @@ def _dispatch(request: S3Request) -> S3Response:
         raise MethodNotAllowed(headers=(("Allow", operation.method),))
     try:
         if name != "info":
-            request.store.require_rebuilt()
+            request.store.require_rebuilt(tolerates_outage=True)  # the view reports an outage, with 503
     except ServiceUnavailable as error:
         # mc would retry a 503 for minutes, without showing the message.
         raise MinioError("XMinioAdminConflict", 409, error.message) from None
