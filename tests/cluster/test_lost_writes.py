@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import urllib.request
 from dataclasses import replace
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from botocore.exceptions import ClientError
 
 from bleepstore.cluster import recovery_flag
 from tests.cluster.operating import Objects, assert_serves, copies_on, fails, fill, succeeds
+from tests.cluster.test_operation import samples
 from tests.cluster.voters import Voters
 from tests.guard import no_safety_net
 from tests.support.advice import advised
@@ -25,6 +25,7 @@ from tests.support.waiting import LONG_PATIENCE_S, attempts, wait_until
 pytestmark = pytest.mark.timeout(900)
 
 RECOVER = ("cluster", "recover", "--accept-data-loss")
+SUSPENDED = 'bleepstore_deletes_suspended{backend="main"}'
 
 
 def test_a_node_that_was_behind_recovers_the_cluster(formed: Cluster) -> None:
@@ -127,7 +128,7 @@ def _assert_kept_until_adopted(node: RunningNode, said: str, lost: Objects) -> N
     assert found.count("its object may have been lost with the metadata") >= len(bodies)
     assert recovery_flag.REASON in found
     assert f"No blobs are deleted, because {recovery_flag.REASON}" in node.run("disk", "status").stdout
-    assert _deletes_suspended(node) == "1.0"
+    assert samples(node)[SUSPENDED] == 1
     unguarded = replace(node, environ={**node.environ, **no_safety_net.ENVIRON})
     assert recovery_flag.REASON in fails(unguarded, "sweep", "--confirm-orphans", *no_safety_net.FLAGS)
 
@@ -136,14 +137,7 @@ def _assert_kept_until_adopted(node: RunningNode, said: str, lost: Objects) -> N
     listed = node.client().list_objects_v2(Bucket="lost-and-found")["Contents"]
     assert {_body(node, "lost-and-found", each["Key"]) for each in listed} == bodies
     assert recovery_flag.REASON not in succeeds(node, "fsck") + node.run("disk", "status").stdout
-    assert _deletes_suspended(node) == "0.0"
-
-
-def _deletes_suspended(node: RunningNode) -> str:
-    with urllib.request.urlopen(f"{node.endpoint}/metrics") as response:
-        return re.findall(
-            r'^bleepstore_deletes_suspended{backend="main"} (.+)', response.read().decode(), re.MULTILINE
-        )[0]
+    assert samples(node)[SUSPENDED] == 0
 
 
 def _body(node: RunningNode, bucket: str, key: str) -> bytes:

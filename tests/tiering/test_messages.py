@@ -6,12 +6,12 @@ import urllib.error
 import urllib.request
 from functools import partial
 
-import boto3
 import pytest
 from botocore.exceptions import ClientError
 
 from bleepstore.cli.admin.client import AdminError
 from tests.console.site import Site, settings
+from tests.iam.conftest import Account
 from tests.support import tiered_cluster, tiers
 from tests.support.advice import advised
 from tests.support.cluster import SAMPLE, Cluster
@@ -58,9 +58,8 @@ def test_a_store_that_waits_for_its_rebuild_does_not_deny_its_buckets_and_users(
 
 
 def _assert_only_the_status_is_administered(server):
-    """An empty answer would make Terraform drop its users, and `admin state export` replace a good file."""
-    keys = {"aws_access_key_id": server.access_key, "aws_secret_access_key": server.secret_key}
-    iam = boto3.client("iam", "us-east-1", endpoint_url=server.endpoint, config=server.client().meta.config, **keys)
+    """An empty answer would make Terraform drop its users, and `admin dump` replace a good file."""
+    iam = Account(server, None).client(server.access_key, server.secret_key)
     for call in (iam.list_users, partial(iam.get_user, UserName="ann")):
         with pytest.raises(ClientError, match=r"ServiceUnavailable.*bleepstore tier rebuild"):
             call()
