@@ -50,6 +50,7 @@ server:
     user_requests_per_s: 0         # requests over these rate limits get SlowDown; 0: no limit
     address_requests_per_s: 0
     address_failures_per_min: 100  # wrong signatures and unknown keys per address; valid requests still succeed
+    transfer_memory_bytes: auto    # buffers of all transfers together; auto: a quarter of the memory
 
 auth:
   enabled: true

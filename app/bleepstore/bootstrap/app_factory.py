@@ -9,6 +9,7 @@ import time
 from functools import partial
 from typing import TYPE_CHECKING
 
+from bleepstore.bootstrap.monitoring import health_checks, register_scraped
 from bleepstore.bootstrap.store_factory import build_store, credentials, ensure_default_buckets, if_enabled, root
 from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.util.lazy_import import LazyModule
@@ -21,7 +22,6 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.core.store import Store
     from bleepstore.domain.config.lifecycle import Configuration
-    from bleepstore.observe.health import HealthChecks
     from bleepstore.observe.metrics.registry import Metrics, NoMetrics
     from bleepstore.observe.traces import Traces
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
@@ -77,7 +77,7 @@ def assemble_app(
         from bleepstore.s3.web.website import Websites
 
         websites = Websites(store, settings, record, None if metrics is None else metrics.requests)
-    probes = _health_checks(config, store) if config.observability.health_check else None
+    probes = health_checks(config, store) if config.observability.health_check else None
     # If several processes share the metadata, recovery has already created the default buckets.
     prepare = None if store.metadata.shared else partial(ensure_default_buckets, config, store)
     start_healing = None
@@ -96,7 +96,7 @@ def assemble_app(
         lifecycle.provisioner = Provisioner(config.server.state_file, store, record)
 
     if metrics is not None:
-        _register_scraped(config, store, metrics)
+        register_scraped(config, store, metrics)
 
     def make_flask() -> S3Flask:
         from bleepstore.observe.endpoints import service_blueprint
@@ -113,7 +113,7 @@ def assemble_app(
     def administered() -> Server:
         from bleepstore.admin.server import Server
 
-        health = probes or _health_checks(config, store)
+        health = probes or health_checks(config, store)
         return Server(config, store, pipeline.authenticator, record, health, proxies, metrics, pipeline.failures)
 
     def make_administration() -> S3Flask:
@@ -185,65 +185,6 @@ def read_lifecycle_rules(document: bytes) -> Configuration:
 
     text = decoded(document)
     return read_lifecycle(text.strip().encode()) if text.lstrip().startswith("<") else read_lifecycle_json(text)
-
-
-def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
-    """Register the metrics that are computed at each Prometheus scrape: those about the store and the processes."""
-    from bleepstore.core.clock.store_clock import StoreClock
-    from bleepstore.core.gc.quarantine import quarantines
-    from bleepstore.core.integrity import damage
-    from bleepstore.observe.metrics import store_collector as scraped
-    from bleepstore.observe.metrics.process_collector import process_metrics
-    from bleepstore.observe.singleflight import CachedReading
-
-    metadata = store.metadata
-    usage = CachedReading(partial(metadata.usage, config.observability.bucket_labels_max))
-    collector = scraped.ScrapeCollector(
-        usage=lambda: scraped.usage_gauges(usage()),
-        files=lambda: scraped.file_gauges(metadata.file_bytes()),
-        disks=partial(scraped.disk_gauges, scraped.disks_of(config)),
-        orphans=lambda: scraped.orphan_gauges(quarantines(store)),
-        deletes=lambda: scraped.suspension_gauges(store.delete_gate.why_suspended, store.storage.members()),
-        damage=lambda: scraped.damage_gauges(damage.read(metadata)),
-        clock=lambda: scraped.clock_gauges(StoreClock(store).difference_s()),
-        processes=process_metrics,
-    )
-    metrics.register(collector)
-    if config.storage.uses_pool:
-        from bleepstore.cluster.metrics import cluster_collector
-
-        metrics.register(cluster_collector(config, metadata))
-    if store.tiered is not None:
-        from bleepstore.tiering.status import tier_gauges
-
-        metrics.register(scraped.ScrapeCollector(tier=partial(tier_gauges, store)))
-
-
-def _health_checks(config: Config, store: Store) -> HealthChecks:
-    """Return the health checks for the metadata engine, every storage backend and the event queue.
-
-    Only one backend must be healthy for the server to report that it is ready: the backend on which new buckets are
-    created. By default, that is the main backend. A failure of any other backend affects only the buckets stored there.
-    """
-    from bleepstore.observe.health import HealthChecks
-    from bleepstore.storage.base import MAIN
-
-    needed = MAIN if store.placement is None else store.placement.default
-    backends = store.storage.members()
-    names = {name: "storage" if name == MAIN else f"storage.{name}" for name in backends}
-    checks = {"metadata": store.metadata.check, **{names[name]: each.check for name, each in backends.items()}}
-    optional, status = [names[name] for name in backends if name != needed], store.cluster_status
-    if config.queue.enabled:
-        from bleepstore.events.queue.backlog import health
-
-        checks["queue"] = partial(health, store)
-        optional.append("queue")  # its events wait in the feed, so the server can still accept writes
-    if store.tiered is not None:
-        from bleepstore.tiering.status import health as health_of_tier
-
-        checks["tier"] = partial(health_of_tier, store)
-        optional.append("tier")  # the hot tier goes on serving
-    return HealthChecks(checks, optional=optional, obstacles=lambda: status()["obstacles"] if status else ())
 
 
 def _traces(config: Config) -> Traces | None:

@@ -183,3 +183,8 @@ class FileWatch:
                 self._seen = None
                 return path
         return None
+
+
+def damage_marker_of(database: str) -> str:
+    """Return the path of the file that exists while the database is known to have a damaged page."""
+    return f"{database}.damage"

@@ -1,0 +1,71 @@
+"""Connects the store to its health checks, and to the metrics that are read at each scrape."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+    from bleepstore.core.store import Store
+    from bleepstore.observe.health import HealthChecks
+    from bleepstore.observe.metrics.registry import Metrics
+
+
+def register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
+    """Register the metrics that are computed at each Prometheus scrape: those about the store and the processes."""
+    from bleepstore.core.clock.store_clock import StoreClock
+    from bleepstore.core.gc.quarantine import quarantines
+    from bleepstore.core.integrity import damage
+    from bleepstore.observe.metrics import store_collector as scraped
+    from bleepstore.observe.metrics.process_collector import process_metrics
+    from bleepstore.observe.singleflight import CachedReading
+
+    metadata = store.metadata
+    usage = CachedReading(partial(metadata.usage, config.observability.bucket_labels_max))
+    collector = scraped.ScrapeCollector(
+        usage=lambda: scraped.usage_gauges(usage()),
+        files=lambda: scraped.file_gauges(metadata.file_bytes()),
+        disks=partial(scraped.disk_gauges, scraped.disks_of(config)),
+        orphans=lambda: scraped.orphan_gauges(quarantines(store)),
+        deletes=lambda: scraped.suspension_gauges(store.delete_gate.why_suspended, store.storage.members()),
+        damage=lambda: scraped.damage_gauges(damage.read(metadata)),
+        clock=lambda: scraped.clock_gauges(StoreClock(store).difference_s()),
+        processes=process_metrics,
+    )
+    metrics.register(collector)
+    if config.storage.uses_pool:
+        from bleepstore.cluster.metrics import cluster_collector
+
+        metrics.register(cluster_collector(config, metadata))
+    if store.tiered is not None:
+        from bleepstore.tiering.status import tier_gauges
+
+        metrics.register(scraped.ScrapeCollector(tier=partial(tier_gauges, store)))
+
+
+def health_checks(config: Config, store: Store) -> HealthChecks:
+    """Return the health checks for the metadata engine, every storage backend and the event queue.
+
+    Only one backend must be healthy for the server to report that it is ready: the backend on which new buckets are
+    created. By default, that is the main backend. A failure of any other backend affects only the buckets stored there.
+    """
+    from bleepstore.observe.health import HealthChecks
+    from bleepstore.storage.base import MAIN
+
+    needed = MAIN if store.placement is None else store.placement.default
+    backends = store.storage.members()
+    names = {name: "storage" if name == MAIN else f"storage.{name}" for name in backends}
+    checks = {"metadata": store.metadata.check, **{names[name]: each.check for name, each in backends.items()}}
+    optional, status = [names[name] for name in backends if name != needed], store.cluster_status
+    if config.queue.enabled:
+        from bleepstore.events.queue.backlog import health
+
+        checks["queue"] = partial(health, store)
+        optional.append("queue")  # its events wait in the feed, so the server can still accept writes
+    if store.tiered is not None:
+        from bleepstore.tiering.status import health as health_of_tier
+
+        checks["tier"] = partial(health_of_tier, store)
+        optional.append("tier")  # the hot tier goes on serving
+    return HealthChecks(checks, optional=optional, obstacles=lambda: status()["obstacles"] if status else ())
