@@ -3,8 +3,8 @@
     python -m loadtests.soak [--minutes 120] [--rate 100] [-- SERVER FLAG ...]
 
 Each client has its own keys, so it knows the correct response to every request and compares all bytes. The exit code is
-1 if a response was wrong, if memory or the number of open files still grows in the second half of the run, or if the
-write-ahead log exceeds its limit. A final table shows what the workers' memory holds, and which part of it grows.
+1 if a response was wrong, if memory, wasted disk space or the number of open files still grows in the second half of
+the run, or if the write-ahead log exceeds its limit. A final table shows what memory and disk hold, and what grows.
 """
 
 from __future__ import annotations
@@ -20,11 +20,14 @@ import sys
 import tempfile
 import threading
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from urllib.parse import quote, urlencode
+
+import apsw
 
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import Pairs, sign_headers
@@ -43,7 +46,15 @@ SIZES = (100, 1_000, 1_000, 4_000, 16_000, 60_000, 100_000, MIB)
 SAMPLES = 240  # per run
 SHOWN_EVERY = 10
 SLOPE_MAX_MIB_PER_H = 1.0
+# The garbage that waits for its grace period varies by tens of MiB. A sweep that missed 1 % would exceed this limit.
+WASTE_SLOPE_MAX_MIB_PER_H = 64.0
 WAL_MAX_BYTES = 256 * MIB  # the server's `wal_restart_bytes`, above which writes wait for readers
+
+# Copies share their bytes, which therefore count once.
+_STORED = """
+SELECT (SELECT total(size_bytes) FROM (SELECT size_bytes FROM versions GROUP BY coalesce(blob, upload_id, sequence))),
+    (SELECT count(*) FROM garbage), (SELECT count(*) FROM condemned)
+"""
 
 
 @dataclass(frozen=True)
@@ -51,7 +62,8 @@ class Sample:
     """The server's resource use at one moment. `seconds` is the time since the load started.
 
     `own_bytes` is memory that is not shared with any other program. PSS is not used, because it changes whenever
-    another program that shares pages with the server starts or ends. `parts` has the sums of the workers' own reports.
+    another program that shares pages with the server starts or ends. `parts` has the sums of the workers' own reports,
+    and the sizes of the files. `waste_bytes` is what the data directory takes beyond the bytes of the objects.
     """
 
     seconds: float
@@ -60,6 +72,7 @@ class Sample:
     wal_bytes: int
     requests: int
     parts: Mapping[str, float] = field(default_factory=dict)
+    waste_bytes: int = 0
 
 
 # An object's content, as views into the client's random buffer, so that thousands of objects need no extra memory.
@@ -84,8 +97,8 @@ class Client:
         self._folder = f"/{BUCKET}/{number}"
         self._bodies: dict[str, Body] = {}
         things: dict[Callable[[], None], int] = {
-            self._put: 250, self._get: 450, self._head: 80, self._list: 60, self._delete: 80, self._tag: 40,
-            self._copy: 39, self._upload: 1,
+            self._put: 246, self._get: 450, self._head: 80, self._list: 60, self._delete: 80, self._tag: 40,
+            self._copy: 39, self._upload: 5,
         }  # fmt: skip
         self._things, self._weights = list(things), list(things.values())
 
@@ -205,15 +218,31 @@ def soak(server: RunningServer, minutes: float, rate: float, tell: Callable[[Sam
 def _sample(server: RunningServer, seconds: float, requests: int) -> Sample:
     open_files = sum(len(os.listdir(f"/proc/{pid}/fd")) for pid in tree(server.pid))
     wal_bytes = (server.data_dir / "metadata.db-wal").stat().st_size
-    parts = Counter[str]()
+    parts = defaultdict[str, float](float)
     for report in Path(server.environ[soak_server.REPORTS_VARIABLE]).glob("*.json"):
-        parts.update(json.loads(report.read_text()))
-    return Sample(seconds, own_bytes(server.pid), open_files, wal_bytes, requests, dict(parts))
+        for name, value in json.loads(report.read_text()).items():
+            parts[name] += value
+    with closing(apsw.Connection(str(server.data_dir / "metadata.db"), flags=apsw.SQLITE_OPEN_READONLY)) as database:
+        database.set_busy_timeout(5_000)
+        live_bytes, parts["garbage rows"], parts["tombstones"] = database.execute(_STORED).get
+    parts["database MiB"] = (server.data_dir / "metadata.db").stat().st_size / MIB
+    waste_bytes = _disk_bytes(server.data_dir) - int(live_bytes)
+    return Sample(seconds, own_bytes(server.pid), open_files, wal_bytes, requests, dict(parts), waste_bytes)
+
+
+def _disk_bytes(directory: Path) -> int:
+    total = 0
+    for parent, _, names in os.walk(directory):
+        for name in (".", *names):
+            with suppress(FileNotFoundError):  # the sweep has just deleted it
+                total += os.lstat(os.path.join(parent, name)).st_blocks * 512
+    return total
 
 
 def breakdown(samples: Sequence[Sample]) -> str:
-    """Return a table of the memory's parts: the mean of each quarter of the run, and the growth in its second half."""
+    """Return a table of memory and disk: the mean of each quarter of the run, and the growth in its second half."""
     rows = {"own MiB": [each.own_bytes / MIB for each in samples]}
+    rows["wasted disk MiB"] = [each.waste_bytes / MIB for each in samples]
     rows |= {name: [each.parts.get(name, 0) for each in samples] for name in samples[-1].parts}
     lines = [f"{'quarter':18}{1:12}{2:12}{3:12}{4:12}  growth an hour"]
     quarter, half = len(samples) // 4, len(samples) // 2
@@ -230,6 +259,8 @@ def complaints(samples: Sequence[Sample], errors: Sequence[str]) -> list[str]:
     found = [f"{len(errors)} wrong answers, the first: {errors[0]}"] if errors else []
     if slope > SLOPE_MAX_MIB_PER_H:
         found.append(f"memory grows by {slope:.1f} MiB an hour in the second half")
+    if (slope := _slope_per_h(half, [each.waste_bytes / MIB for each in half])) > WASTE_SLOPE_MAX_MIB_PER_H:
+        found.append(f"wasted disk space grows by {slope:.1f} MiB an hour in the second half")
     if half[-1].open_files > half[0].open_files + CLIENTS:
         found.append(f"open files grow from {half[0].open_files} to {half[-1].open_files} in the second half")
     longest = max(sample.wal_bytes for sample in samples)
@@ -260,7 +291,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if len(samples) % SHOWN_EVERY == 0:
             print(
                 f"{sample.seconds / 60:7.1f}  {sample.own_bytes / MIB:9.1f}  {sample.open_files:10}  "
-                f"{sample.wal_bytes / MIB:7.1f}  {sample.requests:8,}",
+                f"{sample.wal_bytes / MIB:7.1f}  {sample.waste_bytes / MIB:10.1f}  {sample.requests:8,}",
                 flush=True,
             )
 
@@ -275,7 +306,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         server.start()
         try:
             server.client().create_bucket(Bucket=BUCKET)
-            print("minutes    own MiB  open files  log MiB  requests")
+            print("minutes    own MiB  open files  log MiB  wasted MiB  requests")
             clients = soak(server, options.minutes, options.rate, tell)
         finally:
             server.kill9()

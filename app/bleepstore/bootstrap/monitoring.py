@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 def register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
     """Register the metrics that are computed at each Prometheus scrape: those about the store and the processes."""
     from bleepstore.core.clock.store_clock import StoreClock
+    from bleepstore.core.gc.garbage import backlog
     from bleepstore.core.gc.quarantine import quarantines
     from bleepstore.core.integrity import damage
     from bleepstore.observe.metrics import store_collector as scraped
@@ -23,10 +24,12 @@ def register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
 
     metadata = store.metadata
     usage = CachedReading(partial(metadata.usage, config.observability.bucket_labels_max))
+    garbage = CachedReading(partial(backlog, store))
     collector = scraped.ScrapeCollector(
         usage=lambda: scraped.usage_gauges(usage()),
         files=lambda: scraped.file_gauges(metadata.file_bytes()),
         disks=partial(scraped.disk_gauges, scraped.disks_of(config)),
+        garbage=lambda: scraped.backlog_gauges(*garbage()),
         orphans=lambda: scraped.orphan_gauges(quarantines(store)),
         deletes=lambda: scraped.suspension_gauges(store.delete_gate.why_suspended, store.storage.members()),
         damage=lambda: scraped.damage_gauges(damage.read(metadata)),

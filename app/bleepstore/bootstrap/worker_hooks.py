@@ -78,6 +78,7 @@ class Lifecycle:
 
         from bleepstore import runtime
         from bleepstore.core import tasks
+        from bleepstore.core.gc.downloads import renew_holds_forever
         from bleepstore.core.gc.orphans import record_backend_names
         from bleepstore.core.gc.sweep import Sweeper
         from bleepstore.core.lifecycle.worker import LifecycleRunner
@@ -102,6 +103,7 @@ class Lifecycle:
         for name, worker in (("sweep", Sweeper), ("lifecycle", LifecycleRunner)):
             watch = None if counters is None else counters.background(name)
             runtime.spawn(worker(self.store, holder, watch=watch).run_forever)
+        runtime.spawn(renew_holds_forever, self.store)
         if self.scrub_schedule is not None and self.store.metadata.keeps_notes:
             runtime.spawn(_scrub, self.store, self.scrub_schedule, holder, counters)
         if self.store.converted is not None:

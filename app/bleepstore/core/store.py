@@ -14,6 +14,7 @@ from bleepstore.core.access_logs.spool import Spool
 from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.encryption.data_keys import Keys
 from bleepstore.core.feed.state import FeedState
+from bleepstore.core.gc.downloads import Downloads
 from bleepstore.core.helper_threads import Helpers
 from bleepstore.core.integrity.recent import VerifiedBlobs
 from bleepstore.core.ownership.delete_gate import DeleteGate, OpenDeleteGate
@@ -171,6 +172,7 @@ class Store:
     client_certificate: ClientCertificate = NO_CERTIFICATE  # replication presents it to its targets
     origins: Callable[[], OriginAccess] = no_origins  # a function, for the same reason as `identities`
     startup_origins: Mapping[str, str] = field(default_factory=dict)  # the origins with `attach_as`, by bucket
+    downloads: Downloads = field(default_factory=Downloads)
 
     def require_writable(self) -> None:
         """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""
@@ -201,6 +203,10 @@ class Store:
         return storage.needs_scrub or (
             self.converted is not None and self.converted.is_possible and storage.name == "erasure"
         )
+
+    @property
+    def garbage_grace_s(self) -> int:
+        return max(self.limits.garbage_grace_s, self.storage.garbage_grace_s)
 
     def date_ms(self) -> int:
         """Return a conservative estimate of the current time, which is never later than the real time.

@@ -32,7 +32,7 @@ from bleepstore.metadata.features.lifecycle import Aging
 from bleepstore.metadata.features.quotas import Quotas
 from bleepstore.metadata.features.rename import Renaming
 from bleepstore.metadata.features.snapshot import CopiedBlob, MetadataCopy
-from bleepstore.metadata.interface.blobs import GARBAGE_SLICE_MAX, GarbageMethods, MoveMethods
+from bleepstore.metadata.interface.blobs import GARBAGE_BATCH_MAX, GARBAGE_SLICE_MAX, GarbageMethods, MoveMethods
 from bleepstore.metadata.interface.buckets import BucketMethods
 from bleepstore.metadata.interface.errors import (
     RACES_MAX,
@@ -254,6 +254,13 @@ class MetadataStore(
         """
         return {}
 
+    def release_space(self) -> bool:
+        """Take one short step in returning the space of deleted rows to the file system. Return whether more remain.
+
+        The sweep calls this every few seconds, so it must be cheap while there is nothing to return.
+        """
+        return False
+
     @abstractmethod
     def register_consumer(self, name: str) -> int:
         """Register a consumer of the change log, and return the sequence number after which it should start reading.
@@ -331,6 +338,7 @@ if not TYPE_CHECKING:
 
 __all__ = [
     "CHANGES_PAGE_MAX",
+    "GARBAGE_BATCH_MAX",
     "GARBAGE_SLICE_MAX",
     "LOOK_UPS_MAX",
     "RACES_MAX",

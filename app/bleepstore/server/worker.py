@@ -35,6 +35,7 @@ from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import CONSOLE_CONNECTIONS_MAX, CONSOLE_WEIGHT, GRPC, S3, SERVICE_CONNECTIONS_MAX
 from bleepstore.server.locks import DataLock
+from bleepstore.server.trim import trim_forever
 
 if TYPE_CHECKING:
     from bleepstore.server.certificate import Certificate
@@ -125,6 +126,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             runtime.spawn(_follow_renewals, self.certificate, services)
         acceptors = self._acceptors(services)
         self._watch_master()
+        runtime.spawn(trim_forever)
         for acceptor in acceptors:
             acceptor.start()
         while self.alive:

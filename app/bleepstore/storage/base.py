@@ -11,7 +11,7 @@ metadata database that the blobs belong to.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from types import TracebackType
 from typing import Self
 
@@ -161,6 +161,7 @@ class ObjectStorage(ABC):
       or bucket from another. A backend that sets this must also support `read()` and `scan()` before `open()`.
     * `replicates_mark`: whether the marker has several copies, so that `read_mark` may return an earlier marker than
       the last one written.
+    * `deletes_at_once`: how many blobs the sweep may pass to `delete_many`.
     """
 
     name: str
@@ -173,6 +174,7 @@ class ObjectStorage(ABC):
     cleans_at_start = True
     keeps_mark = False
     replicates_mark = False
+    deletes_at_once = 1
 
     def stand_before(self, below: ObjectStorage) -> None:
         """Give this wrapper the same attributes as the backend that it wraps (`below`)."""
@@ -186,6 +188,7 @@ class ObjectStorage(ABC):
         self.cleans_at_start = below.cleans_at_start
         self.keeps_mark = below.keeps_mark
         self.replicates_mark = below.replicates_mark
+        self.deletes_at_once = below.deletes_at_once
 
     @abstractmethod
     def open(self) -> None:
@@ -302,6 +305,11 @@ class ObjectStorage(ABC):
     @abstractmethod
     def delete(self, ref: BlobRef) -> None:
         """Delete a blob. Does nothing if it does not exist."""
+
+    def delete_many(self, refs: Sequence[BlobRef]) -> None:
+        """Do what `delete` does for each blob. After an error, any of them may be left."""
+        for ref in refs:
+            self.delete(ref)
 
     @abstractmethod
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:

@@ -7,17 +7,23 @@ than filling the buffer with data.
 from __future__ import annotations
 
 import mmap
+import time
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
 
 BUFFER_BYTES = 1 << 20
 FREE_MAX = 8  # maximum number of unused buffers kept for reuse
+KEEP_S = 2.0  # a buffer that has been unused for this long is released when another one is given back
 SCARCE_ABOVE = 24  # above this many buffers in use, idle writers release theirs
 
 
 class Buffers:
     """The buffer pool of one backend in one process. Thread-safe; each buffer has one user at a time."""
 
-    def __init__(self) -> None:
-        self._free: list[memoryview] = []
+    def __init__(self, monotonic: Callable[[], float] = time.monotonic) -> None:
+        self._monotonic = monotonic
+        self._free: deque[tuple[float, memoryview]] = deque(maxlen=FREE_MAX)  # each with the time of its return
         # The `id`s of the buffers in use. Unlike a counter, a set can be updated by several threads without a lock.
         self._lent: set[int] = set()
 
@@ -32,7 +38,7 @@ class Buffers:
     def take(self) -> memoryview:
         """Return a page-aligned buffer of BUFFER_BYTES. Its content is undefined."""
         try:
-            buffer = self._free.pop()
+            _, buffer = self._free.pop()
         except IndexError:
             buffer = memoryview(mmap.mmap(-1, BUFFER_BYTES, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS))
         self._lent.add(id(buffer))
@@ -40,8 +46,11 @@ class Buffers:
 
     def give_back(self, buffer: memoryview) -> None:
         self._lent.discard(id(buffer))
-        if len(self._free) < FREE_MAX:
-            self._free.append(buffer)
+        now_s = self._monotonic()
+        self._free.append((now_s, buffer))
+        with suppress(IndexError):  # other threads have taken all buffers
+            while self._free[0][0] < now_s - KEEP_S:
+                self._free.popleft()
 
     def lose(self, buffer: memoryview) -> None:
         """Stop counting a buffer as in use, but do not return it to the pool.

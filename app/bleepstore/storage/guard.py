@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from logging import getLogger
 from typing import Final, Protocol, TypeVar
 
@@ -119,6 +119,9 @@ class GuardedBackend(Wrapper):
 
     def delete(self, ref: BlobRef) -> None:
         (self._below if self._is_available else self._require_available()).delete(ref)
+
+    def delete_many(self, refs: Sequence[BlobRef]) -> None:
+        (self._below if self._is_available else self._require_available()).delete_many(refs)
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
         return (self._below if self._is_available else self._require_available()).scan(before_ms)

@@ -6,7 +6,7 @@ Remote backends do not need it: they count each attempt themselves (storage/remo
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
 from bleepstore import runtime
@@ -76,6 +76,9 @@ class Measured(Wrapper):
 
     def delete(self, ref: BlobRef) -> None:
         counted(self._watch, "delete", self._below.delete, ref)
+
+    def delete_many(self, refs: Sequence[BlobRef]) -> None:
+        counted(self._watch, "delete", self._below.delete_many, refs)
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
         return self._timed(self._below.scan, before_ms)

@@ -148,13 +148,15 @@ class TwoTiers(Wrapper):
             raise
 
     def delete(self, ref: BlobRef) -> None:
-        """Remove the hot copy, unless the shipper still needs it. The compactor deletes the cold copy."""
-        found = self._blobs([ref])
-        if not found:
-            self._below.delete(ref)
-        elif found[0].is_shipped:
-            with files.as_s3_errors():
-                self.hot.remove(found)
+        self.delete_many([ref])
+
+    def delete_many(self, refs: Sequence[BlobRef]) -> None:
+        """Remove the hot copies, unless the shipper still needs them. The compactor deletes the cold copies."""
+        found = self._blobs(refs)
+        if unlisted := sorted(set(refs) - {blob.ref for blob in found}):
+            self._below.delete_many(unlisted)
+        with files.as_s3_errors():
+            self.hot.remove([blob for blob in found if blob.is_shipped])
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
         return self._without_dropped(self._below.scan(before_ms))

@@ -220,6 +220,12 @@ def keepalive_options(idle_s: int, interval_s: int, probes: int) -> list[tuple[i
     return [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1), *known]
 
 
+def trim_heaps() -> None:
+    """Have malloc return its free pages to the system. Only glibc keeps them, and has a call for this."""
+    if call := _libc("malloc_trim"):
+        call(0)
+
+
 def usable_cpus() -> int:
     """Return the number of CPUs that this process may run on."""
     try:

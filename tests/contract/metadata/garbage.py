@@ -10,6 +10,7 @@ import pytest
 
 from bleepstore.domain.types import BlobRef, Content, GarbageKind, PartRun, Versioning
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX, BlobCondemned
+from bleepstore.metadata.interface.blobs import GarbageMethods
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene, inline
 
@@ -165,7 +166,51 @@ class GarbageContract(Contract):
         scene.store.abort_upload(bucket, "new", upload_id, scene.op(), scene.now_ms)
         assert scene.sweep() == [blob]
 
+    # -- downloads -----------------------------------------------------------------------------------------------
+
+    def test_postponed_garbage_gets_a_new_grace_period_and_other_garbage_does_not(self, scene: Scene) -> None:
+        if type(scene.store).postpone_garbage is GarbageMethods.postpone_garbage:
+            pytest.skip("The engine does not implement the optional method postpone_garbage.")
+        bucket = scene.bucket()
+        held, other, live = (scene.put_blob(bucket, key) for key in ("held", "other", "live"))
+        manifest, parts = scene.multipart(bucket, "parts")
+        for key in ("held", "other", "parts"):
+            scene.delete(bucket, key)
+        stale = scene.store.garbage(scene.later(), 10)
+        contents = [(GarbageKind.BLOB, held), (GarbageKind.BLOB, live), (GarbageKind.MANIFEST, manifest.upload_id)]
+        for _ in range(2):
+            scene.store.postpone_garbage(contents, scene.later())
+        assert {blob for blobs in scene.store.condemn_each(stale, scene.now_ms).values() for blob in blobs} <= {other}
+        assert scene.store.count_garbage(scene.now_ms, 10) == 1
+        assert scene.store.count_garbage(scene.now_ms + 1, 10) == 3
+        assert scene.store.count_garbage(scene.now_ms + 1, 2) == 2
+        assert scene.sweep(scene.now_ms) == [other]
+        assert scene.sweep() == sorted([held, *parts])
+
     # -- batches -------------------------------------------------------------------------------------------------
+
+    def test_blobs_condemned_together_cannot_be_published_and_stay_until_each_is_forgotten(self, scene: Scene) -> None:
+        one, two = scene.bucket(), scene.bucket()
+        blobs = [scene.put_blob(bucket, "k") for bucket in (one, two) for _ in range(60)]
+        manifest, parts = scene.multipart(one, "parts")
+        scene.put(one, "copy", Content(blob=blobs[0]))
+        scene.put(two, "copy", Content(blob=blobs[1]))
+        scene.delete(one, "parts")
+        rows = scene.store.garbage(scene.later(), 200)
+        together = scene.store.condemn_each(rows, scene.now_ms)
+        condemned = [blob for each in together.values() for blob in each]
+        assert set(condemned) <= {*blobs[2:59], *blobs[60:119], *parts}
+        for blob in condemned:
+            with pytest.raises(BlobCondemned):
+                scene.put(one, "late", Content(manifest=manifest) if blob in parts else Content(blob=blob))
+        forgotten = condemned[::2]
+        for _ in range(2):
+            scene.store.forget_each(
+                {row: [blob for blob in each if blob in forgotten] for row, each in together.items()}
+            )
+        assert sorted(scene.sweep() + forgotten) == sorted([*blobs[2:59], *blobs[60:119], *parts])
+        assert scene.store.expire_condemned(scene.later(), 1_000) >= 116 + len(parts)
+        scene.put(one, "again", Content(blob=blobs[2]))
 
     @pytest.mark.parametrize("how", ["delete", "abort", "unlisted", "bucket", "overwrite"])
     def test_many_parts_go_in_slices_and_all_of_them(self, scene: Scene, how: str) -> None:

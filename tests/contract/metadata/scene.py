@@ -219,7 +219,10 @@ class Scene:
             rows = self.store.garbage(before_ms, 10)
             if not rows:
                 return sorted(set(deleted))
-            deleted += self.drain(rows[0].id)
+            together = self.store.condemn_each(rows, self.now_ms)
+            self.store.forget_each(together)
+            for row in rows:
+                deleted += together[row] if row in together else self.drain(row.id)
         raise AssertionError("the garbage never ends")
 
     def drain(self, garbage_id: int) -> list[BlobRef]:

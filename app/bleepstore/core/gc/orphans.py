@@ -157,7 +157,9 @@ class OrphanScanner:
         orphans = metadata.condemn_orphans(blobs, now.steady_ms)
         if is_pinned(metadata, self._store.now_ms()):
             return False  # a backup is running
-        self._report.orphans_deleted += len(self._storage.threads.offload(delete_all, self._storage, orphans, until_s))
+        deleted: list[BlobRef] = []
+        self._storage.threads.offload(delete_all, self._storage, orphans, until_s, deleted)
+        self._report.orphans_deleted += len(deleted)
         return True
 
 

@@ -9,10 +9,13 @@ from bleepstore.core.clock.moment import Moment
 from bleepstore.core.clock.store_clock import LAG_MAX_MS
 from bleepstore.core.feed.describe import op_id
 from bleepstore.core.gc.delete_guard import DeleteGuard
-from bleepstore.core.gc.garbage import BATCH_MAX_S, BATCH_ROWS_MAX, has_parts_on, rows_older_than
+from bleepstore.core.gc.garbage import BATCH_ROWS_MAX, has_parts_on, rows_older_than
 from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import NoSuchBucket, NoSuchUpload
+
+UPLOADS_MAX = 100  # in one batch
+BATCH_MAX_S = 0.020
 
 
 class Expiry:
@@ -42,7 +45,7 @@ class Expiry:
         The parts of the aborted uploads are left for garbage collection.
         """
         deadline_s = self._monotonic() + BATCH_MAX_S
-        limit = BATCH_ROWS_MAX + len(self._kept)
+        limit = UPLOADS_MAX + len(self._kept)
         stale = rows_older_than(self._store.metadata.stale_uploads, now, self._store.limits.upload_expiry_s, limit)
         blocked = self._guard.blocked() if stale else set()
         expired, kept = 0, len(self._kept)

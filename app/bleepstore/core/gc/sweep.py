@@ -5,7 +5,7 @@ Once a blob has been committed to the metadata, no other code may delete it (inv
 The sweep keeps all its state in the metadata and the storage, and every step is safe to repeat. It can therefore be
 killed at any point, and several processes can run it concurrently.
 
-It works in batches of about BATCH_ROWS_MAX rows, so that the event loop (the gevent hub) can serve requests between
+It works in batches of at most BATCH_ROWS_MAX rows, so that the event loop (the gevent hub) can serve requests between
 batches (invariant I8). specs/crash-only.md shows the life cycle of a blob.
 """
 
@@ -30,6 +30,7 @@ from bleepstore.storage.base import MAIN, ObjectStorage
 
 LEASE = "sweep"
 GUARD_CHECK_EVERY_S = 20.0
+SPACE_STEP_S = 0.1  # from one step to the next, so that writes keep most of the database's time
 
 
 class Sweeper(Background):
@@ -56,6 +57,7 @@ class Sweeper(Background):
             Step("condemned", expiry.expire_condemned, every_s=3_600),
             Step("uploads", expiry.expire_uploads, every_s=600),
             Step("garbage", garbage.run, every_s=5),
+            Step("space", lambda _: store.metadata.release_space(), every_s=5, duration_s=lambda: SPACE_STEP_S),
             Step("annotations", self._drop_annotations, every_s=600),
             *(
                 Step(_step("orphans", name), partial(self._scan_orphans, scanner), 3_600)

@@ -17,7 +17,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain import multipart
 from bleepstore.domain.encryption import Encryption
 from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
-from bleepstore.domain.types import Body, FileSpan, Manifest, Part, Version
+from bleepstore.domain.types import BlobRef, Body, FileSpan, Manifest, Part, Version
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 from bleepstore.util.lazy_import import LazyModule
 
@@ -57,11 +57,15 @@ def open_content(
     if ref := content.origin_ref:
         return store.origins().open(store, version, ref, start, length, is_copy)
     if content.blob is not None:
-        return _body_of(StoredBlob(store, version, content.blob, version).open(start, length, data_key, is_copy))
+        opened = StoredBlob(store, version, content.blob, version).open(start, length, data_key, is_copy)
+        return _held(store, content.blob, _body_of(opened))
     if content.manifest is None:
         raise InternalError
 
+    hold = store.downloads.hold(store.monotonic(), upload_id=content.manifest.upload_id)
+
     def open_part(part: Part, skip_bytes: int, count: int) -> OpenBody:
+        hold.blob = part.blob  # it becomes garbage by itself if the part moves to another backend
         return StoredBlob(store, version, part.blob, part).open(skip_bytes, count, data_key, is_copy)
 
     bodies = _part_bodies(store, content.manifest, start, length, open_part)
@@ -92,7 +96,7 @@ def open_at_once(store: Store, version: Version) -> Body | None:
         store.verified.add(ref)
     if body is None or isinstance(body, (FileSpan, bytes)):
         return body
-    return Chunks(OpenBody(body, storage.threads, storage.reads_ahead), iter(()))
+    return _held(store, ref, Chunks(OpenBody(body, storage.threads, storage.reads_ahead), iter(())))
 
 
 def verify_inline(store: Store, version: Version) -> None:
@@ -123,6 +127,7 @@ class Chunks:
         self._rest = rest
         self._unyielded_bytes = 0
         self._offset = 0
+        self.hold: object = None
 
     def __iter__(self) -> Iterator[bytes]:
         return self
@@ -211,6 +216,12 @@ def _decrypt_at_once(store: Store, version: Version, encryption: Encryption) -> 
     except DamagedData:
         return None
     return _body_of(StoredBlob(store, version, ref, version).decrypted_later(reader)) if body is reader else body
+
+
+def _held(store: Store, ref: BlobRef, body: Body) -> Body:
+    if isinstance(body, Chunks):
+        body.hold = store.downloads.hold(store.monotonic(), blob=ref)
+    return body
 
 
 def _body_of(opened: OpenBody) -> Body:

@@ -6,12 +6,13 @@ specs/crash-only.md describes the life of a blob.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from math import inf
 
-from bleepstore.domain.types import BlobRef, Checksum, Garbage, Part, Version
+from bleepstore.domain.types import BlobRef, Checksum, Garbage, GarbageKind, Part, Version
 
-GARBAGE_SLICE_MAX = 100  # rows that one batch of the sweep may touch
+GARBAGE_SLICE_MAX = 100  # blobs in one call of `condemn` or `condemn_orphans`
+GARBAGE_BATCH_MAX = 1_000  # entries, and parts, in one call of `condemn_each`
 
 
 class GarbageMethods(ABC):
@@ -23,6 +24,17 @@ class GarbageMethods(ABC):
 
         A garbage record is an entry in the garbage collector's queue. It names a blob, an upload or a bucket to clean
         up.
+        """
+
+    def count_garbage(self, before_ms: int, limit: int) -> int:
+        """Return how many entries `garbage` would return."""
+        return len(self.garbage(before_ms, limit))
+
+    def postpone_garbage(self, contents: Sequence[tuple[GarbageKind, str]], now_ms: int) -> None:  # noqa: B027 - optional
+        """Restart the grace period of those blobs and manifests that are garbage, because downloads still read them.
+
+        Nothing is written unless one of them is in the queue. Earlier releases see an ordinary entry from `now_ms`.
+        Without this method, a download of replaced data must end within the grace period.
         """
 
     def spare(self, piece: Garbage) -> bool:
@@ -54,6 +66,19 @@ class GarbageMethods(ABC):
 
         The caller first gets the blobs from `condemn()`, then deletes them from storage, and then calls this method.
         """
+
+    def condemn_each(self, pieces: Sequence[Garbage], now_ms: int) -> Mapping[Garbage, Sequence[BlobRef]]:
+        """Do what `condemn` does for up to GARBAGE_BATCH_MAX entries, in a few commits. Return the blobs by entry.
+
+        An entry that needs no work now has no blobs. An engine leaves out the entries that do not suit a batch, or that
+        `spare` might have to correct. The caller passes those to `spare` and `condemn`.
+        """
+        return {}
+
+    def forget_each(self, deleted: Mapping[Garbage, Sequence[BlobRef]]) -> None:
+        """Do what `forget` does for entries that `condemn_each` has returned."""
+        for piece, blobs in deleted.items():
+            self.forget(piece.id, blobs)
 
     @abstractmethod
     def condemn_orphans(self, blobs: Sequence[BlobRef], now_ms: int) -> Sequence[BlobRef]:

@@ -8,7 +8,8 @@ from __future__ import annotations
 import dataclasses
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from random import random
 from typing import NamedTuple, TypeVar
 
@@ -107,6 +108,22 @@ class KeyValueBase:
 
     def _in(self, scope: bytes) -> Transaction:
         return Transaction(self._keyspace, scope)
+
+    def _in_chunks(
+        self, keys: Iterable[tuple[bytes, bytes]], rows_each: int
+    ) -> Iterator[tuple[Transaction, list[bytes]]]:
+        """Divide (scope, key) pairs among as few transactions as possible, each of which has prefetched its keys.
+
+        `rows_each` is the number of rows that the caller will read or write for each key.
+        """
+        by_scope, size = defaultdict[bytes, list[bytes]](list), self._keyspace.batch_max // rows_each
+        for scope, key in keys:
+            by_scope[scope].append(key)
+        for scope, all_keys in by_scope.items():
+            for first in runtime.paced(range(0, len(all_keys), size)):
+                tx, some = self._in(scope), all_keys[first : first + size]
+                tx.read_ahead(*some)
+                yield tx, some
 
     def _value(self, scope: bytes, key: bytes) -> bytes | None:
         entry = self._keyspace.get(scope, key)

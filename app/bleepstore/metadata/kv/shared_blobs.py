@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.feed import Feed
-from bleepstore.metadata.kv.keyspace import Conflict
+from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import Age, ContentRow, RefCount, dump_content, load_content, load_ref_count
 
 
@@ -45,10 +47,34 @@ class SharedBlobs(Feed):
             return Verdict.CONDEMNED
         for holder in row.holders:
             self._fence(holder, content, age)
-        tx.put(content, dump_content(dataclasses.replace(row, condemned_ms=now_ms)))
-        tx.put(layout.CONDEMNED + layout.number(now_ms) + content, b"")
+        _mark_condemned(tx, content, row, now_ms)
         tx.commit()
         return Verdict.CONDEMNED
+
+    def _condemn_unshared(self, bucket_id: int, ages: Mapping[bytes, Age], now_ms: int) -> set[bytes]:
+        """Condemn many content items with one commit for each scope, and return those that are now condemned.
+
+        This takes the same steps as `_condemn_content`, but only for unused items of which the bucket is the only
+        holder. The caller passes all others to that method, including those whose commit met a conflict.
+        """
+        records = list(self._in_chunks(((layout.content_scope(each), each) for each in ages), rows_each=2))
+        rows = {each: load_content(value) for tx, some in records for each in some if (value := tx.get(each))}
+        own = [each for each, row in rows.items() if row.condemned_ms is None and [*row.holders] == [bucket_id]]
+        fenced, condemned = set[bytes](), set[bytes]()
+        for tx, keys in self._in_chunks(((layout.bucket_scope(bucket_id), layout.REF_COUNT + each) for each in own), 1):
+            unused = [key[1:] for key in keys if load_ref_count(tx.get(key)) == RefCount(0, ages[key[1:]])]
+            for content in unused:
+                self._put_ref_count(tx, content, RefCount(0, ages[content], is_fenced=True))
+            with suppress(Conflict):
+                tx.commit()
+                fenced.update(unused)
+        for tx, some in records:
+            for content in fenced.intersection(some):
+                _mark_condemned(tx, content, rows[content], now_ms)
+            with suppress(Conflict):
+                tx.commit()
+                condemned |= fenced.intersection(some)
+        return condemned
 
     def _is_in_use(self, row: ContentRow, content: bytes, age: Age | None) -> bool:
         return any(_is_used(self._ref_count(holder, content), age) for holder in row.holders)
@@ -79,17 +105,24 @@ class SharedBlobs(Feed):
         # Rewrite the record first. Any attempt that relies on these fences has read the old record, and will conflict.
         tx.put(content, dump_content(dataclasses.replace(row, epoch=row.epoch + 1)))
         tx.commit()
-        for holder in fenced:
-            self._lift_fence(holder, content)
+        self._lift_each_fence([(holder, content) for holder in fenced])
 
-    def _lift_fence(self, bucket_id: int, content: bytes) -> None:
+    def _lift_each_fence(self, fences: Sequence[tuple[int, bytes]]) -> None:
+        """Clear the flag `is_fenced` for each pair of a bucket's id and a content item."""
+
         def attempt() -> None:
-            tx = self._in(layout.bucket_scope(bucket_id))
-            ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
-            self._put_ref_count(tx, content, dataclasses.replace(ref_count, is_fenced=False))
-            tx.commit()
+            keys = ((layout.bucket_scope(holder), layout.REF_COUNT + content) for holder, content in fences)
+            for tx, some in self._in_chunks(keys, rows_each=1):
+                for key in some:
+                    self._put_ref_count(tx, key[1:], dataclasses.replace(load_ref_count(tx.get(key)), is_fenced=False))
+                tx.commit()
 
         self._retried(attempt)
+
+
+def _mark_condemned(tx: Transaction, content: bytes, row: ContentRow, now_ms: int) -> None:
+    tx.put(content, dump_content(dataclasses.replace(row, condemned_ms=now_ms)))
+    tx.put(layout.CONDEMNED + layout.number(now_ms) + content, b"")
 
 
 def _is_used(ref_count: RefCount, age: Age | None) -> bool:

@@ -9,16 +9,15 @@ See layout.py for how a blob or upload is condemned when several buckets may sha
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from heapq import merge
-from itertools import islice
+from itertools import groupby, islice
 
 from bleepstore.domain.types import BlobRef, Garbage, GarbageKind, UploadState
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.garbage_check import GarbageCheck
+from bleepstore.metadata.kv.garbage_queue import GarbageQueue
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import (
     Age,
@@ -51,22 +50,7 @@ class GarbageItem:
         return self.age[1]
 
 
-class Sweeping(GarbageCheck):
-    def garbage(self, before_ms: int, limit: int) -> Sequence[Garbage]:
-        lists = [self._garbage_in(bucket_id, before_ms, limit) for bucket_id in self._scope_ids()]
-        found = []
-        for _, id_ in islice(merge(*lists), max(limit, 0)):
-            item = self._item(id_)
-            if item is not None:
-                found.append(Garbage(id_, item.kind, item.ref, item.age[0]))
-        return found
-
-    def _garbage_in(self, bucket_id: int, before_ms: int, limit: int) -> list[Age]:
-        tag = layout.GARBAGE_BY_AGE
-        end = tag + layout.number(max(before_ms, 0))
-        rows = self._keyspace.scan(layout.bucket_scope(bucket_id), tag, end, limit)
-        return [(int.from_bytes(key[1:9], "big"), int.from_bytes(key[9:], "big")) for key, _ in rows]
-
+class Sweeping(GarbageQueue):
     def _item(self, garbage_id: int) -> GarbageItem | None:
         bucket_id = layout.bucket_of(garbage_id)
         value = self._value(layout.bucket_scope(bucket_id), layout.GARBAGE + layout.number(garbage_id))
@@ -77,6 +61,33 @@ class Sweeping(GarbageCheck):
         if kind in (GarbageKind.MANIFEST, GarbageKind.UNLISTED):
             home = self._content(layout.upload_content(ref)).home or bucket_id
         return GarbageItem(GarbageKind(kind), ref, (created_ms, garbage_id), home)
+
+    # -- many garbage items --------------------------------------------------------------------------------------
+
+    def condemn_each(self, pieces: Sequence[Garbage], now_ms: int) -> Mapping[Garbage, Sequence[BlobRef]]:
+        if self._keyspace.is_remote and not self._keyspace.reads_many:
+            return {}  # every read is a round trip, so concurrent calls of `condemn` are faster
+        found: dict[Garbage, Sequence[BlobRef]] = {}
+        for bucket_id, blobs in _blobs_by_bucket(pieces):
+            suspects = self._sample(bucket_id)  # `spare` must look at these first
+            ages = {content: (each.created_ms, each.id) for content, each in blobs.items() if content not in suspects}
+            for content in self._condemn_unshared(bucket_id, ages, now_ms):
+                found[blobs[content]] = [BlobRef(blobs[content].ref)]
+        return found
+
+    def forget_each(self, deleted: Mapping[Garbage, Sequence[BlobRef]]) -> None:
+        for bucket_id, blobs in _blobs_by_bucket([piece for piece, refs in deleted.items() if piece.ref in refs]):
+            self._retried(partial(self._finish_blobs, bucket_id, blobs))
+            self._retire(bucket_id)
+
+    def _finish_blobs(self, bucket_id: int, blobs: Mapping[bytes, Garbage]) -> None:
+        scope = layout.bucket_scope(bucket_id)
+        for tx, keys in self._in_chunks(((scope, layout.REF_COUNT + content) for content in blobs), rows_each=3):
+            for key in keys:
+                age = blobs[key[1:]].created_ms, blobs[key[1:]].id
+                self._drop_garbage(tx, age)
+                self._clear_garbage(tx, key[1:], age)
+            tx.commit()
 
     # -- one garbage item ----------------------------------------------------------------------------------------
 
@@ -130,13 +141,15 @@ class Sweeping(GarbageCheck):
 
     def _condemn_slice(self, item: GarbageItem, now_ms: int) -> list[BlobRef]:
         scope, tag = layout.bucket_scope(item.home), layout.SLICE + layout.number(item.id)
+        rows = self._keyspace.scan(scope, tag, layout.prefix_end(tag), GARBAGE_SLICE_MAX)
+        refs = {layout.blob_content(ref): ref for ref in (BlobRef(key[len(tag) :].decode()) for key, _ in rows)}
+        condemned = self._condemn_unshared(item.home, dict.fromkeys(refs, item.age), now_ms)
         blobs: list[BlobRef] = []
-        for key, _ in self._keyspace.scan(scope, tag, layout.prefix_end(tag), GARBAGE_SLICE_MAX):
-            ref = key[len(tag) :].decode()
-            if self._condemn_content(layout.blob_content(ref), item.age, now_ms) is Verdict.CONDEMNED:
-                blobs.append(BlobRef(ref))
+        for content, ref in refs.items():
+            if content in condemned or self._condemn_content(content, item.age, now_ms) is Verdict.CONDEMNED:
+                blobs.append(ref)
             else:
-                self._remove_from_slice(item, ref)
+                self._remove_from_slice(item, [ref])
         return blobs
 
     def _next_upload(self, item: GarbageItem, now_ms: int) -> str | None:
@@ -176,8 +189,7 @@ class Sweeping(GarbageCheck):
     def _start_slice(self, item: GarbageItem, upload_id: str) -> None:
         """Take the next few parts of a multipart upload, and record their blobs as a slice (a batch to delete).
 
-        One commit deletes the parts' rows and records the slice. The caller then marks the blobs for deletion one at a
-        time.
+        One commit deletes the parts' rows and records the slice. The caller then marks the blobs for deletion.
         """
         tx = self._in(layout.bucket_scope(item.home))
         for key, value in self._parts_left(item, upload_id, PARTS_SLICE):
@@ -203,20 +215,18 @@ class Sweeping(GarbageCheck):
             if item.ref in blobs:
                 self._finish(item)
             return
-        for blob in blobs:
-            self._remove_from_slice(item, blob)
+        self._remove_from_slice(item, blobs)
 
-    def _remove_from_slice(self, item: GarbageItem, ref: str) -> None:
-        """Remove the blob `ref` from the garbage item's slice (its current batch of blobs to delete).
-
-        Call this when the blob has been deleted or has turned out to be in use.
-        """
+    def _remove_from_slice(self, item: GarbageItem, refs: Sequence[BlobRef]) -> None:
+        """Remove blobs from the garbage item's slice, once they have been deleted or have turned out to be in use."""
 
         def attempt() -> None:
-            tx = self._in(layout.bucket_scope(item.home))
-            self._clear_garbage(tx, layout.blob_content(ref), item.age)
-            tx.delete(layout.SLICE + layout.number(item.id) + ref.encode())
-            tx.commit()
+            scope = layout.bucket_scope(item.home)
+            for tx, keys in self._in_chunks(((scope, layout.REF_COUNT + layout.blob_content(ref)) for ref in refs), 2):
+                for content in (key[1:] for key in keys):
+                    self._clear_garbage(tx, content, item.age)
+                    tx.delete(layout.SLICE + layout.number(item.id) + content[1:])
+                tx.commit()
 
         self._retried(attempt)
 
@@ -282,20 +292,26 @@ class Sweeping(GarbageCheck):
         return [blob for blob, content in contents if not self._is_in_use(self._content(content), content, None)]
 
     def expire_condemned(self, before_ms: int, limit: int) -> int:
-        count = 0
+        count, end = 0, layout.CONDEMNED + layout.number(max(before_ms, 0))
         for scope in layout.content_scopes():
-            end = layout.CONDEMNED + layout.number(max(before_ms, 0))
-            for key, _ in self._keyspace.scan(scope, layout.CONDEMNED, end, limit - count):
-                self._retried(partial(self._expire, scope, key))
-                count += 1
+            keys = [key for key, _ in self._keyspace.scan(scope, layout.CONDEMNED, end, limit - count)]
+            self._retried(partial(self._expire, scope, keys))
+            count += len(keys)
         return count
 
-    def _expire(self, scope: bytes, key: bytes) -> None:
-        content = key[9:]
-        tx = self._in(scope)
-        value = tx.get(content)
-        for holder in load_content(value).holders if value else ():
-            self._lift_fence(holder, content)
-        tx.delete(content)
-        tx.delete(key)
-        tx.commit()
+    def _expire(self, scope: bytes, keys: Sequence[bytes]) -> None:
+        by_content = {key[9:]: key for key in keys}
+        for tx, contents in self._in_chunks(((scope, content) for content in by_content), rows_each=2):
+            rows = {content: load_content(value) for content in contents if (value := tx.get(content))}
+            self._lift_each_fence([(holder, content) for content, row in rows.items() for holder in row.holders])
+            for content in contents:
+                tx.delete(content)
+                tx.delete(by_content[content])
+            tx.commit()
+
+
+def _blobs_by_bucket(pieces: Collection[Garbage]) -> Iterator[tuple[int, dict[bytes, Garbage]]]:
+    """Group the items that name a single blob by their bucket's id, and key each group by content item."""
+    blobs = sorted((each for each in pieces if each.kind is GarbageKind.BLOB), key=lambda each: each.id)
+    for bucket_id, some in groupby(blobs, lambda each: layout.bucket_of(each.id)):
+        yield bucket_id, {layout.blob_content(each.ref): each for each in some}

@@ -22,6 +22,7 @@ from bleepstore.metadata.sql.mutation import Mutation, Step
 READ_GARBAGE: Final = """
 SELECT id, kind, ref, created_ms FROM garbage WHERE created_ms < :before_ms ORDER BY created_ms, id LIMIT :limit
 """
+COUNT_GARBAGE: Final = "SELECT count(*) FROM (SELECT 1 FROM garbage WHERE created_ms < :before_ms LIMIT :limit)"
 READ_GARBAGE_ENTRY: Final = "SELECT kind, ref FROM garbage WHERE id = :id"
 
 _CONDEMN: Final = "ON CONFLICT (blob) DO UPDATE SET condemned_ms = excluded.condemned_ms"
@@ -174,6 +175,89 @@ FORGET: Final = Mutation(
         ),
     ),
 )
+
+# The statements for a batch of entries. `ids` lists them, and `latest_ms` is the time of the newest, so an entry that
+# has been postponed since the caller read it is left alone. The unary + keeps SQLite from searching by time instead.
+_IN_BATCH: Final = "garbage.id IN (SELECT value FROM json_each(:ids)) AND +garbage.created_ms <= :latest_ms"
+_BLOB_ENTRIES: Final = f"SELECT id, ref AS blob FROM garbage WHERE {_IN_BATCH} AND kind = 'blob'"  # noqa: S608 - constants
+_UPLOAD_IDS: Final = f"SELECT ref FROM garbage WHERE {_IN_BATCH} AND kind = 'manifest'"  # noqa: S608 - constants
+# Parts whose blobs something else refers to are left to CONDEMN_MANIFEST.
+_UNSHARED_PARTS: Final = f"""
+    SELECT id, blob FROM (
+        SELECT garbage.id, upload_id, number, blob FROM garbage CROSS JOIN parts ON parts.upload_id = garbage.ref
+        WHERE {_IN_BATCH} AND kind = 'manifest' ORDER BY garbage.id, number LIMIT :limit) AS slice
+    WHERE NOT EXISTS (SELECT 1 FROM versions WHERE versions.blob = slice.blob)
+        AND NOT EXISTS (SELECT 1 FROM garbage WHERE ref = slice.blob AND kind = 'blob')
+        AND NOT EXISTS (SELECT 1 FROM parts AS other WHERE other.blob = slice.blob
+            AND (other.upload_id <> slice.upload_id OR other.number <> slice.number))
+"""  # noqa: S608 - constants
+_FINISH_MANIFESTS: Final = (
+    Step(
+        f"""
+        DELETE FROM uploads WHERE upload_id IN ({_UPLOAD_IDS}) AND state = 'condemned'
+        AND NOT EXISTS (SELECT 1 FROM parts WHERE parts.upload_id = uploads.upload_id)
+        """  # noqa: S608 - constants
+    ),
+    Step(
+        f"""
+        DELETE FROM garbage WHERE {_IN_BATCH} AND kind = 'manifest'
+        AND NOT EXISTS (SELECT 1 FROM uploads WHERE upload_id = garbage.ref)
+        """  # noqa: S608 - constants
+    ),
+)
+
+CONDEMN_EACH: Final = Mutation(
+    "",
+    None,
+    (
+        Step(
+            f"""
+            DELETE FROM garbage WHERE {_IN_BATCH} AND ({_YOUNGER} OR CASE kind
+                WHEN 'manifest' THEN EXISTS (SELECT 1 FROM versions WHERE versions.upload_id = garbage.ref)
+                WHEN 'blob' THEN EXISTS (SELECT 1 FROM versions WHERE versions.blob = garbage.ref)
+                    OR EXISTS (SELECT 1 FROM parts WHERE parts.blob = garbage.ref) END)
+            """  # noqa: S608 - constants
+        ),
+        Step(f"UPDATE uploads SET state = 'condemned' WHERE upload_id IN ({_UPLOAD_IDS})"),  # noqa: S608 - constants
+        *_FINISH_MANIFESTS,
+        Step(
+            f"""
+            INSERT INTO condemned (blob, condemned_ms)
+            SELECT blob, :now_ms FROM ({_BLOB_ENTRIES} UNION ALL {_UNSHARED_PARTS}) WHERE TRUE {_CONDEMN}
+            """  # noqa: S608 - constants
+        ),
+    ),
+    result=f"""{_BLOB_ENTRIES} UNION ALL {_UNSHARED_PARTS} UNION ALL SELECT value, NULL FROM json_each(:ids)
+    WHERE NOT EXISTS (SELECT 1 FROM garbage WHERE garbage.id = value AND created_ms <= :latest_ms)
+    """,  # noqa: S608 - constants
+    frees=True,
+)
+
+FORGET_EACH: Final = Mutation(
+    "",
+    None,
+    (
+        Step(
+            f"""
+            DELETE FROM parts WHERE blob IN (SELECT value FROM json_each(:blobs)) AND +upload_id IN ({_UPLOAD_IDS})
+            AND EXISTS (SELECT 1 FROM condemned WHERE condemned.blob = parts.blob)
+            """  # noqa: S608 - constants
+        ),
+        Step(
+            f"DELETE FROM garbage WHERE {_IN_BATCH} AND kind = 'blob' AND +ref IN (SELECT value FROM json_each(:blobs))"  # noqa: S608
+        ),
+        *_FINISH_MANIFESTS,
+    ),
+)
+
+# The newest entry of each [kind, ref] in `contents`, which supersedes the others.
+_POSTPONABLE: Final = f"""
+SELECT garbage.id FROM json_each(:contents) AS content
+CROSS JOIN garbage ON garbage.ref = content.value ->> 1 AND garbage.kind = content.value ->> 0
+WHERE +garbage.created_ms < :now_ms AND NOT {_YOUNGER}
+"""  # noqa: S608 - constants
+READ_POSTPONABLE: Final = f"{_POSTPONABLE} LIMIT 1"
+POSTPONE: Final = Mutation("", None, (Step(f"UPDATE garbage SET created_ms = :now_ms WHERE id IN ({_POSTPONABLE})"),))  # noqa: S608
 
 UNREFERENCED: Final = """
 SELECT orphan.value FROM json_each(:blobs) AS orphan

@@ -9,7 +9,7 @@ For reads, it implements the property `_opened` (see reads.py).
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Literal, overload
 
 from bleepstore.domain.errors import NoSuchUpload
@@ -127,6 +127,12 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
         found = self._read(garbage.READ_GARBAGE, {"before_ms": before_ms, "limit": limit})
         return [Garbage(id_, GarbageKind(kind), ref, created_ms) for id_, kind, ref, created_ms in found]
 
+    def count_garbage(self, before_ms: int, limit: int) -> int:
+        return int(self._opened.scan_rows(garbage.COUNT_GARBAGE, {"before_ms": before_ms, "limit": limit})[0][0])
+
+    def postpone_garbage(self, contents: Sequence[tuple[GarbageKind, str]], now_ms: int) -> None:
+        sweeping.postpone(self._read, self._write_rows, contents, now_ms)
+
     def spare(self, piece: Garbage) -> bool:
         return sweeping.spare(self._read, self._write_rows, piece)
 
@@ -135,6 +141,12 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
 
     def forget(self, garbage_id: int, blobs: Sequence[BlobRef]) -> None:
         self.write(garbage.FORGET, {"id": garbage_id, "blobs": json.dumps(blobs)})
+
+    def condemn_each(self, pieces: Sequence[Garbage], now_ms: int) -> Mapping[Garbage, Sequence[BlobRef]]:
+        return sweeping.condemn_each(self._write_rows, pieces, now_ms)
+
+    def forget_each(self, deleted: Mapping[Garbage, Sequence[BlobRef]]) -> None:
+        sweeping.forget_each(self._write_rows, deleted)
 
     def condemn_orphans(self, blobs: Sequence[BlobRef], now_ms: int) -> Sequence[BlobRef]:
         found = self._write_rows(garbage.CONDEMN_ORPHANS, {"blobs": json.dumps(blobs), "now_ms": now_ms})

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
 from bleepstore.domain.multipart import PART_NUMBER_MAX
 from bleepstore.domain.types import BlobRef, Garbage, GarbageKind
-from bleepstore.metadata.base import GARBAGE_SLICE_MAX
+from bleepstore.metadata.base import GARBAGE_BATCH_MAX, GARBAGE_SLICE_MAX
 from bleepstore.metadata.sql import garbage
 from bleepstore.metadata.sql.mutation import Mutation, Read, Value
 
@@ -53,6 +53,32 @@ def condemn(read: Read, write: Write, garbage_id: int, now_ms: int) -> list[Blob
         rows = write(mutation, {**params, "id": garbage_id, "now_ms": now_ms})
         blobs = [BlobRef(row[0]) for row in rows]
     return blobs
+
+
+def condemn_each(write: Write, entries: Sequence[Garbage], now_ms: int) -> dict[Garbage, list[BlobRef]]:
+    """Condemn single blobs and the unshared parts of manifests, in one commit. Return the blobs by entry."""
+    by_id = {entry.id: entry for entry in entries if entry.kind in (GarbageKind.BLOB, GarbageKind.MANIFEST)}
+    found: dict[Garbage, list[BlobRef]] = {}
+    if by_id:
+        named = {**_batch(by_id.values()), "now_ms": now_ms, "limit": GARBAGE_BATCH_MAX}
+        for id_, blob in write(garbage.CONDEMN_EACH, named):
+            found.setdefault(by_id[id_], []).extend([blob] if blob else ())
+    return found
+
+
+def forget_each(write: Write, deleted: Mapping[Garbage, Sequence[BlobRef]]) -> None:
+    if blobs := [blob for each in deleted.values() for blob in each]:
+        write(garbage.FORGET_EACH, {**_batch(deleted), "blobs": json.dumps(blobs)})
+
+
+def postpone(read: Read, write: Write, contents: Sequence[tuple[GarbageKind, str]], now_ms: int) -> None:
+    named: dict[str, Value] = {"contents": json.dumps(contents), "now_ms": now_ms}
+    if read(garbage.READ_POSTPONABLE, named):
+        write(garbage.POSTPONE, named)
+
+
+def _batch(entries: Collection[Garbage]) -> dict[str, Value]:
+    return {"ids": json.dumps([each.id for each in entries]), "latest_ms": max(each.created_ms for each in entries)}
 
 
 def _next_batch(read: Read, kind: GarbageKind, ref: str) -> tuple[Mutation, dict[str, Value]]:

@@ -167,6 +167,11 @@ class WalKeeper:
         if self._background is not None and self._background.is_begun:
             self._background.wait()
 
+    def truncate(self, connection: apsw.Connection) -> None:
+        """Copy the whole log into the database file, and empty it. Call this under the write lock. Raises: BusyError."""
+        self.wait()
+        self._wait_for_readers(connection, apsw.SQLITE_CHECKPOINT_TRUNCATE)
+
     def close(self) -> None:
         """Wait for a running background checkpoint. Call it before closing the write connection."""
         if self._background is not None:
@@ -183,8 +188,7 @@ class WalKeeper:
 
     def _truncate(self, connection: apsw.Connection) -> None:
         self._interrupt(READ_MAX_S)
-        self.wait()
-        self._wait_for_readers(connection, apsw.SQLITE_CHECKPOINT_TRUNCATE)
+        self.truncate(connection)
         self.check_size()
 
     def _on_commit(self, connection: apsw.Connection, database: str, pages: int) -> int:

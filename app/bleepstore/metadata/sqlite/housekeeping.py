@@ -1,8 +1,4 @@
-"""Manages the SQLite database's disk space.
-
-Returns free database pages to the file system, and restores the ballast file, which reserves space so that deletes
-still work on a full disk. Both tasks run under the write lock.
-"""
+"""Returns the SQLite database's free pages to the file system, and restores its ballast file (space.py)."""
 
 from __future__ import annotations
 
@@ -12,28 +8,33 @@ from typing import Final
 
 import apsw
 
+from bleepstore.metadata.sqlite.checkpoint import WalKeeper
 from bleepstore.metadata.sqlite.space import DiskSpace
 
-EVERY_S: Final = 5.0
-VACUUM_PAGES: Final = 200  # pages freed each time the write lock is held
-VACUUM_ABOVE_SHARE: Final = 0.2  # vacuum only if more than this share of the pages is free
+USED_BYTES: Final = """
+SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size
+"""
+# New rows reuse free pages, so a file may keep this much of them.
+UNUSED_SHARE: Final = 0.1
+UNUSED_MIN_BYTES: Final = 4 << 20
+VACUUM_PAGES: Final = 16  # between two looks at the clock; SQLite searches its whole free list for some pages
+VACUUM_MAX_S: Final = 0.02
+VACUUM_SHORT_MAX_S: Final = 0.5  # while space is short, most waiting writes would be rejected anyway
+COMMIT_MAX_BYTES: Final = 8 << 20
 
 
 class Housekeeping:
-    """Returns free database pages to the file system, and restores the ballast file.
+    """The writer calls `work` after a group commit, with the write lock held and outside any transaction.
 
-    The ballast file reserves space so that deletes still work on a full disk.
-
-    The writer calls the method `work` after a group commit. That method normally acts at most once every EVERY_S
-    seconds, but acts on every call while disk space is short or a vacuum is in progress. Call it with the write lock
-    held, and outside any transaction.
+    That method shrinks the files while disk space is short, or if `is_wanted` has been set.
     """
 
-    def __init__(self, space: DiskSpace, clock_s: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, space: DiskSpace, keeper: WalKeeper, clock_s: Callable[[], float] = time.monotonic) -> None:
+        self.is_wanted = False
+        self.has_more = False  # the last call of `work` ran out of time
         self._space = space
+        self._keeper = keeper
         self._clock_s = clock_s
-        self._done_s = clock_s()
-        self._is_vacuuming = False
         self._is_short = False
 
     def shortage(self) -> str | None:
@@ -51,32 +52,40 @@ class Housekeeping:
         self._is_short = shortage is not None
         return shortage
 
-    def is_due(self) -> bool:
-        return self._is_short or self._is_vacuuming or self._clock_s() - self._done_s >= EVERY_S
+    def is_worthwhile(self, file_bytes: int, used_bytes: int) -> bool:
+        """Return whether the database file should shrink. Once that has begun, it goes on until no page is free."""
+        is_short = self._space.free_bytes() < self._space.bounds.reserve_bytes
+        kept_bytes = 0 if is_short else max(file_bytes * UNUSED_SHARE, UNUSED_MIN_BYTES)
+        return self.has_more or file_bytes - used_bytes > kept_bytes
 
-    def work(self, connection: apsw.Connection, *, is_idle: bool) -> None:
+    def is_due(self) -> bool:
+        return self._is_short or self.is_wanted
+
+    def work(self, connection: apsw.Connection) -> None:
         if not self.is_due():
             return
-        self._done_s = self._clock_s()
+        self.is_wanted = False
+        until_s = self._clock_s() + (VACUUM_SHORT_MAX_S if self._is_short else VACUUM_MAX_S)
         try:
-            if self._is_short:
-                self._shrink_files(connection)
-            else:
-                self._is_vacuuming = is_idle and self._vacuum(connection)
+            while True:
+                self.has_more = self._vacuum(connection, until_s)
+                if self._is_short or not self.has_more:
+                    self._keeper.truncate(connection)  # the file shrinks only in a complete checkpoint
+                if not self.has_more or self._clock_s() >= until_s:
+                    return
         except apsw.Error:
-            self._is_vacuuming = False  # the disk is full, or a reader is blocking the work: retry later
+            self.has_more = False  # the disk is full, or a reader is blocking the work: retry later
 
-    def _vacuum(self, connection: apsw.Connection) -> bool:
-        """Release a batch of free pages to the file system. Return whether there may be more."""
-        free = int(connection.execute("PRAGMA freelist_count").get)
-        pages = int(connection.execute("PRAGMA page_count").get)
-        if free <= pages * VACUUM_ABOVE_SHARE or free < VACUUM_PAGES:
+    def _vacuum(self, connection: apsw.Connection, until_s: float) -> bool:
+        """Release some free pages in one commit. Return whether another call would release more."""
+        before = int(connection.pragma("freelist_count"))
+        if not before:
             return False
-        connection.execute(f"PRAGMA incremental_vacuum({VACUUM_PAGES})").fetchall()
-        return True
-
-    def _shrink_files(self, connection: apsw.Connection) -> None:
-        """Shrink the database file and the log, so that the space freed by deletes counts as free disk space."""
-        if int(connection.execute("PRAGMA freelist_count").get) > 0:
-            connection.execute(f"PRAGMA incremental_vacuum({VACUUM_PAGES})").fetchall()
-        connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
+        # A page that moves goes through the log, together with the page that points to it.
+        size_bytes = min(COMMIT_MAX_BYTES, self._space.bounds.wal_checkpoint_bytes)
+        with connection:
+            for _ in range(max(size_bytes // (VACUUM_PAGES * int(connection.pragma("page_size"))), 1)):
+                connection.execute(f"PRAGMA incremental_vacuum({VACUUM_PAGES})").fetchall()
+                if self._clock_s() >= until_s:
+                    break
+        return 0 < int(connection.pragma("freelist_count")) < before

@@ -85,7 +85,7 @@ class Writer:
         self._space = space
         self._keeper = keeper
         self._generations = generations
-        self._housekeeping = Housekeeping(space)
+        self._housekeeping = Housekeeping(space, keeper)
         self._now_ms = now_ms
         self._wait_max_s = wait_max_s
         self.connection = WriteConnection(connect, keeper, watch)
@@ -134,6 +134,15 @@ class Writer:
             return Health(False, self._last_failure or error.message)
         health = self.health()
         return Health(False, "the metadata writer is busy") if health.ok and not is_done else health
+
+    def release_space(self, file_bytes: int, used_bytes: int, probe: Request) -> bool:
+        """Shrink the database file by one step, if that is worthwhile. Return whether more steps remain."""
+        if not self._housekeeping.is_worthwhile(file_bytes, used_bytes):
+            return False
+        self._housekeeping.is_wanted = True
+        for _ in range(2):  # housekeeping follows the first request, and the second one waits for it
+            self.submit(probe)
+        return self._housekeeping.has_more
 
     def depth(self) -> int:
         """Return the approximate number of queued requests."""
@@ -370,9 +379,7 @@ class Writer:
                 if self._keeper.is_due():
                     self._keeper.checkpoint(connection)
                     self._report_checkpoint(self._keeper)
-                if self._shortage is not None:
-                    self._keeper.wait()  # a background checkpoint would keep the log from being truncated
-                self._housekeeping.work(connection, is_idle=self._thread.depth() == 0)
+                self._housekeeping.work(connection)
         except BaseException as error:
             self._last_failure = f"housekeeping failed: {error}"  # keep the thread alive: writes matter more
         finally:

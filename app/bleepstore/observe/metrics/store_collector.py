@@ -116,6 +116,14 @@ def disk_gauges(directories: Mapping[str, str]) -> list[Metric]:
     ]
 
 
+def backlog_gauges(rows: int, age_s: float) -> list[Metric]:
+    """Report the garbage whose grace period has ended. All servers of a store report the same values."""
+    return [
+        gauge("garbage_backlog", "Blobs and multipart objects that are due for deletion", {(): rows}),
+        gauge("garbage_backlog_age_seconds", "How long the oldest of them has been due", {(): age_s}),
+    ]
+
+
 class Quarantine(Protocol):
     @property
     def orphans(self) -> int: ...

@@ -14,7 +14,7 @@ from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.erasure import codec, marker
 from bleepstore.storage.erasure.calls import Batch, DiskCalls, successes
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
-from bleepstore.storage.erasure.disk import LAYOUT, READ_BLOCKS_MAX, REFERENCE, Disk
+from bleepstore.storage.erasure.disk import DELETES_MAX, LAYOUT, READ_BLOCKS_MAX, REFERENCE, Disk
 from bleepstore.storage.erasure.disks.local import LocalDisk
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
 from bleepstore.storage.erasure.node_watch import NodeWatch
@@ -44,6 +44,7 @@ class ErasureStorage(ObjectStorage):
     reads_ahead = True
     keeps_mark = True
     replicates_mark = True
+    deletes_at_once = DELETES_MAX
 
     def __init__(self, pool: Pool, *, garbage_grace_s: int = GARBAGE_GRACE_S) -> None:
         self.garbage_grace_s = garbage_grace_s
@@ -124,15 +125,24 @@ class ErasureStorage(ObjectStorage):
         return found[1][skipped : skipped + length] if found and len(found[1]) >= skipped + length else None
 
     def delete(self, ref: BlobRef) -> None:
-        """Delete a blob from the disks that answer. The sweep later finds what remains on the others as a remnant.
+        self.delete_many([ref])
+
+    def delete_many(self, refs: Sequence[BlobRef]) -> None:
+        """Delete blobs from the disks that answer. The sweep later finds what remains on the others as a remnant.
 
         Raises: ServiceUnavailable if so many disks are missing that the sweep would take the rest for a whole blob.
         """
-        layout, members = self.pool.layout, self.pool.layout.disks_of(set_of(_checked(ref)))
-        # The blob may not have been moved to its set's disks yet, so every disk is asked.
-        done = successes(self.calls.each(layout.disks, lambda disk: disk.delete(ref)))
-        if sum(member not in done for member in members) > min(layout.target.data, len(members) - 1):
-            raise ServiceUnavailable("A blob cannot be deleted, because too many disks are not available.")
+        layout = self.pool.layout
+        sets = [layout.disks_of(set_of(_checked(ref))) for ref in refs]
+        # A blob may not have been moved to its set's disks yet, so every disk is asked.
+        done, busy = {member.id: 0 for member in layout.disks}, [*layout.disks]
+        while busy:
+            counts = successes(self.calls.each(busy, lambda disk: disk.delete_some(refs[done[disk.id] :])))
+            done.update({member.id: done[member.id] + count for member, count in counts.items()})
+            busy = [member for member in counts if done[member.id] < len(refs)]
+        for index, members in enumerate(sets):
+            if sum(done[member.id] <= index for member in members) > min(layout.target.data, len(members) - 1):
+                raise ServiceUnavailable("A blob cannot be deleted, because too many disks are not available.")
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
         if self.pool.known_layout() is not None:

@@ -159,7 +159,7 @@ def test_a_backlog_on_a_blocked_backend_does_not_delay_other_garbage(metadata: M
     assert counts(town) == (0, 250)
     loop.sleeps.clear()
     loop.run(600)
-    assert len(loop.sleeps) < 200
+    assert len(loop.sleeps) < 300
     delete_gate.names.clear()
     loop.run(30)
     assert counts(town) == (0, 0)

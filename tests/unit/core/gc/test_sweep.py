@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core.gc.garbage import BATCH_ROWS_MAX
+from bleepstore.core.gc.garbage import Backlog, backlog
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.domain.types import BlobRef, Content, NewBucket
+from bleepstore.domain.types import BlobRef, Content, Garbage, NewBucket
 from bleepstore.metadata.base import BlobCondemned, MetadataStore
 from bleepstore.storage.local.backend import LocalStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put
@@ -32,6 +32,8 @@ METADATA_CALLS = (
     "garbage",
     "condemn",
     "forget",
+    "condemn_each",
+    "forget_each",
     "condemn_orphans",
     "expire_condemned",
 )
@@ -119,7 +121,8 @@ def test_a_copy_that_races_the_sweep_is_rejected_or_keeps_its_data(world: World)
     assert outcomes == {"kept", "refused"}
 
 
-def test_many_parts_are_deleted_in_batches(world: World) -> None:
+def test_many_parts_are_deleted_in_batches(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("bleepstore.metadata.sql.sweeping.GARBAGE_BATCH_MAX", 100)
     world.complete("k", world.upload("k", [b"part %d" % number for number in range(250)]), range(1, 241))
     world.delete("k")
     world.later(100)
@@ -127,8 +130,52 @@ def test_many_parts_are_deleted_in_batches(world: World) -> None:
     Sweeper(world.store, "test").run_once(lambda report: slices.append(report.blobs_deleted))
     assert slices[-1] == 250
     steps = [after - before for before, after in pairwise(slices)]
-    assert max(steps) <= 2 * BATCH_ROWS_MAX
+    assert max(steps) <= 2 * 100
     assert world.blobs() == set()
+
+
+def test_a_thousand_blobs_take_a_few_commits(world: World) -> None:
+    for _ in range(1_001):
+        world.put("k", b"replaced")
+    world.later(100)
+    commits = Countdown(0)
+    counted = faulty(world.metadata, commits, ("condemn", "forget", "condemn_each", "forget_each"))
+    assert sweep(world, dataclasses.replace(world.store, metadata=counted)).blobs_deleted == 1_000
+    assert commits.calls <= 10
+    assert world.blobs() == {world.version("k").content.blob}
+
+
+def test_a_row_that_the_metadata_cannot_condemn_does_not_hold_up_its_batch(world: World) -> None:
+    blobs = [world.put("k", b"replaced") for _ in range(30)]
+    world.later(100)
+
+    class BadRow:
+        def __getattr__(self, name: str) -> object:
+            return getattr(world.metadata, name)
+
+        def condemn_each(self, rows: list[Garbage], now_ms: int) -> object:
+            if any(row.ref == blobs[11] for row in rows):
+                raise ServiceUnavailable
+            return world.metadata.condemn_each(rows, now_ms)
+
+    sweeper = Sweeper(dataclasses.replace(world.store, metadata=BadRow()), "test")  # type: ignore[arg-type]
+    for _ in range(8):
+        with pytest.raises(ServiceUnavailable):
+            sweeper.run_once()
+    assert world.blobs() == {blobs[11], blobs[-1]}
+
+
+def test_the_backlog_is_the_garbage_whose_grace_period_has_ended(world: World) -> None:
+    world.later(100)
+    for _ in range(4):
+        world.put("k", b"replaced")
+    world.later(50)
+    world.delete("k")
+    assert backlog(world.store) == Backlog(0, 0)
+    world.later(40)
+    assert backlog(world.store) == Backlog(3, 30)
+    sweep(world)
+    assert backlog(world.store) == Backlog(0, 0)
 
 
 def test_pending_uploads_of_a_deleted_bucket_are_swept(world: World) -> None:

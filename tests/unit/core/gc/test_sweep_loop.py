@@ -90,7 +90,7 @@ def test_a_long_sweep_of_orphans_does_not_delay_garbage(world: World) -> None:
 def test_an_idle_sweep_sleeps_nearly_all_the_time(world: World) -> None:
     loop = Loop(world)
     loop.run(600)
-    assert len(loop.sleeps) < 200
+    assert len(loop.sleeps) < 300
 
 
 def test_only_the_holder_of_the_lease_sweeps_and_another_takes_over_when_it_dies(world: World) -> None:
@@ -127,7 +127,7 @@ def test_a_failing_step_is_logged_and_retried_with_exponential_backoff(
 
     class Broken:
         def __getattr__(self, name: str) -> object:
-            return fail if name == "condemn" else getattr(world.metadata, name)
+            return fail if name.startswith("condemn") else getattr(world.metadata, name)
 
     loop = Loop(world, metadata=Broken())  # type: ignore[arg-type]
     with caplog.at_level(logging.INFO, "bleepstore.sweep"):

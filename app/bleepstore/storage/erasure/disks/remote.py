@@ -90,6 +90,10 @@ class RemoteDisk(Disk):
     def delete(self, ref: BlobRef, code: Code | None = None) -> None:
         self._call("delete", {"ref": ref, "code": code}, WORK_MAX_S)
 
+    def delete_some(self, refs: Sequence[BlobRef]) -> int:
+        found, _ = self._call("delete", {"ref": refs[0], "code": None, "more": refs[1:]}, WORK_MAX_S)
+        return int(found.get("count", 1))  # an earlier release ignores "more"
+
     def fragments(self, set_number: int, after: str = "") -> Sequence[Listed]:
         found, _ = self._call("fragments", {"set": set_number, "after": after}, WORK_MAX_S)
         # A later release may append items to an entry.

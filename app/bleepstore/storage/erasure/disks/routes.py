@@ -128,6 +128,8 @@ def _find(disk: Disk, fields: Fields, _data: memoryview) -> _Response:
 
 
 def _delete(disk: Disk, fields: Fields, _data: memoryview) -> _Response:
+    if more := fields.get("more"):
+        return {"count": disk.delete_some([_ref(fields), *(_ref({"ref": each}) for each in more)])}, ()
     # Only an explicit null means all codes, so that a request without the field deletes nothing.
     disk.delete(_ref(fields), None if fields.get("code", ()) is None else _code(fields))
     return {}, ()
