@@ -11,10 +11,11 @@ from pathlib import Path
 
 import pytest
 
+from bleepstore.cluster.voters.rqlite_files import DATABASE
 from tests.cluster import hurried
 from tests.cluster.voters import SETUPS, Voters
 from tests.support.cluster import SAMPLE
-from tests.support.waiting import wait_until
+from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -64,6 +65,22 @@ def test_a_store_that_is_full_of_small_objects(voters: Voters) -> None:
         voters.succeed("delete_objects", Delete={"Objects": [{"Key": key} for key in keys[first : first + 200]]})
     voters.succeed("put_object", Key="small", Body=b"small")
     voters.succeed("put_object", Key="large", Body=bytes(6 * MIB))
+
+
+@pytest.mark.parametrize("setup", SETUPS)
+def test_voters_with_room_shrink_a_database_that_is_mostly_empty(setup: str, tmp_path: Path) -> None:
+    voters, keys = Voters(setup, tmp_path), [f"small{number}" for number in range(6_000)]
+
+    def sizes() -> list[int]:
+        return [path.stat().st_size for disk in voters.disks for path in disk.rglob(DATABASE)]
+
+    with voters.running("3g"), ThreadPoolExecutor(8) as threads:
+        list(threads.map(lambda key: voters.succeed("put_object", Key=key, Body=os.urandom(4_000)), keys))
+        wait_until(lambda: min(sizes()) > 20 * MIB, "the snapshots")
+        for first in range(0, len(keys), 1_000):
+            voters.succeed("delete_objects", Delete={"Objects": [{"Key": key} for key in keys[first : first + 1_000]]})
+        wait_until(lambda: max(sizes()) < 8 * MIB, "smaller databases", LONG_PATIENCE_S)
+        assert voters.get("first") == SAMPLE
 
 
 @pytest.mark.parametrize(

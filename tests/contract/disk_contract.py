@@ -115,6 +115,15 @@ class DiskContract:
         disk.delete(REF)
         assert not disk.find(REF)
 
+    def test_many_blobs_are_deleted_in_the_order_given(self, disk: Disk) -> None:
+        refs = [BlobRef(f"{REF[:-2]}{number:02x}") for number in range(20)]
+        for ref in refs:
+            put_fragment(disk, ref, b"x")
+        left = refs[:15]
+        while left:
+            left = left[disk.delete_some(left) :]
+            assert [each.ref for each in disk.fragments(SET)] == [*left, *refs[15:]]
+
     def test_a_listing_is_ordered_and_has_only_its_set(self, disk: Disk, disks: Disks) -> None:
         for ref in (OTHER, "50" + REF[2:], REF):
             put_fragment(disk, ref, b"x")

@@ -152,8 +152,8 @@ def test_space_is_given_back_to_the_file_system(path: str) -> None:
     for ref in refs:
         storage.delete(ref)
     storage.clean_up()
-    storage.close()
     assert os.path.getsize(path) < full // 10
+    storage.close()
 
 
 DYING_WRITER = """

@@ -235,6 +235,18 @@ tests:
       - {series: 'bleepstore_background_last_run_timestamp_seconds{job="bleepstore", instance="s3:9000", task="sweep"}', values: '0+60x200'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreSweepStands", alertstate="firing"})', eval_time: 190m, exp_samples: []}
+  - name: BleepStoreSweepFallsBehind fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_garbage_backlog_age_seconds{job="bleepstore", instance="s3:9000"}', values: '0+60x210'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreSweepFallsBehind", alertstate="firing"})', eval_time: 200m, exp_samples: [{labels: '{alertname="BleepStoreSweepFallsBehind", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreSweepFallsBehind is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_garbage_backlog_age_seconds{job="bleepstore", instance="s3:9000"}', values: '0+60x150 5x60'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreSweepFallsBehind", alertstate="firing"})', eval_time: 200m, exp_samples: []}
   - name: BleepStoreHasDamagedObjects fires
     interval: 1m
     input_series:

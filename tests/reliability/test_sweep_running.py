@@ -3,10 +3,20 @@
 from __future__ import annotations
 
 import http.client
+import io
 import os
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
 
 from tests.conftest import StartServer
+from tests.reliability.counting import samples, scrape
+from tests.server.test_erasure import flags
+from tests.support.components import require_python
 from tests.support.data_files import blob_files, temporary_files
+from tests.support.pools import Disks
 from tests.support.waiting import PATIENCE_S, eventually
 
 LARGE = os.urandom(300_000)  # above any inline limit
@@ -48,3 +58,53 @@ def test_restart_removes_temporary_files_of_killed_uploads(start_server: StartSe
     assert eventually(lambda: not temporary_files(server.data_dir))
     assert [each["Key"] for each in server.client().list_objects_v2(Bucket="bucket")["Contents"]] == ["kept"]
     assert len(blob_files(server.data_dir)) == 1
+
+
+@pytest.mark.parametrize(
+    "backend", [pytest.param("local", marks=pytest.mark.ci), pytest.param("erasure", marks=pytest.mark.full)]
+)
+def test_a_download_outlives_the_grace_period_of_its_replaced_object(
+    start_server: StartServer, tmp_path: Path, backend: str
+) -> None:
+    """Garbage from after the overwrite is swept while the download waits."""
+    disks = flags(Disks(tmp_path, 3, is_created=False)) if backend == "erasure" else []
+    server = start_server("--storage.garbage_grace_s", "20", "--server.limits.body_stall_timeout_s", "3600", *disks)
+    client, body = server.client(), os.urandom(40 << 20)
+    client.create_bucket(Bucket="bucket")
+    client.upload_fileobj(io.BytesIO(body), "bucket", "k")
+    download = client.get_object(Bucket="bucket", Key="k")["Body"]
+    client.put_object(Bucket="bucket", Key="k", Body=LARGE)
+    client.put_object(Bucket="bucket", Key="k", Body=b"new")
+
+    def deleted() -> float:
+        counts = samples(scrape(server), "bleepstore_background_actions_total")
+        return counts.get((("action", "blobs_deleted"), ("task", "sweep")), 0)
+
+    assert eventually(deleted)
+    assert deleted() == 1
+    assert download.read() == body
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("engine", ["sqlite", "rocksdb"])
+def test_an_idle_server_returns_the_space_of_small_objects(start_server: StartServer, engine: str) -> None:
+    if engine == "rocksdb":
+        require_python("rocksdict")
+    server, keys = start_server("--metadata.engine", engine), [f"k{number}" for number in range(400)]
+    client = server.client()
+    client.create_bucket(Bucket="bucket")
+    with ThreadPoolExecutor(8) as threads:
+        list(threads.map(lambda key: client.put_object(Bucket="bucket", Key=key, Body=LARGE[:60_000]), [*keys, "kept"]))
+
+    def size_bytes() -> int:
+        with suppress(FileNotFoundError):  # a compaction has just deleted a file
+            files = [path for path in server.data_dir.rglob("*") if path.suffix != ".ballast"]
+            return sum(path.stat().st_size for path in files)
+        return 1 << 30
+
+    assert size_bytes() > 24_000_000
+    client.delete_objects(Bucket="bucket", Delete={"Objects": [{"Key": key} for key in keys]})
+    assert eventually(lambda: size_bytes() < 6_000_000)
+    server.kill9()
+    server.start()
+    assert server.client().get_object(Bucket="bucket", Key="kept")["Body"].read() == LARGE[:60_000]

@@ -168,6 +168,14 @@ groups:
           summary: The sweep (garbage collection) of BleepStore at {{ $labels.instance }} has stopped
           description: The last successful sweep was {{ $value | humanizeDuration }} ago. Deleted data stays on disk until the sweep runs again.
           runbook: specs/alerts.md#bleepstoresweepstands
+      - alert: BleepStoreSweepFallsBehind
+        expr: bleepstore_garbage_backlog_age_seconds > 10800
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The sweep (garbage collection) of BleepStore at {{ $labels.instance }} is falling behind
+          description: Some deleted data should have been removed {{ $value | humanizeDuration }} ago, and still takes up space.
+          runbook: specs/alerts.md#bleepstoresweepfallsbehind
       - alert: BleepStoreHasDamagedObjects
         expr: bleepstore_damaged_objects > 0
         for: 5m

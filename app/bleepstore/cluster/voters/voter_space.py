@@ -45,6 +45,9 @@ WAL_SHARE: Final = 8  # the write-ahead log may take an eighth of the free space
 BYTES_PER_ENTRY: Final = 256 * 1_024  # a snapshot keeps one entry of the Raft log for this much free space
 POLL_S: Final = 1.0
 QUICK_POLL_S: Final = 0.1
+LOOK_EVERY_S: Final = 30.0  # for free pages, while there is room
+QUICK_VACUUM_BYTES: Final = 64 * MIB  # a VACUUM of this many used bytes holds up requests for about a second
+UNUSED_MIN_BYTES: Final = 16 * MIB
 VACUUM_EVERY_S: Final = 10.0
 VACUUM_BYTES_PER_S: Final = 4 * MIB  # a low estimate, so that no VACUUM is sent while the last one still runs
 
@@ -83,7 +86,7 @@ class VoterSpace:
         self._directory = directory
         self._setting: int | None = chosen(config.storage.reserve_bytes, None)
         self._reserve_bytes = 0
-        self._vacuum_due_s = 0.0
+        self._vacuum_due_s = self._look_due_s = 0.0
 
     def adjust_ballast(self) -> None:
         """Delete the ballast if its room is needed, or create it if there is room again. Update `free_bytes`."""
@@ -138,7 +141,8 @@ class VoterSpace:
         needed_bytes = max(self._reserve_bytes, database_bytes + WORK_MIN_BYTES)
         if free_bytes >= needed_bytes:
             self.is_full = False
-        else:
+        if free_bytes < needed_bytes or (database_bytes > UNUSED_MIN_BYTES and time.monotonic() >= self._look_due_s):
+            self._look_due_s = time.monotonic() + LOOK_EVERY_S
             total_bytes, unused_bytes = next(iter(api.query([[_PAGES]])[0]), (0, 0))
             # A free page is in both the database and the snapshot.
             self.is_full = free_bytes + 2 * unused_bytes < needed_bytes or free_bytes < self._reserve_bytes // 2
@@ -163,8 +167,9 @@ class VoterSpace:
     def _should_vacuum(self, used_bytes: int, unused_bytes: int) -> bool:
         """A VACUUM runs on every voter, needs two copies of the used pages, and holds up all requests."""
         running = [each for each in self.reports if each.leader]
+        is_cheap = used_bytes <= QUICK_VACUUM_BYTES and unused_bytes >= max(UNUSED_MIN_BYTES, used_bytes)
         return (
-            self.free_bytes < self._reserve_bytes
+            (is_cheap or self.free_bytes < self._reserve_bytes)
             and time.monotonic() >= self._vacuum_due_s
             and unused_bytes >= max(MIB, used_bytes // 4)
             and min((each.free_bytes for each in running), default=0) >= 2 * used_bytes + START_MIN_BYTES

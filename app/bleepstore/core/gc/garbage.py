@@ -29,7 +29,7 @@ from bleepstore.storage.base import ObjectStorage, name_in
 
 BATCH_ROWS_MAX = GARBAGE_BATCH_MAX
 SINGLES_MAX = 64  # rows in a batch that need commits of their own
-BATCH_SLOW_S = 5.0  # far below DELETE_WITHIN_S and the time after which the lease must be renewed
+BATCH_SLOW_S = 15.0  # a batch of twice this time still ends before DELETE_WITHIN_S, and before the lease does
 BACKLOG_MAX = 100_000
 DEFERRED_MAX = 10_000  # the number of deferred garbage rows that one batch can skip
 FAR_FUTURE_MS = 1 << 50
@@ -219,7 +219,7 @@ class GarbageCollector:
         for blobs in by_name.values():
             holder = self._store.storage.holder(blobs[0])
             threads = DISK_THREADS if holder.threads is runtime.DISK else REMOTE_THREADS
-            count = min(threads, -(-len(blobs) // holder.deletes_at_once))
+            count = min(threads, len(blobs))
             jobs += [partial(delete_share, holder, blobs[first::count]) for first in range(count)]
         runtime.gather(jobs, REMOTE_THREADS)
         gone = defaultdict[Garbage, list[BlobRef]](list)

@@ -51,6 +51,7 @@ class GroupedKeyspace(Keyspace):
     def __init__(self, directory: str) -> None:
         self._directory = directory
         self._newest = 0  # the number of the last commit
+        self._deletes = 0  # keys that have been deleted since the start, or since a subclass has compacted its files
         self._trouble = ""  # why the last write failed
         self._broken = ""  # why all writes fail until a restart
         self._thread: runtime.SerialThread[_Work, None] | None = None
@@ -116,6 +117,7 @@ class GroupedKeyspace(Keyspace):
                     written[scope, key] = None if value is None else self._newest
             if commits:
                 self.write(commits)
+                self._deletes += sum(token is None for token in written.values())
             self._trouble = ""
         except (SlowDown, ServiceUnavailable) as error:
             self._trouble = error.advice if isinstance(error, MetadataUnavailable) else error.message

@@ -43,6 +43,7 @@ class LinesKeyspace(GroupedKeyspace):
         self._retry_at_bytes = 0  # the log size at which to retry a failed compaction
         self._rows = _Rows()
         self._is_compacting = False
+        self._is_mostly_deleted = False
 
     def open(self) -> None:
         self._rows = _Rows()
@@ -76,13 +77,19 @@ class LinesKeyspace(GroupedKeyspace):
             self._rows.apply(commit)
         files = self._files
         due_bytes = max(self._compact_min_bytes, COMPACT_GROWTH * files.compacted_bytes, self._retry_at_bytes)
-        if files.log_bytes > due_bytes and not self._is_compacting:
+        if (files.log_bytes > due_bytes or self._is_mostly_deleted) and not self._is_compacting:
             self._begin_compaction()
 
     def file_bytes(self) -> Mapping[str, int]:
         return {"database": self._files.compacted_bytes, "wal": self._files.log_bytes}
 
+    def release_space(self) -> None:
+        """Have the next write start a compaction, if half of the keys have been deleted. Leases are written regularly."""
+        is_large = self._files.compacted_bytes + self._files.log_bytes > self._compact_min_bytes
+        self._is_mostly_deleted = is_large and self._deletes >= self._rows.count()
+
     def _begin_compaction(self) -> None:
+        self._deletes, self._is_mostly_deleted = 0, False
         first = self._files.newest + 2  # the skipped number is for the compacted file
         try:
             self._files.begin(first)
@@ -113,6 +120,10 @@ class _Rows(MemoryKeyspace):
         with self._lock:
             self._commits = commit.number
             self._apply(commit.scope, Batch(writes=dict(commit.writes)))
+
+    def count(self) -> int:
+        with self._lock:
+            return sum(map(len, self._scopes.values()))
 
     def all(self) -> Iterator[Sequence[Commit]]:
         """Yield all key-value pairs in pages, for compaction.

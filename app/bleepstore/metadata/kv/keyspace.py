@@ -157,6 +157,9 @@ class Keyspace(ABC):
         """Return the sizes of the engine's files in bytes, if it has any. The keys are "database" and "wal"."""
         return {}
 
+    def release_space(self) -> None:  # noqa: B027 - a database server does this itself
+        """Return the space of deleted keys to the file system, if there are many. Called every few seconds."""
+
 
 class Transaction:
     """An optimistic transaction on one scope, a group of keys that the database can change atomically.

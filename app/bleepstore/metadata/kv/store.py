@@ -79,6 +79,10 @@ class KeyValueStore(
     def file_bytes(self) -> Mapping[str, int]:
         return self._keyspace.file_bytes()
 
+    def release_space(self) -> bool:
+        self._keyspace.release_space()
+        return False
+
     def scan_versions(self, after_sequence: int, limit: int, *, inline: bool = False) -> Sequence[Version]:
         ids = [id_ for id_ in self._scope_ids() if id_ >= layout.bucket_of(after_sequence)]
         versions = (version for id_ in ids for version in self._versions_in(id_, after_sequence, inline))

@@ -11,8 +11,9 @@ import apsw
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
 from bleepstore.metadata.sqlite.space import DiskSpace
 
-USED_BYTES: Final = """
-SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size
+SIZES: Final = """
+SELECT page_count * page_size, (page_count - freelist_count) * page_size
+FROM pragma_page_count, pragma_freelist_count, pragma_page_size
 """
 # New rows reuse free pages, so a file may keep this much of them.
 UNUSED_SHARE: Final = 0.1
@@ -52,11 +53,11 @@ class Housekeeping:
         self._is_short = shortage is not None
         return shortage
 
-    def is_worthwhile(self, file_bytes: int, used_bytes: int) -> bool:
+    def is_worthwhile(self, size_bytes: int, used_bytes: int) -> bool:
         """Return whether the database file should shrink. Once that has begun, it goes on until no page is free."""
         is_short = self._space.free_bytes() < self._space.bounds.reserve_bytes
-        kept_bytes = 0 if is_short else max(file_bytes * UNUSED_SHARE, UNUSED_MIN_BYTES)
-        return self.has_more or file_bytes - used_bytes > kept_bytes
+        kept_bytes = 0 if is_short else max(size_bytes * UNUSED_SHARE, UNUSED_MIN_BYTES)
+        return self.has_more or size_bytes - used_bytes > kept_bytes
 
     def is_due(self) -> bool:
         return self._is_short or self.is_wanted

@@ -25,7 +25,7 @@ from bleepstore.metadata.sqlite.checkpoint_thread import CheckpointThread
 from bleepstore.metadata.sqlite.connections import open_writer
 from bleepstore.metadata.sqlite.create import UNUSABLE, create_or_migrate, unusable
 from bleepstore.metadata.sqlite.final_checkpoint import settle
-from bleepstore.metadata.sqlite.housekeeping import USED_BYTES
+from bleepstore.metadata.sqlite.housekeeping import SIZES
 from bleepstore.metadata.sqlite.migrate import Prepare, end_leases
 from bleepstore.metadata.sqlite.observer import WriterObserver
 from bleepstore.metadata.sqlite.open_files import OpenFiles
@@ -272,8 +272,9 @@ class SqliteStore(SqlStore):
         return {name: os.stat(path).st_size if os.path.exists(path) else 0 for name, path in paths.items()}
 
     def release_space(self) -> bool:
-        used_bytes = self.rows(USED_BYTES, {})[0][0]
-        return self._opened_writer.release_space(self.file_bytes()["database"], used_bytes, Request(_PROBE, {}))
+        size_bytes, used_bytes = self.rows(SIZES, {})[0]
+        size_bytes = max(size_bytes, self.file_bytes()["database"])  # the file lags behind until a checkpoint
+        return self._opened_writer.release_space(size_bytes, used_bytes, Request(_PROBE, {}))
 
     def copy(self, path: str, progress: Callable[[float], object], *, keeps_commit_log: bool = False) -> SqliteCopy:
         """Write a consistent snapshot of the database to the new file `path`, as `MetadataStore.copy` specifies.

@@ -135,9 +135,9 @@ class Writer:
         health = self.health()
         return Health(False, "the metadata writer is busy") if health.ok and not is_done else health
 
-    def release_space(self, file_bytes: int, used_bytes: int, probe: Request) -> bool:
+    def release_space(self, size_bytes: int, used_bytes: int, probe: Request) -> bool:
         """Shrink the database file by one step, if that is worthwhile. Return whether more steps remain."""
-        if not self._housekeeping.is_worthwhile(file_bytes, used_bytes):
+        if not self._housekeeping.is_worthwhile(size_bytes, used_bytes):
             return False
         self._housekeeping.is_wanted = True
         for _ in range(2):  # housekeeping follows the first request, and the second one waits for it

@@ -7,7 +7,6 @@ once. Every method raises DiskUnavailable if the disk cannot be used.
 from __future__ import annotations
 
 import re
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Sequence, Sized
 from typing import Final, NamedTuple, NoReturn
@@ -19,7 +18,6 @@ from bleepstore.storage.erasure.code import Code
 READ_BLOCKS_MAX: Final = 16
 PAGE_MAX: Final = 10_000  # entries returned by one call of `fragments` or `pending`
 DELETES_MAX: Final = 64  # blobs in one call of `delete_some`
-DELETE_MAX_S: Final = 0.2
 DOCUMENT_MAX_BYTES: Final = 1 << 16
 LAYOUT: Final = "layout"  # the name of the document that holds the layout
 REFERENCE: Final = re.compile(r"[0-9a-f]{32}")
@@ -148,17 +146,12 @@ class Disk(ABC):
     def delete(self, ref: BlobRef, code: Code | None = None) -> None:
         """Delete a blob's fragment in `code`, or its fragments in all codes. Does nothing if there is none."""
 
+    @abstractmethod
     def delete_some(self, refs: Sequence[BlobRef]) -> int:
         """Delete all fragments of the first few blobs, at least one, and return how many blobs that covers.
 
-        The call ends after DELETE_MAX_S, so that a disk with many large files to delete does not seem to hang.
+        The call ends early, so that a disk with many large files to delete does not seem to hang.
         """
-        until_s = time.monotonic() + DELETE_MAX_S
-        for count, ref in enumerate(refs, 1):
-            self.delete(ref)
-            if time.monotonic() > until_s:
-                return count
-        return len(refs)
 
     @abstractmethod
     def fragments(self, set_number: int, after: str = "") -> Sequence[Listed]:
@@ -200,5 +193,5 @@ class MissingDisk(Disk):
     def _refuse(self, *args: object, **kwargs: object) -> NoReturn:
         raise DiskUnavailable(f"The disk {self.id} is missing. Is it mounted?")
 
-    state = create = read = find = delete = fragments = _refuse
+    state = create = read = find = delete = delete_some = fragments = _refuse
     add_pending = remove_pending = pending = read_document = write_document = _refuse

@@ -183,6 +183,8 @@ class SqliteStorage(ObjectStorage):
             self.remove(blob_id)
         while self._reap(REAPED_BLOBS_MAX):
             pass
+        with self._database.writing(durable=False, checkpoints=True):
+            pass  # the file shrinks only in a checkpoint, which an idle server would never reach
         return len(left)
 
     # -- for the writer ------------------------------------------------------------------------------------------

@@ -214,7 +214,7 @@ class Database:
                     _close(connection)
 
     @contextmanager
-    def writing(self, *, durable: bool) -> Iterator[apsw.Connection]:
+    def writing(self, *, durable: bool, checkpoints: bool = False) -> Iterator[apsw.Connection]:
         """Yield a connection inside a write transaction, and commit the transaction when the `with` block ends.
 
         If `durable` is False, the commit is not fsynced. It becomes safe from a power cut once a later transaction
@@ -233,7 +233,7 @@ class Database:
                     yield writer
                     writer.execute("COMMIT")
                     self._require_files(writer)  # the files may have been replaced meanwhile
-                    if self._log_pages >= CHECKPOINT_PAGES:
+                    if checkpoints or self._log_pages >= CHECKPOINT_PAGES:
                         # The commit has succeeded, and the next commit retries the checkpoint.
                         with suppress(apsw.Error, OSError):
                             self._log.checkpoint(writer)

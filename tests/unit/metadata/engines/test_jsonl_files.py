@@ -116,6 +116,19 @@ def test_compaction_keeps_live_values_and_drops_obsolete_ones(tmp_path: Path) ->
     again.close()
 
 
+def test_deleting_most_keys_shrinks_the_files_without_waiting_for_the_log_to_grow(tmp_path: Path) -> None:
+    keyspace, names = opened(tmp_path, compact_min_bytes=20_000), [f"k{number}" for number in range(50)]
+    put(keyspace, **dict.fromkeys(names, os.urandom(1_000)))
+    settle(keyspace)
+    put(keyspace, **dict.fromkeys(names[1:]))
+    keyspace.release_space()
+    put(keyspace, lease=b"renewed")
+    settle(keyspace)
+    assert held(keyspace).keys() == {b"k0", b"lease"}
+    assert sum(file.stat().st_size for file in files(tmp_path)) < 5_000
+    keyspace.close()
+
+
 def test_files_stay_in_order_when_the_newest_commits_were_deletions(tmp_path: Path) -> None:
     """The rows that survive a compaction may be older than the file's name implies.
 

@@ -97,6 +97,25 @@ def test_uploads_stop_at_the_reserve_and_resume_when_space_is_freed(small_disk: 
     store.close()
 
 
+@pytest.mark.full
+def test_a_few_free_pages_are_returned_only_while_the_disk_is_short(small_disk: Path) -> None:
+    store = made_store(small_disk)
+    store.open()
+    keys = [f"k{number:03}" for number in range(100)]
+    for key in keys:
+        store.publish(new_version(key, BODY), None, "op")
+    for key in keys[:40]:
+        remove(store, key)
+    assert not store.release_space()
+    assert sum(store.file_bytes().values()) > 100 * len(BODY)
+    os.truncate(others := fill_up(small_disk), others.stat().st_size - 8 * MIB)
+    while store.release_space():
+        pass
+    assert sum(store.file_bytes().values()) < 70 * len(BODY)
+    assert_all_there(store, keys[40:])
+    store.close()
+
+
 @pytest.mark.parametrize("reserve", ["auto", 0])
 @pytest.mark.full
 def test_deletes_and_reads_work_on_a_disk_filled_by_another_program(small_disk: Path, reserve: int | str) -> None:

@@ -46,6 +46,7 @@ from bleepstore.util.syscalls import open_cached
 R = TypeVar("R")
 
 HUNG_S: Final = 10.0  # a disk on which a call has taken this long counts as hung
+DELETE_MAX_S: Final = 0.2  # for one call of `delete_some`
 
 # Errors that concern one file. Linux file systems report corrupt metadata as EBADMSG or as EUCLEAN (117).
 _UNREADABLE: Final = frozenset({errno.EIO, errno.EISDIR, errno.EBADMSG, 117})
@@ -156,13 +157,20 @@ class LocalDisk(Disk):
         return found
 
     def delete(self, ref: BlobRef, code: Code | None = None) -> None:
+        self.delete_some([ref], code)
+
+    def delete_some(self, refs: Sequence[BlobRef], code: Code | None = None) -> int:
         # The directory is not fsynced. If a power cut brings the fragment back, the sweep finds it as an orphan.
         with self._files.call(is_write=True):
+            until_s = time.monotonic() + DELETE_MAX_S
             self._files.require()  # another disk at this path may hold a fragment that is still needed
-            for each in self._files.codes() if code is None else (code,):
-                if each == COPY:
-                    files.unlink(self._files.fragment_path(ref, None))
-                files.unlink(self._files.fragment_path(ref, each))
+            codes = self._files.codes() if code is None else [code]
+            for count, ref in enumerate(refs, 1):
+                for each in [None, *codes] if COPY in codes else codes:
+                    files.unlink(self._files.fragment_path(ref, each))
+                if time.monotonic() > until_s:
+                    return count
+        return len(refs)
 
     def fragments(self, set_number: int, after: str = "") -> Sequence[Listed]:
         if not 0 <= set_number < SETS:
