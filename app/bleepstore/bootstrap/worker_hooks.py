@@ -78,7 +78,7 @@ class Lifecycle:
 
         from bleepstore import runtime
         from bleepstore.core import tasks
-        from bleepstore.core.gc.downloads import renew_holds_forever
+        from bleepstore.core.gc.holds import renew_holds_forever
         from bleepstore.core.gc.orphans import record_backend_names
         from bleepstore.core.gc.sweep import Sweeper
         from bleepstore.core.lifecycle.worker import LifecycleRunner

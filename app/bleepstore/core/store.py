@@ -12,9 +12,9 @@ from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.select import Select
 from bleepstore.core.access_logs.spool import Spool
 from bleepstore.core.clock.local_clock import LocalClock
+from bleepstore.core.downloads import Downloads
 from bleepstore.core.encryption.data_keys import Keys
 from bleepstore.core.feed.state import FeedState
-from bleepstore.core.gc.downloads import Downloads
 from bleepstore.core.helper_threads import Helpers
 from bleepstore.core.integrity.recent import VerifiedBlobs
 from bleepstore.core.ownership.delete_gate import DeleteGate, OpenDeleteGate

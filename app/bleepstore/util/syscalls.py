@@ -48,6 +48,7 @@ _STATX_FLAGS: Final = 0x1000 | 0x4000  # AT_EMPTY_PATH and AT_STATX_DONT_SYNC
 _STATX_INO: Final = 0x100
 _FALLOC_FL_KEEP_SIZE: Final = 1
 _MFD_CLOEXEC: Final = 1
+_M_ARENA_MAX: Final = -8
 
 
 def fsync(fd: int) -> None:
@@ -218,6 +219,12 @@ def keepalive_options(idle_s: int, interval_s: int, probes: int) -> list[tuple[i
     values = {idle: idle_s, "TCP_KEEPINTVL": interval_s, "TCP_KEEPCNT": probes}
     known = [(socket.IPPROTO_TCP, getattr(socket, name), values[name]) for name in values if hasattr(socket, name)]
     return [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1), *known]
+
+
+def share_heaps() -> None:
+    """Have threads that start from now on use glibc's existing heaps. Each new heap would keep megabytes for itself."""
+    if IS_LINUX and "MALLOC_ARENA_MAX" not in os.environ and (call := _libc("mallopt")):
+        call(_M_ARENA_MAX, 2)
 
 
 def trim_heaps() -> None:

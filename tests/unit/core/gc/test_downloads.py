@@ -7,7 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from bleepstore.core.gc.downloads import HOLD_MAX_S, RETRY_S, renew_holds
+from bleepstore.core.downloads import HOLD_MAX_S
+from bleepstore.core.gc.holds import RETRY_S, renew_holds
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.objects.read import chunks, open_content
 from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
