@@ -237,6 +237,15 @@ client:                    # the certificate that commands, replication and the 
   cert_file: ""
   key_file: ""             # empty: the key is in cert_file
 
+backup:                    # see docs/backups.md
+  repository: ""           # an absolute path or s3://bucket/prefix; empty: no scheduled backups
+  endpoint_url: ""         # for a bucket on a service other than AWS
+  every_s: 86400           # from the end of one backup to the next
+  keep: 7                  # snapshots to keep; 0: all
+  metadata_only: false     # leave out the blobs
+  scratch_dir: ""          # for the temporary copy of the metadata; empty: the data directory
+  safety_copy_every_s: 21600  # between copies of the SQLite metadata in the data directory; 0: disabled
+
 select:                    # S3 Select
   queries_max: 2           # queries that each worker runs at once
   memory_bytes: 1GiB       # memory limit of one query

@@ -24,6 +24,7 @@ DECIDED = (
     "storage.aws.", "storage.gcp.", "storage.azure.", "storage.erasure.disks", "storage.tiered.cold", "storage.origins",
     "cluster.node_id", "cluster.peers", "cluster.discovery", "cluster.expected_nodes", "cluster.bind_addr",
     "cluster.advertise_addr", "cluster.data_dir", "cluster.secret", "cluster.secret_file", "cluster.zone",
+    "backup.repository", "backup.endpoint_url", "backup.every_s", "backup.keep", "backup.metadata_only",
     "encryption.keys", "encryption.keys_file",
     "observability.health_check", "observability.metrics", "observability.metrics_bind", "observability.metrics_token",
     "observability.metrics_token_file",

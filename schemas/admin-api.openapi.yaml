@@ -1472,6 +1472,26 @@ components:
         background: {type: [object, 'null'], description: "The state of each background task (sweep, lifecycle). Null if metrics are disabled.", additionalProperties: {$ref: '#/components/schemas/Task'}}
         failing_origins: {type: [integer, 'null'], minimum: 0, description: 'Attached buckets with a scan error, a copy error or unreadable objects.'}
         tier_problems: {type: [array, 'null'], items: {type: string}, description: 'The kinds of problems that `bleepstore tier status` reports. Null without the tiered backend, or if the metadata cannot be read.'}
+        backup:
+          type: [object, 'null']
+          description: The scheduled backups. Null if this server makes none, or if the metadata cannot be read.
+          additionalProperties: false
+          required: [repository, last_success, is_overdue, error]
+          properties:
+            repository: {type: string}
+            last_success: {type: [string, 'null'], format: date-time}
+            is_overdue: {type: boolean, description: Whether two intervals and an hour have passed without a success.}
+            error: {type: [string, 'null'], description: 'The reason for the last failure, until the next success.'}
+        safety_copies:
+          type: [object, 'null']
+          description: The copies of the metadata in the data directory. Null if this server makes none, or if the metadata cannot be read.
+          additionalProperties: false
+          required: [copies, held, size_bytes, error]
+          properties:
+            copies: {type: integer, minimum: 0}
+            held: {type: integer, minimum: 0, description: Copies that stay until the operator releases them.}
+            size_bytes: {type: integer, minimum: 0}
+            error: {type: [string, 'null'], description: Why the last copy failed or was skipped.}
         integrity:
           type: [object, 'null']
           description: What verified reads and scrubs have found. Null if the metadata cannot be read.

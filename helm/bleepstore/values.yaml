@@ -116,6 +116,18 @@ persistence:
     whenDeleted: Retain
     whenScaled: Retain
 
+# Scheduled backups, which one of the pods runs. Set repository or existingClaim to turn them on.
+backup:
+  repository: "" # s3://bucket/prefix, or a directory on a volume
+  existingClaim: "" # a claim to mount at /backup, which is then the default repository; several pods need ReadWriteMany
+  endpointUrl: "" # for a bucket on a service other than AWS
+  existingSecret: "" # a Secret with the bucket's keys, which become the pod's AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+  accessKeyIdKey: access-key-id
+  secretAccessKeyKey: secret-access-key
+  everyHours: 24
+  keep: 7 # snapshots to keep; 0 keeps all
+  metadataOnly: false # leave out the object data
+
 service:
   type: ClusterIP
   port: 9000

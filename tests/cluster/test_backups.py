@@ -119,3 +119,21 @@ def test_an_import_waits_for_a_process_that_outlives_the_paused_server(tmp_path:
             command = pool.submit(succeeds, first, "import", "--replace", str(export))
             wait_until(lambda: command.done() or is_waiting(), "the command to wait for the lock")
         command.result()
+
+
+def test_another_node_takes_over_the_scheduled_backups(tmp_path: Path) -> None:
+    (tmp_path / "nodes").mkdir()
+    settings = {"BLEEPSTORE_BACKUP_REPOSITORY": str(tmp_path / "backups"), "BLEEPSTORE_BACKUP_EVERY_S": "3"}
+    with Cluster(tmp_path / "nodes", environ=settings).running() as cluster:
+        succeeds(cluster.nodes[0], "backup", str(tmp_path / "backups"))  # it may be on the root file system
+        wait_until(lambda: any(node.log().count("backup.finished") > 1 for node in cluster.nodes), "two backups")
+        (runner,) = (node for node in cluster.nodes if "backup.finished" in node.log())
+        runner.kill9()
+        cluster.leader()
+        others = [node for node in cluster.nodes if node is not runner]
+        objects = fill(others[0], "afterwards")
+        wait_until(lambda: sum(node.log().count("backup.finished") for node in others) > 1, "the takeover", 300)
+    succeeds(RunningNode(tmp_path / "restored"), "restore", str(tmp_path / "backups"))
+    with ExitStack() as stack:
+        stack.callback((server := RunningServer(tmp_path / "restored")).kill9)
+        assert_serves(server.start(), objects)

@@ -259,6 +259,32 @@ tests:
       - {series: 'bleepstore_damaged_objects{job="bleepstore", instance="s3:9000"}', values: '1x10 0x20'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasDamagedObjects", alertstate="firing"})', eval_time: 20m, exp_samples: []}
+  - name: BleepStoreBackupIsOverdue fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_backup_age_seconds{job="bleepstore", instance="s3:9000"}', values: '0+60x200'}
+      - {series: 'bleepstore_backup_interval_seconds{job="bleepstore", instance="s3:9000"}', values: '3600x200'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreBackupIsOverdue", alertstate="firing"})', eval_time: 190m, exp_samples: [{labels: '{alertname="BleepStoreBackupIsOverdue", severity="critical", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreBackupIsOverdue is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_backup_age_seconds{job="bleepstore", instance="s3:9000"}', values: '0+60x100 0+60x99'}
+      - {series: 'bleepstore_backup_interval_seconds{job="bleepstore", instance="s3:9000"}', values: '3600x200'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreBackupIsOverdue", alertstate="firing"})', eval_time: 190m, exp_samples: []}
+  - name: BleepStoreBackupFails fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_backup_failing{job="bleepstore", instance="s3:9000"}', values: '0x10 1x80'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreBackupFails", alertstate="firing"})', eval_time: 80m, exp_samples: [{labels: '{alertname="BleepStoreBackupFails", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreBackupFails is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_backup_failing{job="bleepstore", instance="s3:9000"}', values: '1x30 0x60'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreBackupFails", alertstate="firing"})', eval_time: 80m, exp_samples: []}
   - name: BleepStoreHasManyOrphans fires
     interval: 1m
     input_series:

@@ -16,14 +16,17 @@ from bleepstore import runtime
 from bleepstore.admin import origins
 from bleepstore.admin.call import allowed, call, date
 from bleepstore.admin.errors import NotFound
+from bleepstore.backup import schedule
 from bleepstore.config.display import shown
 from bleepstore.config.locations import describe_locations
+from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.integrity import damage
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.observe.metrics.process_collector import read_process, server_start_s
 from bleepstore.observe.metrics.store_collector import disks_of, read_disk
 from bleepstore.observe.metrics.worker_files import live_workers
+from bleepstore.util import safety_copies
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:
@@ -52,6 +55,8 @@ def get_status() -> dict[str, Any]:
         "integrity": _integrity() if has_metadata else None,
         "failing_origins": sum(each.is_failing for each in origins.attached()) if has_metadata else None,
         "tier_problems": _tier_problems() if has_metadata else None,
+        "backup": _backup() if has_metadata and config.makes_backups else None,
+        "safety_copies": _safety_copies() if has_metadata and config.makes_safety_copies else None,
     }
 
 
@@ -133,6 +138,33 @@ def _integrity() -> dict[str, Any] | None:
         "last_scrub": None if record.finished_ms is None else date(record.finished_ms),
         "is_scrubbing": record.cursor is not None,
     }
+
+
+def _backup() -> dict[str, Any] | None:
+    """Return the state of the scheduled backups, or None if the metadata cannot be read."""
+    store, planned = call().store, schedule.of_backups(call().server.config)
+    with suppress(S3Error):
+        record = planned.read(store)
+        return {
+            "repository": planned.repository,
+            "last_success": date(record.succeeded_ms) if record.succeeded_ms else None,
+            "is_overdue": planned.is_overdue(record, StoreClock(store).peek().steady_ms),
+            "error": record.error or None,
+        }
+    return None
+
+
+def _safety_copies() -> dict[str, Any] | None:
+    config = call().server.config
+    with suppress(S3Error, OSError):
+        copies = runtime.offload(safety_copies.listed, config.metadata.path)
+        return {
+            "copies": len(copies),
+            "held": sum(each.is_held for each in copies),
+            "size_bytes": sum(each.size_bytes for each in copies),
+            "error": schedule.of_safety_copies(config).read(call().store).error or None,
+        }
+    return None
 
 
 def _tier_problems() -> list[str] | None:

@@ -1,4 +1,4 @@
-"""Online backups: creating, verifying, restoring and pruning the snapshots in a backup repository."""
+"""Online backups: creating, scheduling, verifying, restoring and pruning the snapshots in a backup repository."""
 
 from typing import TYPE_CHECKING
 

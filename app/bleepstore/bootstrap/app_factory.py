@@ -34,6 +34,8 @@ if TYPE_CHECKING:
     from bleepstore.s3.settings import Settings
     from bleepstore.s3.wsgi_app import Application, WsgiApp
 
+SAFETY_COPY_DELAY_S = 600  # after a start, so that a copy does not compete with it
+
 
 def create_app(config: Config) -> WsgiApp:
     """Return the server's WSGI application. No engine or backend is opened until `Lifecycle.open` is called."""
@@ -86,10 +88,11 @@ def assemble_app(
 
         start_healing = partial(healer.start, config, store, counters=metrics)
     fast_path = FastPath(pipeline) if config.server.short_way else None
-    tasks = _tasks(config, store, metrics, record)
+    configured = _backup_tasks(config, store)
+    tasks = _tasks(config, store, metrics, record) | configured
     lifecycle = Lifecycle(store, fast_path, prepare, metrics, traces, start_healing, tasks)
     lifecycle.scrub_schedule = Schedule(config.storage.scrub_every_days, config.storage.scrub_bytes_per_s)
-    lifecycle.first_tasks = ("origins",) if config.storage.origins else ()
+    lifecycle.first_tasks = (*configured, "origins") if config.storage.origins else tuple(configured)
     if config.server.state_file:
         from bleepstore.bootstrap.state_file import Provisioner
 
@@ -97,6 +100,11 @@ def assemble_app(
 
     if metrics is not None:
         register_scraped(config, store, metrics)
+        if config.makes_backups:
+            from bleepstore.bootstrap.backups import backup_gauges
+            from bleepstore.observe.metrics.store_collector import ScrapeCollector
+
+            metrics.register(ScrapeCollector(backup=partial(backup_gauges, config, store)))
 
     def make_flask() -> S3Flask:
         from bleepstore.observe.endpoints import service_blueprint
@@ -164,6 +172,22 @@ def _tasks(
         "history": lambda _: LazyModule("bleepstore.history.runner").run_forever(store),
         "batch": lambda _: LazyModule("bleepstore.bootstrap.batch_jobs").run(config, store, metrics, record),
     }
+
+
+def _backup_tasks(config: Config, store: Store) -> dict[str, Callable[[str], object]]:
+    """Return the tasks for scheduled backups and safety copies, as far as they are enabled."""
+    backups = LazyModule("bleepstore.bootstrap.backups")
+
+    def copy_later(holder: str) -> None:
+        from bleepstore import runtime
+
+        runtime.sleep(min(SAFETY_COPY_DELAY_S, config.backup.safety_copy_every_s))
+        backups.run_safety_copies(config, store, holder)
+
+    tasks: dict[str, Callable[[str], object]] = {"safety_copy": copy_later} if config.makes_safety_copies else {}
+    if config.makes_backups:
+        tasks["backup"] = lambda holder: backups.run_backups(config, store, holder)
+    return tasks
 
 
 def _require_oidc(config: Config) -> None:

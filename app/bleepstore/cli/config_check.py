@@ -15,6 +15,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap.app_factory import create_app
+from bleepstore.bootstrap.lost_database import check_database
 from bleepstore.bootstrap.store_factory import (
     build_store,
     check_master_keys,
@@ -25,6 +26,7 @@ from bleepstore.bootstrap.store_factory import (
 from bleepstore.cli import config_show
 from bleepstore.cli.failures import reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
+from bleepstore.config.kinds import ConfigError
 from bleepstore.config.queue_target import target_of
 from bleepstore.core.import_state import require_finished
 from bleepstore.core.ownership.monitor import OwnershipMonitor
@@ -127,6 +129,11 @@ def _data_problems(config: Config) -> Iterator[str]:
     if path and not is_new and (owner := os.stat(path).st_uid) != os.geteuid() == 0:
         # Opening the database as root could create files next to it that the server cannot access.
         _warn(f"the stored data was not checked: run this command as its owner, user {owner}")
+        return
+    try:
+        check_database(config, _warn)
+    except ConfigError as error:
+        yield str(error)
         return
     try:
         if is_new or not _check_existing(config):

@@ -15,7 +15,7 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.cli import clock, cluster, disk, export_import, health, identity_key, lifecycle, scrub, store, tier
-    from bleepstore.cli.backup import command as backup
+    from bleepstore.cli.backup import command as backup, safety_copies
     from bleepstore.cli.migrate import command as migrate
 else:
     backup = LazyModule("bleepstore.cli.backup.command")
@@ -27,6 +27,7 @@ else:
     identity_key = LazyModule("bleepstore.cli.identity_key")
     lifecycle = LazyModule("bleepstore.cli.lifecycle")
     migrate = LazyModule("bleepstore.cli.migrate.command")
+    safety_copies = LazyModule("bleepstore.cli.backup.safety_copies")
     scrub = LazyModule("bleepstore.cli.scrub")
     store = LazyModule("bleepstore.cli.store")
     tier = LazyModule("bleepstore.cli.tier")
@@ -46,6 +47,7 @@ def add_store_commands(commands: Commands, groups: Collection[str]) -> None:
     _add_moves(commands)
     _add_expiry(commands)
     _add_backup(commands)
+    _add_safety_copies(commands)
     _add_export(commands)
     text = "Let the server start without the secret that encrypted the users' keys. Those keys stop working."
     parser = commands.add("reset-identity-key", lambda call: identity_key.reset(call), text)
@@ -174,7 +176,7 @@ def _add_backup(commands: Commands) -> None:
         dest="supersedes",
         help="back up even if this store is read-only, or older than the newest snapshot in PLACE",
     )
-    text = "Restore a backup into an empty data directory, database or cluster."
+    text = "Restore a backup or a safety copy into an empty data directory, database or cluster."
     parser = commands.add("restore", lambda call: backup.restore(call), text, "PLACE")
     _add_repository_options(parser)
     parser.add_argument("--snapshot", metavar="ID", help="snapshot to restore; default: the newest")
@@ -185,6 +187,16 @@ def _add_backup(commands: Commands) -> None:
         dest="skips_damaged",
         help="restore the undamaged objects of a damaged backup",
     )
+
+
+def _add_safety_copies(commands: Commands) -> None:
+    group = commands.group("safety-copies", "List and release the server's automatic copies of its SQLite metadata.")
+    parser = group.add("list", lambda call: safety_copies.list_copies(call), "List the safety copies, oldest first.")
+    parser.set_defaults(is_anonymous=True)
+    text = "Delete the copies that are held since damage, a salvage or a restore."
+    parser = group.add("release", lambda call: safety_copies.release(call), text, "[COPY …]")
+    parser.add_argument("names", nargs="*", metavar="COPY", help="delete these copies instead, whether held or not")
+    parser.set_defaults(is_anonymous=True)
 
 
 def _add_export(commands: Commands) -> None:

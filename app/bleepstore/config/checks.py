@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import fields
 
-from bleepstore.config import backend_checks
+from bleepstore.config import backend_checks, backup
 from bleepstore.config.addresses import domains_in, is_loopback
 from bleepstore.config.kinds import ConfigError, Given, host_and_port, source_of, walk
 from bleepstore.config.model import Config
@@ -33,6 +33,7 @@ def check(config: Config, given: Mapping[str, Given]) -> None:
         )
     backend_checks.check(config, source_of(given, "storage.backends"))
     _check_encryption(config, given)
+    _check_backup(config, given)
     _check_tls(config, given)
     config.client.check()
     _check_listeners(config, given)
@@ -131,6 +132,26 @@ def _check_encryption(config: Config, given: Mapping[str, Given]) -> None:
         raise ConfigError(
             "encryption.kms_key_id: is needed as well; it is the default key for requests that specify none"
         )
+
+
+def _check_backup(config: Config, given: Mapping[str, Given]) -> None:
+    if not config.backup.repository:
+        return
+    source, storage = source_of(given, "backup.repository"), config.storage
+    if config.metadata.engine not in backup.ENGINES:
+        raise ConfigError(
+            f"{source}: backups support the metadata engines {', '.join(backup.ENGINES)}, but not "
+            f"{config.metadata.engine}. Use `bleepstore export`, or the database's own backups"
+        )
+    if "memory" in (storage.backend, *(each.kind for each in storage.backends)):
+        raise ConfigError(f"{source}: a backup cannot read the storage backend memory")
+    if config.backup.repository.startswith("s3://"):
+        from importlib.util import find_spec
+
+        from bleepstore.util import extras
+
+        if not find_spec("boto3"):
+            raise ConfigError(extras.needs(source, "aws"))
 
 
 # -- Addresses ---------------------------------------------------------------------------------------------------

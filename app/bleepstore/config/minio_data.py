@@ -25,7 +25,7 @@ FORMAT_MAX_BYTES: Final = 4_096
 
 # A store that has been served has the lock file; a copy of one has at least the database.
 _STORE_FILES: Final = (".lock", "metadata.db")
-_RESERVED_NAMES: Final = ("access_logs", "lost+found")  # created by the server and by the file system
+_RESERVED_NAMES: Final = ("access_logs", "safety-copies", "lost+found")  # created by the server and the file system
 _PLACEHOLDERS: Final = frozenset({".DS_Store", ".empty", ".gitignore", ".gitkeep", ".keep"})
 
 

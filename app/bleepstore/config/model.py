@@ -17,6 +17,7 @@ from bleepstore.config.addresses import (
 )
 from bleepstore.config.auth import DEFAULT_SECRET_KEY as DEFAULT_SECRET_KEY, Auth as Auth  # noqa: PLC0414 - re-exported
 from bleepstore.config.backends import Backend, Backends, settings_of_entries
+from bleepstore.config.backup import Backup
 from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.cluster import Cluster, Erasure
 from bleepstore.config.keys import MasterKey, MasterKeyRing
@@ -292,7 +293,8 @@ class Config:
     # Not a setting. The MinIO variables that are set but have no effect. The server logs their names at startup.
     ignored_variables: tuple[str, ...] = field(default=(), compare=False)
     has_unused_cluster: bool = field(default=False, compare=False)  # not a setting; see cluster_checks.py
-    client: ClientCertificate = NO_CERTIFICATE  # last, because the order of the fields is a public interface
+    client: ClientCertificate = NO_CERTIFICATE
+    backup: Backup = Backup()  # last, because the order of the fields is a public interface
 
     @property
     def admin_address(self) -> str:
@@ -334,6 +336,15 @@ class Config:
         """Whether `serve` starts rqlite itself: one voter on a cluster's node, or three on the disks of one machine."""
         is_managed = self.metadata.engine == "raft" and not self.metadata.raft.urls
         return is_managed and (self.is_cluster or self.storage.uses_pool)
+
+    @property
+    def makes_safety_copies(self) -> bool:
+        is_embedded = self.metadata.engine == "sqlite" and self.storage.backend == "local"
+        return is_embedded and self.backup.safety_copy_every_s > 0 and not self.server.read_only
+
+    @property
+    def makes_backups(self) -> bool:
+        return bool(self.backup.repository) and not self.server.read_only
 
     @property
     def data_dir(self) -> str | None:

@@ -34,6 +34,8 @@ TARGETS = _declare("notification_targets", _WITH_USERS | Transfer.REHEARSAL, "th
 MEMBERSHIPS = _declare("session_membership/*", _DATABASE, "the groups of sessions")
 
 BACKUP_RUNS = _declare("backup_runs", _EXPORTED, "the list of backups")
+BACKUP_SCHEDULE = _declare("schedule.backup", _DATABASE, "the schedule of backups")
+SAFETY_COPY_SCHEDULE = _declare("schedule.safety_copy", _NEVER, "the schedule of safety copies")
 KEY_CHECKS = _declare("master_keys", _EXPORTED, "the check values of the master keys")  # every import merges them
 STORE_ID = _declare(STORE_NOTE, _EXPORTED, "the store's id")
 

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING
 
+from bleepstore.bootstrap.lost_database import check_database
 from bleepstore.bootstrap.store_factory import (
     build_store,
     check_master_keys,
@@ -230,6 +231,7 @@ def recover(config: Config, server_id: str, master_pid: int) -> int:
             run_recovery(config, master_pid)
             return 0
         with DataLock(config.data_dir).exclusive() as lock:
+            check_database(config, _print)
             run_recovery(config, master_pid)
             lock.claim(server_id, master_pid)
     except (PlaceUnavailable, MetadataUnavailable) as error:

@@ -42,7 +42,12 @@ def confine(heap_bytes: int) -> None:
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     with suppress(OSError):
         Path("/proc/self/coredump_filter").write_text("0")
-    with suppress(OSError):  # if the machine runs out of memory, the kernel kills this process and not a worker
+    offer_to_oom_killer()
+
+
+def offer_to_oom_killer() -> None:
+    """If the machine runs out of memory, have the kernel kill the calling process and not a worker."""
+    with suppress(OSError):
         Path("/proc/self/oom_score_adj").write_text("1000")
 
 

@@ -184,6 +184,22 @@ groups:
           summary: BleepStore at {{ $labels.instance }} has found damaged objects
           description: The data of {{ $value }} objects or parts is missing or does not match its checksum, so downloads of them fail.
           runbook: specs/alerts.md#bleepstorehasdamagedobjects
+      - alert: BleepStoreBackupIsOverdue
+        expr: bleepstore_backup_age_seconds > 2 * bleepstore_backup_interval_seconds + 3600
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} has no recent backup
+          description: No scheduled backup has succeeded for {{ $value | humanizeDuration }}.
+          runbook: specs/alerts.md#bleepstorebackupisoverdue
+      - alert: BleepStoreBackupFails
+        expr: bleepstore_backup_failing == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} cannot make its scheduled backup
+          description: Every attempt has failed for an hour. The console and the log event backup.failed give the reason.
+          runbook: specs/alerts.md#bleepstorebackupfails
       - alert: BleepStoreHasManyOrphans
         expr: bleepstore_orphan_deletion_suspended == 1
         labels: {severity: critical}

@@ -5,6 +5,7 @@
 {{- if include "bleepstore.hasZones" . }}{{ include "bleepstore.checkZones" . }}{{ end -}}
 {{- include "bleepstore.checkStorage" . -}}
 {{- include "bleepstore.checkOrigins" . -}}
+{{- include "bleepstore.checkBackup" . -}}
 {{- include "bleepstore.checkAccess" . -}}
 {{- include "bleepstore.checkIdentities" . -}}
 {{- include "bleepstore.checkNetwork" . -}}

@@ -69,6 +69,9 @@
 {{- if include "bleepstore.isCluster" . -}}
 {{- $_ := set $own "cluster" (include "bleepstore.clusterSettings" . | fromJson) -}}
 {{- end -}}
+{{- with (include "bleepstore.backup" . | fromJson).settings -}}
+{{- $_ := set $own "backup" . -}}
+{{- end -}}
 {{- toYaml (mergeOverwrite (include "bleepstore.defaults" . | fromJson) (deepCopy .Values.config) $own) -}}
 {{- end -}}
 
@@ -189,6 +192,7 @@
 {{- end }}
 {{- end }}
 {{- include "bleepstore.originEntries" (list . "env" 0) }}
+{{- include "bleepstore.backupEntries" (list . "env" 0) }}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}

@@ -164,6 +164,7 @@ runtimeClassName: {{ . | quote }}
     - {name: gcp, mountPath: /etc/bleepstore/gcp, readOnly: true}
     {{- end }}
     {{- include "bleepstore.originEntries" (list . "volumeMounts" 4) }}
+    {{- include "bleepstore.backupEntries" (list . "volumeMounts" 4) }}
     {{- with .Values.extraVolumeMounts }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -271,6 +272,7 @@ runtimeClassName: {{ . | quote }}
     items: [{key: {{ $.Values.storage.gcp.credentialsKey | quote }}, path: credentials.json}]
 {{- end }}
 {{- include "bleepstore.originEntries" (list . "volumes" 0) }}
+{{- include "bleepstore.backupEntries" (list . "volumes" 0) }}
 {{- with .Values.extraVolumes }}
 {{ toYaml . }}
 {{- end }}

@@ -227,6 +227,7 @@ def test_settings_and_variables_named_in_the_documentation_exist() -> None:
     assert named - variables <= OTHER_VARIABLES
     sections = "|".join({name.partition(".")[0] for name in SETTINGS})
     events_and_files = {
+        "backup.failed",
         "cluster.node_not_joined",
         "metadata.voter_joining",
         "metadata.voter_joined",

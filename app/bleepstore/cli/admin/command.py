@@ -119,6 +119,9 @@ def _status(client: AdminClient, options: Options) -> None:
         advice = " (`bleepstore scrub` and the log event object.damaged name them)" if integrity["damaged"] else ""
         general["scrub"] = f"{integrity['last_scrub'] or 'never'}{running}"
         general["damaged"] = f"{integrity['damaged']}{advice}"
+    if backup := found.get("backup"):
+        problem = backup["error"] or ("overdue" if backup["is_overdue"] else "")
+        general["backup"] = f"{backup['last_success'] or 'never'}{problem and f' ({problem})'}"
     if failing := found.get("failing_origins"):
         general["origins"] = f"{failing} failing (`bleepstore admin origin list` names them)"
     if problems := found.get("tier_problems"):

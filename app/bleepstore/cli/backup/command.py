@@ -8,15 +8,15 @@ import os
 import sys
 import tempfile
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import replace
 
 from bleepstore import registry
-from bleepstore.backup import format as backup_format
+from bleepstore.backup import format as backup_format, schedule
 from bleepstore.backup.create import Backup
 from bleepstore.backup.format import Manifest
 from bleepstore.backup.prune import Pruned, prune
-from bleepstore.backup.repository import BackupError, RepositoryError
+from bleepstore.backup.repository import BackupError, Repository, RepositoryError
 from bleepstore.backup.restore import Restore, SnapshotReader, find
 from bleepstore.backup.workers import BackupReport
 from bleepstore.cli.backup import engines
@@ -41,6 +41,7 @@ from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.server.locks import DataLocked
 from bleepstore.server.recovery import run_recovery
+from bleepstore.util.safety_copies import is_copy
 from bleepstore.util.sizes import decimal_size
 
 NICE = 10  # lowers the CPU priority, so that a server on this machine takes precedence
@@ -53,7 +54,7 @@ def backup(invocation: Invocation) -> int:
     With --list, return 0 if there are snapshots and 1 if there are none.
     """
     options, config = invocation.options, invocation.config
-    return _run_and_report(lambda: _list(options, config) if options.lists else _back_up(options, config))
+    return _run_and_report(lambda: _list(options, config) if options.lists else back_up(options, config))
 
 
 def restore(invocation: Invocation) -> int:
@@ -62,13 +63,20 @@ def restore(invocation: Invocation) -> int:
     With --verify, the backup is only checked and nothing is restored. The result is then 0 if the backup is complete.
     """
     options, config = invocation.options, invocation.config
+    if is_copy(options.repository):
+        from bleepstore.cli.backup import safety_copies
+
+        return _run_and_report(lambda: safety_copies.restore(options, config))
     return _run_and_report(lambda: _verify(options, config) if options.verify else _restore(options, config))
 
 
 # -- Backing up, listing, verifying and restoring ----------------------------------------------------------------
 
 
-def _back_up(options: argparse.Namespace, config: Config) -> int:
+def back_up(
+    options: argparse.Namespace, config: Config, opener: Callable[[], AbstractContextManager[Repository]] | None = None
+) -> int:
+    """Make a backup, and prune if it is complete. `opener` replaces the usual way to open the repository."""
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
         store.require_rebuilt()
@@ -76,7 +84,7 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
         needed_bytes = engines.snapshot_bytes(config, store.metadata)
         directory = stack.enter_context(scratch(options.scratch or config.data_dir or ".", needed_bytes))
         target = stack.enter_context(
-            open_repository(options.repository, options.endpoint_url, config.client, makes=True)
+            opener() if opener else open_repository(options.repository, options.endpoint_url, config.client, makes=True)
         )
         reject_own_bucket(target, store.metadata)
         display = stack.enter_context(Display())
@@ -107,12 +115,23 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
                 )
                 display.end()
                 print(f"backup: {_removed(pruned)}")
+            if not manifest.damaged and _is_as_scheduled(options, config):
+                with suppress(S3Error):  # the next scheduled backup then comes early
+                    schedule.of_backups(config).succeed(store)
         finally:
             display.end()
             _show(run.report.problems)
             with suppress(RepositoryError):  # do not mask an earlier error; a leftover lock expires soon
                 run.repository_lock.leave()
     return 1 if manifest.damaged else 0
+
+
+def _is_as_scheduled(options: argparse.Namespace, config: Config) -> bool:
+    """Return whether this backup is what the server's schedule would make, and so takes the place of its next one."""
+    wanted = config.backup
+    is_same_place = options.repository.rstrip("/") == wanted.repository.rstrip("/")
+    is_same_kind = (options.endpoint_url, options.metadata_only) == (wanted.endpoint_url, wanted.metadata_only)
+    return config.makes_backups and is_same_place and is_same_kind
 
 
 def _list(options: argparse.Namespace, config: Config) -> int:

@@ -9,12 +9,15 @@ import errno
 import mmap
 import os
 import tempfile
+from contextlib import suppress
 
 import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sql.verify import is_mismatch
 from bleepstore.metadata.sqlite.migrate import Prepare, migrate
+from bleepstore.metadata.sqlite.wal_check import ForeignLog
+from bleepstore.util import safety_copies
 
 UNUSABLE = (apsw.NotADBError, apsw.CorruptError, apsw.IOError, apsw.CantOpenError, apsw.ReadOnlyError)
 
@@ -40,6 +43,13 @@ def create_or_migrate(path: str, ballast: str, prepare: Prepare | None = None) -
         ) from error
     except UNUSABLE as error:
         raise unusable(path, error) from error
+    except ForeignLog as error:
+        raise ForeignLog(_with_safety_copy(path, error.message)) from error
+    if os.path.isdir(safety_copies.directory_of(path)):
+        from bleepstore.metadata.sqlite.safety_copy import hold_earlier_copies
+
+        with suppress(OSError, apsw.Error):  # the next safety copy tries again, and reports the error
+            hold_earlier_copies(path)
 
 
 def unusable(path: str, error: apsw.Error) -> ServiceUnavailable:
@@ -48,21 +58,31 @@ def unusable(path: str, error: apsw.Error) -> ServiceUnavailable:
     `error` must have one of the types listed in UNUSABLE.
     """
     if isinstance(error, apsw.NotADBError | apsw.CorruptError):
-        return ServiceUnavailable(
-            f"{path} is damaged, or is not a database ({error}). "
-            "Check the path, or restore a backup into an empty directory."
+        problem = (
+            f"{path} is damaged, or is not a database ({error}). Check the path, save what is readable with "
+            "`bleepstore salvage`, or restore a backup into an empty directory."
         )
+        return ServiceUnavailable(_with_safety_copy(path, problem))
     if is_mismatch(error):
-        return ServiceUnavailable(
+        problem = (
             f"{path}: some pages do not match their checksums. If another program made this copy, such as sqlite3 with "
-            ".backup, run `bleepstore fsck --renew-checksums`. Otherwise the disk has damaged it: restore a backup."
+            ".backup, run `bleepstore fsck --renew-checksums`. Otherwise the disk has damaged it: restore a backup, or "
+            "save what is readable with `bleepstore salvage`."
         )
+        return ServiceUnavailable(_with_safety_copy(path, problem))
     if _shares_memory(os.path.dirname(path) or "."):
-        return ServiceUnavailable(f"{path}: {error}")
+        return ServiceUnavailable(f"{path}: {error}{safety_copies.restore_advice(path)}")
     return ServiceUnavailable(
         f"{path}: this file system does not support shared memory mappings, which SQLite's log needs. "
         "This is the case for some FUSE mounts and network shares. Put metadata.sqlite.path on a local disk."
     )
+
+
+def _with_safety_copy(path: str, problem: str) -> str:
+    """Hold the safety copies of a damaged database, and add the way to restore one to the message `problem`."""
+    with suppress(OSError):
+        safety_copies.hold(path)
+    return problem + safety_copies.restore_advice(path)
 
 
 def _shares_memory(directory: str) -> bool:

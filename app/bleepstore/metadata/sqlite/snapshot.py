@@ -32,7 +32,7 @@ from bleepstore.metadata.sqlite.connections import has_commit_log, open_reader, 
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.wal_check import open_without_log
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
-from bleepstore.util import file_modes, syscalls
+from bleepstore.util import file_modes, safety_copies, syscalls
 from bleepstore.util.sqlite_files import file_size
 
 STEP_PAGES: Final = 1_024
@@ -84,6 +84,10 @@ SELECT buckets.name || '/' || found.key FROM (
 """
 
 
+class Damaged(ServiceUnavailable):
+    """A copy has failed its check."""
+
+
 class SqliteCopy(MetadataCopy):
     engine = "sqlite"
 
@@ -129,16 +133,25 @@ class SqliteCopy(MetadataCopy):
                 yield chunk
 
     def check(self) -> None:
-        """Run SQLite's quick integrity check on the copy. Raises: ServiceUnavailable."""
+        """Run SQLite's quick integrity check on the copy. Raises: Damaged."""
         self._connection.set_progress_handler(self._report_progress, CHECK_STEPS)
         found = self._connection.execute("PRAGMA quick_check(1)").get
         self._connection.set_progress_handler(self._report_progress, STEP_INSTRUCTIONS)
         if found != "ok":
-            raise ServiceUnavailable(f"The metadata is damaged: {found}. Run `bleepstore fsck` for details.")
+            raise _damaged(found)
+
+    def verify(self) -> None:
+        """Run the checks that a restore of the copy would run. Raises: Damaged, apsw.Error."""
+        if found := problems(lambda sql, named: self._connection.execute(sql, named).fetchall()):
+            raise _damaged(found[0])
 
     def close(self) -> None:
         self._connection.close()
         _remove(self._path)
+
+
+def _damaged(problem: str) -> Damaged:
+    return Damaged(f"The metadata is damaged: {problem}. Run `bleepstore fsck` for details.")
 
 
 def copy(
@@ -272,6 +285,7 @@ def restore(
     unfinished = f"{path}.restoring"
     try:
         file_modes.make_directories(os.path.dirname(path) or ".")
+        safety_copies.hold(path)
         # Remove the auxiliary files that an earlier database may have left behind.
         for each in (*_auxiliary_files(path), unfinished, *_auxiliary_files(unfinished)):
             _remove(each)

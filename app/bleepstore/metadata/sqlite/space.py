@@ -2,7 +2,8 @@
 
 SQLite needs space even to delete, because the WAL grows and a checkpoint may grow the database file. Requests that grow
 the store are therefore rejected while free space is below a *reserve*. If the disk fills up anyway, a preallocated
-*ballast* file is deleted. Its space lets deletes succeed until there is enough room again.
+*ballast* file is deleted. Its space lets deletes succeed until there is enough room again. Safety copies
+give way before any request is rejected.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 import os
 from typing import Final
 
-from bleepstore.util import file_modes, syscalls
+from bleepstore.util import file_modes, safety_copies, syscalls
 from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.sqlite_files import has_bytes
 
@@ -79,6 +80,7 @@ class DiskSpace:
     """
 
     def __init__(self, path: str, reserve_bytes: int | str) -> None:
+        self._path = path
         self._directory = os.path.dirname(path) or "."
         self._ballast = ballast_of(path)
         status = os.statvfs(self._directory)
@@ -90,7 +92,8 @@ class DiskSpace:
 
     def shortage(self) -> str | None:
         """Return a message for the operator if less than `bounds.reserve_bytes` is free, and otherwise None."""
-        free_bytes = self.free_bytes()
+        # With a tiny reserve, the copies must still be gone before the disk is full.
+        free_bytes = self._make_room(max(self.bounds.reserve_bytes, self.bounds.ballast_bytes))
         if free_bytes < self.bounds.reserve_bytes:
             return (
                 f"The disk is almost full: {free_bytes // MIB} MiB are free and storage.reserve_bytes keeps "
@@ -117,7 +120,8 @@ class DiskSpace:
 
         The file is not created if that would leave less than `bounds.reserve_bytes` free.
         """
-        if self.free_bytes() < self.bounds.reserve_bytes + self.bounds.ballast_bytes:
+        needed_bytes = self.bounds.reserve_bytes + self.bounds.ballast_bytes
+        if self._make_room(needed_bytes) < needed_bytes:
             return False
         try:
             file = file_modes.open_file(self._ballast, os.O_WRONLY)
@@ -131,3 +135,10 @@ class DiskSpace:
         finally:
             os.close(file)
         return True
+
+    def _make_room(self, needed_bytes: int) -> int:
+        """Return the free space, after deleting safety copies if that brings it to `needed_bytes`."""
+        if (free_bytes := self.free_bytes()) >= needed_bytes:
+            return free_bytes
+        safety_copies.give_way(self._path, self._directory, needed_bytes - free_bytes)
+        return self.free_bytes()

@@ -68,11 +68,12 @@ class LocalStorage(ObjectStorage):
         garbage_grace_s: int = GARBAGE_GRACE_S,
         writes_directly: bool = True,
         monotonic: Callable[[], float] = time.monotonic,
+        database: str = "",
     ) -> None:
         self.garbage_grace_s = garbage_grace_s
         self._root = os.path.abspath(root_dir)
         self._location = LocalDirectories(self._root, self._sync_directory)
-        self._space = files.Space(self._root, reserve_bytes, monotonic)
+        self._space = files.Space(self._root, reserve_bytes, monotonic, database)
         self._monotonic = monotonic
         self.buffers = Buffers()
         self.writes_directly = writes_directly  # set to False when the file system rejects direct I/O
@@ -229,6 +230,7 @@ def options_of(config: Config) -> dict[str, Any]:
         "reserve_bytes": chosen(config.storage.reserve_bytes, None),
         "garbage_grace_s": chosen(config.storage.garbage_grace_s, GARBAGE_GRACE_S),
         "writes_directly": config.storage.local.direct_writes,
+        "database": config.metadata.path,
     }
 
 

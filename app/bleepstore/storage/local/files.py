@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
-from bleepstore.util import syscalls
+from bleepstore.util import safety_copies, syscalls
 
 GIB = 1 << 30
 MIB = 1 << 20
@@ -99,9 +99,15 @@ def unlink(path: str) -> None:
 
 
 class Space:
-    """The free space of a file system, queried at most once every SPACE_EVERY_S."""
+    """The free space of a file system, queried at most once every SPACE_EVERY_S while it is enough.
 
-    def __init__(self, path: str, reserve_bytes: int | None, monotonic: Callable[[], float]) -> None:
+    The safety copies of the metadata file `database` give way before a write is refused.
+    """
+
+    def __init__(
+        self, path: str, reserve_bytes: int | None, monotonic: Callable[[], float], database: str = ""
+    ) -> None:
+        self._database = database
         self._path = path
         self._reserve_bytes = reserve_bytes
         self._monotonic = monotonic
@@ -115,6 +121,11 @@ class Space:
         if self._queried_at is None or now_s - self._queried_at >= SPACE_EVERY_S:
             self._query()
             self._queried_at = now_s
+        if self._database and self._free_bytes - size_bytes < self._least_bytes:
+            self._query()  # another worker may have made room
+            if (missing_bytes := self._least_bytes + size_bytes - self._free_bytes) > 0:
+                safety_copies.give_way(self._database, self._path, missing_bytes)
+                self._query()
         if self._free_bytes - size_bytes < self._least_bytes:
             raise SlowDown(
                 f"The storage is nearly full: {self._free_bytes} bytes are free, "

@@ -1,0 +1,95 @@
+"""The process that makes one scheduled backup or safety copy for a server (backup/runner.py).
+
+It reads its settings from standard input, which keeps secrets off its command line. It exits as soon as that pipe
+closes, so it never outlives the server.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import pickle
+import sys
+import tempfile
+from argparse import Namespace
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import TYPE_CHECKING
+
+from bleepstore import runtime
+from bleepstore.backup import format as backup_format
+from bleepstore.backup.repository import BackupError, Repository
+from bleepstore.cli.backup import command
+from bleepstore.cli.backup.repo_factory import open_repository
+from bleepstore.cli.failures import print_error
+from bleepstore.cli.progress import Display
+from bleepstore.util.child_python import offer_to_oom_killer
+from bleepstore.util.file_modes import nearest_existing
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+
+def main(task: str) -> int:
+    with open(0, "rb", buffering=0, closefd=False) as unbuffered:
+        if task == "backup":
+            config, has_succeeded = pickle.load(unbuffered)  # noqa: S301 - from the parent
+            work = partial(_back_up, config, has_succeeded=has_succeeded)
+        else:
+            work = partial(_copy, *json.loads(unbuffered.readline()))
+    runtime.start_thread(lambda: (os.read(0, 1), os._exit(1)))
+    offer_to_oom_killer()
+    try:
+        return work()
+    except Exception as error:  # the server logs the reason
+        return print_error(error)
+
+
+def _back_up(config: Config, *, has_succeeded: bool) -> int:
+    settings = config.backup
+    options = Namespace(
+        repository=settings.repository,
+        endpoint_url=settings.endpoint_url,
+        keep=settings.keep,
+        metadata_only=settings.metadata_only,
+        scratch=settings.scratch_dir or config.data_dir or tempfile.gettempdir(),
+        skips_damaged=False,
+        supersedes=False,
+    )
+    return command.back_up(options, config, partial(_mounted_repository, config, has_succeeded=has_succeeded))
+
+
+@contextmanager
+def _mounted_repository(config: Config, *, has_succeeded: bool) -> Iterator[Repository]:
+    """Open the repository. Refuse to start a new one where a disk seems to be missing. Raises: BackupError."""
+    location, doubt = config.backup.repository, ""
+    is_directory = location.startswith("/")
+    if has_succeeded:
+        doubt = "has none of the backups that were made there"
+    elif is_directory and os.stat(nearest_existing(location)).st_dev == os.stat("/").st_dev:
+        doubt = "has no backups yet, and is on the root file system"
+    question = "Is its disk mounted, on every server?" if is_directory else "Is it the right bucket?"
+    refusal = BackupError(
+        f"{location} {doubt}. {question} To start a new repository there, run `bleepstore backup {location}` once."
+    )
+    if doubt and is_directory and not os.path.isdir(location):
+        raise refusal
+    with open_repository(location, config.backup.endpoint_url, config.client, makes=not doubt) as target:
+        if doubt and not (backup_format.owner_of(target) or backup_format.newest_manifest(target)):
+            raise refusal
+        yield target
+
+
+def _copy(database: str, reserve_bytes: int | str) -> int:
+    from bleepstore.metadata.sqlite import safety_copy
+
+    os.nice(command.NICE)
+    display = Display()
+    name = safety_copy.make(database, reserve_bytes, lambda share: display.show("copy", share, lambda _: "copy"))
+    print(f"saved {name}" if name else "nothing has changed")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1]))
