@@ -142,6 +142,11 @@ class Provisioner:
         self._sighup = mmap.mmap(-1, 1)
         self.outlives_sighup = False  # set before the fork if SIGHUP does not replace the worker
 
+    @property
+    def state(self) -> object:
+        """What the file declared when this object was created."""
+        return self._file.state
+
     def request_reread(self) -> None:
         """Make a worker that outlives SIGHUP read and apply the file again. Any process may call this."""
         self._sighup[0] = _PENDING

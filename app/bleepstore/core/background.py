@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Protocol, TypedDict, Unpack
 
@@ -13,7 +13,9 @@ from bleepstore import runtime
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.leases import LEASE_EVERY_S, TaskLease, renewing
+from bleepstore.core.retirement import Retired
 from bleepstore.core.store import Store
+from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.runtime.back_off import pause_after
 
@@ -82,6 +84,7 @@ class Background:
         self._lease = lease
         self._lease_step = Step("lease", self._take_lease, LEASE_EVERY_S if lease is None else lease.every_s)
         self._holds_lease = False
+        self._is_in_batch = False
         self._counts = report
         self._published = asdict(report)
         self._monotonic = options.get("monotonic", time.monotonic)
@@ -90,13 +93,14 @@ class Background:
         self._clock = StoreClock(store)
 
     def run_forever(self, stop: Callable[[], bool] = lambda: False) -> None:
-        """Run the task's periodic steps until `stop()` returns True. A failed step is retried later.
+        """Run the task's periodic steps until `stop()` returns True or the worker retires. A failed step is retried.
 
         The loop regularly tries to acquire or renew the lease. Nothing runs while the store is read-only (I13).
         """
-        lease = self._lease_step
+        lease, retirement = self._lease_step, self._store.retirement
         lease.due_s = 0.0
-        while not stop():
+        retirement.callbacks.append(self._retire)
+        while not (stop() or retirement.has_begun):
             if self._store.why_read_only():
                 self._sleep(READ_ONLY_POLL_S)
                 continue
@@ -108,13 +112,17 @@ class Background:
             if wait_s > 0:
                 self._sleep(wait_s)
                 continue
+            self._is_in_batch = True
             result = self._attempt(step, now_s)
+            self._is_in_batch = False
             step.due_s = max(step.due_s, now_s + step.duration_s())
             self._publish_counters()
             self._attempted(now_s)
             if step is lease:
                 self._holds_lease = result
-            elif result:
+            if retirement.has_begun:
+                self._retire()
+            elif result and step is not lease:
                 self._sleep(BATCH_PAUSE_S)
 
     def renewing(self) -> AbstractContextManager[None]:
@@ -122,6 +130,17 @@ class Background:
         if not self._holds_lease:
             return nullcontext()
         return renewing(lambda: self._take_lease(self._current_moment()), self._lease_step.every_s)
+
+    def _retire(self) -> None:
+        """Give up the lease. During a batch, `run_forever` does that afterwards."""
+        if self._holds_lease and not self._is_in_batch:
+            self._holds_lease = False
+            with suppress(S3Error):  # the lease then expires
+                self._release_lease()
+
+    def _release_lease(self) -> None:
+        if self._lease is not None:
+            self._lease.release(self._current_moment())
 
     def _attempt(self, step: Step, now_s: float) -> bool:
         """Run one batch of a periodic step, and schedule the step's next run.
@@ -132,6 +151,8 @@ class Background:
             step.before, step.began_s = asdict(self._counts), now_s
         try:
             result = step.run(self._current_moment())
+        except Retired:
+            return False
         except Exception as error:
             # Keep the loop alive, so that the work resumes once the fault is gone.
             wait_s = step.postpone(now_s)

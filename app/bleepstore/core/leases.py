@@ -33,6 +33,9 @@ class TaskLease(Protocol):
     def take(self, now: Moment) -> bool:
         """Acquire or renew the lease, and return whether this process holds it."""
 
+    def release(self, now: Moment) -> None:
+        """Give up the lease, so that another process can take it at once."""
+
 
 class ExpiringLease:
     """A row in the metadata that expires by the store's clock. `holder` identifies this process.
@@ -53,6 +56,9 @@ class ExpiringLease:
             return False
         return self._store.metadata.lease(self._name, self._holder, now.steady_ms, LEASE_TTL_MS)
 
+    def release(self, now: Moment) -> None:
+        self._store.metadata.lease(self._name, self._holder, now.steady_ms, 0)
+
 
 class FileLease:
     """A lock on the file `.lock` in a directory, once that exists. The kernel releases it when its holder ends."""
@@ -60,19 +66,24 @@ class FileLease:
     def __init__(self, directory: str, every_s: float) -> None:
         self.every_s = min(every_s, LEASE_EVERY_S)
         self._directory = directory
-        self._is_held = False
+        self._held_fd: int | None = None
 
     def take(self, now: Moment) -> bool:
-        if not self._is_held and os.path.isdir(self._directory):
+        if self._held_fd is None and os.path.isdir(self._directory):
             fd = file_modes.open_file(os.path.join(self._directory, ".lock"), os.O_RDWR)
             try:
                 fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                self._is_held = True  # the descriptor stays open for the life of the process
+                self._held_fd = fd
             except OSError as error:
                 os.close(fd)
                 if not isinstance(error, BlockingIOError):
                     raise
-        return self._is_held
+        return self._held_fd is not None
+
+    def release(self, now: Moment) -> None:
+        fd, self._held_fd = self._held_fd, None
+        if fd is not None:
+            os.close(fd)
 
 
 class HeartbeatLease:
@@ -106,6 +117,10 @@ class HeartbeatLease:
         """Renew the lease if that is due, or take it if it is free. Call this about once a second."""
         if self._store.why_read_only():  # such a store delivers nothing (I13)
             self._renewed_s = None
+            return
+        if self._store.retirement.has_begun:
+            if self._renewed_s is not None:
+                self.release()
             return
         started_s = self._store.monotonic()
         if self._renewed_s is not None and started_s - self._renewed_s < HEARTBEAT_EVERY_S:

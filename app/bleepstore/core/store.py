@@ -19,6 +19,7 @@ from bleepstore.core.helper_threads import Helpers
 from bleepstore.core.integrity.recent import VerifiedBlobs
 from bleepstore.core.ownership.delete_gate import DeleteGate, OpenDeleteGate
 from bleepstore.core.placement import Placement
+from bleepstore.core.retirement import Retirement
 from bleepstore.domain.errors import S3NotImplemented, ServiceUnavailable
 from bleepstore.domain.names import new_version_id
 from bleepstore.domain.types import BlobRef, Body, Version
@@ -173,6 +174,7 @@ class Store:
     origins: Callable[[], OriginAccess] = no_origins  # a function, for the same reason as `identities`
     startup_origins: Mapping[str, str] = field(default_factory=dict)  # the origins with `attach_as`, by bucket
     downloads: Downloads = field(default_factory=Downloads)
+    retirement: Retirement = field(default_factory=Retirement)
 
     def require_writable(self) -> None:
         """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
 
+from bleepstore.core.retirement import Retired
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.healing.fenced_disks import FencedDisks, StaleLayout
@@ -54,7 +55,7 @@ def heal(
 
     `spend` is told of the bytes that are read and written, piece by piece, and may block.
 
-    Raises: StaleLayout, after putting the blob on the pending lists.
+    Raises: StaleLayout, after putting the blob on the pending lists; Retired, from `spend`.
     """
     healing = _Healing(disks, ref, listed, spend)
     try:
@@ -62,6 +63,8 @@ def heal(
     except StaleLayout:
         # The survey of the newer layout may have passed this blob before this attempt wrote or deleted a fragment.
         disks.add_pending(ref)
+        raise
+    except Retired:
         raise
     except Exception:  # the blob stays pending, and must not keep the survey from reaching the others
         _log.exception("heal.blob_failed", extra={"blob": ref})

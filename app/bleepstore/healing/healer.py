@@ -11,6 +11,7 @@ from bleepstore import runtime
 from bleepstore.core.background import Background, Options, Step
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.leases import ExpiringLease
+from bleepstore.core.retirement import Retired
 from bleepstore.core.store import Store
 from bleepstore.healing.disk_watch import DiskWatch
 from bleepstore.healing.fenced_disks import StaleLayout
@@ -47,8 +48,13 @@ def tasks(config: Config, store: Store, pool: Pool, holder: str, counters: Metri
     calls, settings = DiskCalls(pool), config.storage.erasure
     result: list[Task] = []
 
+    def sleep(seconds: float) -> None:
+        if store.retirement.has_begun:  # at a low rate, one blob may take hours
+            raise Retired
+        runtime.sleep(seconds)
+
     def task(name: str, lease: str) -> tuple[Task, Repairs]:
-        repairs = Repairs(store, pool, calls, Pace(settings.heal_bytes_per_s))
+        repairs = Repairs(store, pool, calls, Pace(settings.heal_bytes_per_s, sleep=sleep))
         watch = None if counters is None else counters.background(name)
         result.append(Task(name, lease, store, holder, repairs.report, watch=watch))
         return result[-1], repairs

@@ -22,7 +22,7 @@ RETRY_S: Final = (1.0, 15.0)  # the pause after a failure doubles from the first
 
 def run_forever(store: Store) -> None:
     watched: set[str] = set()
-    while True:
+    while not store.retirement.has_begun:
         _poll(store, watched)
         runtime.sleep(POLL_EVERY_S)
 
@@ -31,6 +31,8 @@ def run(store: Store, job_id: str) -> None:
     """Run a job to its end. Raises: as `Round.step`."""
     round_ = Round(store, job_id)
     while not round_.job.has_ended:
+        if store.retirement.has_begun:
+            raise Superseded
         round_.step()
     jobs.retire(store, job_id)
 
@@ -54,6 +56,9 @@ def _watch(store: Store, job_id: str, watched: set[str]) -> None:
                 if lease.is_held:
                     with renewing(lease.keep, LEASE_EVERY_S), suppress(Superseded):
                         run(store, job_id)
+                if store.retirement.has_begun:
+                    lease.release()
+                    return
                 runtime.sleep(LEASE_EVERY_S)
                 is_running = job_id in jobs.running_ids(store)
             except S3Error as error:

@@ -20,7 +20,7 @@ PROGRESS_EVERY_S: Final = 0.5
 
 
 class Superseded(Exception):
-    """Another round has begun, or the bucket has been replaced."""
+    """Another round has begun, the bucket has been replaced, or this worker has retired."""
 
 
 class Refused(InvalidBucketState):
@@ -84,6 +84,6 @@ class Round:
                 return
 
     def _if_current(self, found: Status) -> Status:
-        if found.round != self.status.round:
+        if found.round != self.status.round or self.store.retirement.has_begun:
             raise Superseded
         return found

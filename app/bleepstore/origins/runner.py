@@ -34,7 +34,7 @@ RETRY_S: Final = (2.0, 300.0)  # the pause after a failure doubles from the firs
 def run_forever(store: Store) -> None:
     runners: dict[int, BucketRunner] = {}
     seen, look_s = None, 0.0
-    while True:
+    while not store.retirement.has_begun:
         with suppress(S3Error):  # the metadata may be unavailable
             changed = properties.ORIGINS_CHANGED.text(store.metadata)
             if changed != seen or store.monotonic() >= look_s:

@@ -72,7 +72,7 @@ def attach_missing(config: Config, store: Store, owner_id: str) -> bool:
 def attach_in_cluster(config: Config, store: Store, owner_id: str) -> None:
     """Attach as soon as this node has heard that all nodes know origins, which may be long after its start."""
     logged = ""
-    while not store.why_read_only():
+    while not (store.why_read_only() or store.retirement.has_begun):
         try:
             if attach_missing(config, store, owner_id):
                 return

@@ -38,6 +38,7 @@ class Certificate:
         key_file = key_file or cert_file
         self.files = (cert_file, key_file, ca_file) if ca_file else (cert_file, key_file)
         self._problem = ""
+        self._has_renewed_cas = False
         self.contents = self._read()
         self.context, self.open_context = self._contexts(self.contents)
 
@@ -61,9 +62,14 @@ class Certificate:
                 self._problem = str(error)
                 _log.warning("certificate.not_renewed", extra={"pid": os.getpid(), "reason": self._problem})
             return False
+        self._has_renewed_cas |= contents[2:] != self.contents[2:]
         self.contents, (self.context, self.open_context) = contents, contexts
         _log.info("certificate.renewed", extra={"pid": os.getpid(), "path": self.files[0]})
         return True
+
+    def has_had_other_cas(self, successor: Certificate | None) -> bool:
+        """Return whether this object may have admitted a client that `successor` would refuse."""
+        return self._has_renewed_cas or (successor is not None and successor.contents[2:] != self.contents[2:])
 
     def _read(self) -> list[bytes]:
         try:

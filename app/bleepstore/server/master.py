@@ -24,6 +24,7 @@ from bleepstore.server.bind_errors import bind_problem
 from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.listeners import names_of
+from bleepstore.server.old_workers import OldWorkers
 from bleepstore.server.preload import preload
 from bleepstore.server.recovery import needs_recovery, recover_in_child
 from bleepstore.server.reload import Reloading, reload
@@ -52,10 +53,11 @@ class MasterState:
     server_id: str
     lifeline_read: int
     lifeline_write: int
-    shares: ConnectionBalancer
+    shares: ConnectionBalancer  # of the workers since the last reload
     config: Config  # as it was at startup
     grpc: GrpcProcess | None = None
     certificate: Certificate | None = None
+    old_workers: OldWorkers | None = None
 
 
 @frozen_dataclass
@@ -104,6 +106,7 @@ class MasterHooks:
 
         This replaces some of Gunicorn's signal handlers, and logs the listen addresses.
         """
+        server.master_state = replace(server.master_state, old_workers=OldWorkers(server, self.config))
         server.setup = partial(_setup_keeping_listeners, server, server.setup)
         server.manage_workers = partial(_manage_with_certificate, server, server.manage_workers)
         server.handle_usr2 = _ignoring_handler("usr2", "two masters must not share one directory")
@@ -125,6 +128,7 @@ class MasterHooks:
 
     def on_reload(self, server: Any) -> None:
         self._configure_observability()  # the settings for logs and metrics may have changed
+        before = server.master_state.certificate
         try:
             _load_certificate(server)
         except ConfigError as error:  # the files have changed since the reload checked them
@@ -135,6 +139,9 @@ class MasterHooks:
         gc.unfreeze()
         gc.collect()  # the previous application
         gc.freeze()
+        state = server.master_state = replace(server.master_state, shares=ConnectionBalancer())
+        has_other_cas = before is not None and before.has_had_other_cas(state.certificate)
+        state.old_workers.retire_all(self.config, has_other_cas=has_other_cas)
 
     def pre_fork(self, server: Any, worker: BleepWorker) -> None:
         worker.limits = self.limits
@@ -145,15 +152,18 @@ class MasterHooks:
         worker.grpc = server.master_state.grpc
         worker.certificate = server.master_state.certificate
         worker.shares = shares = server.master_state.shares
-        worker.slot = shares.take(each.slot for each in server.WORKERS.values())
+        worker.slot = shares.take(each.slot for each in server.WORKERS.values() if each.shares is shares)
+        worker.share_retirement()
 
     def post_fork(self, server: Any, worker: BleepWorker) -> None:
         os.close(server.master_state.lifeline_write)
+        server.master_state.old_workers.close_in_worker()
         if worker.grpc is not None:
             worker.grpc.close_in_worker()
 
     def child_exit(self, server: Any, worker: BleepWorker) -> None:
-        server.master_state.shares.give_back(worker.slot)
+        if worker.shares is not None:
+            worker.shares.give_back(worker.slot)
 
     def on_exit(self, server: Any) -> None:
         final_checkpoint.run(server.master_state.config)

@@ -1,6 +1,7 @@
 """The worker process. Gunicorn starts, monitors and stops it, but server/http/ handles its connections.
 
 Sequence: fork -> init_process (new gevent hub) -> load_wsgi (lock, open engines) -> run -> SIGTERM -> drain -> exit.
+After a reload, the worker retires instead of receiving SIGTERM, and may drain for hours (old_workers.py).
 
 Nothing relies on a clean shutdown. Once the requests in flight are done, the process exits without joining threads.
 """
@@ -9,9 +10,13 @@ from __future__ import annotations
 
 import gc
 import logging
+import math
+import mmap
 import os
+import signal
 import sys
 import traceback
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from itertools import zip_longest
@@ -49,6 +54,8 @@ SWITCH_INTERVAL_S = 0.0005  # a CPU-bound thread hands the GIL back to the hub a
 # time.
 YOUNG_OBJECTS_MAX = 10_000
 STOP_RESERVE_S = 2.0  # a stopping worker finishes this long before the master would kill it
+RETIRED_MAX_S = 24 * 3_600  # how long the requests of a worker that a reload has replaced may go on
+RELEASE_MAX_S = 2.0  # how long such a worker delays its exit to release its leases
 
 _log = logging.getLogger("bleepstore.server")
 
@@ -79,6 +86,21 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     certificate: Certificate | None = None
     own_master: SingleProcess | None = None
     _is_troubled = False
+    _retirement: mmap.mmap | None = None  # one byte, which the master sets
+    _drains_until_s = math.inf
+
+    # -- in the master -------------------------------------------------------------------------------------------
+
+    def share_retirement(self) -> None:
+        """Call this before the fork. A signal alone would not do, because a worker that is starting loses it."""
+        self._retirement = mmap.mmap(-1, 1)
+
+    def retire(self) -> None:
+        """Make the worker finish its requests, take no other work, and exit."""
+        if self._retirement is not None:
+            self._retirement[0] = 1
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, signal.SIGWINCH)
 
     # -- start ---------------------------------------------------------------------------------------------------
 
@@ -92,6 +114,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     def init_signals(self) -> None:
         self._wake = Event()
         super().init_signals()
+        signal.siginterrupt(signal.SIGWINCH, False)
         if self.own_master is not None:
             self.own_master.handle_signals_in(self)
 
@@ -129,7 +152,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         runtime.spawn(trim_forever)
         for acceptor in acceptors:
             acceptor.start()
-        while self.alive:
+        while self.alive and not self._is_retired:
             self.notify()
             if services[S3].requests_served >= self.max_requests:
                 _log.info("worker.served_its_share", extra={"requests": services[S3].requests_served})
@@ -143,12 +166,21 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
                 self._log_trouble(lifecycle.store.metadata.trouble())
         if lifecycle is not None:
             lifecycle.store.feed.is_stopping = True
-        self._drain(list(services.values()), acceptors)
+        if not self._is_retired:
+            self._limit_drain()
+        releasing = gevent.spawn(lifecycle.store.retirement.begin) if lifecycle and self._is_retired else None
+        self._drain(list(services.values()), acceptors, lifecycle)
+        if releasing is not None:
+            releasing.join(RELEASE_MAX_S)
         if lifecycle is not None:
             # If the write-ahead log was deleted, this check rescues its content while this process still has it open.
             runtime.offload(lifecycle.store.metadata.check)
             lifecycle.leave()
         self._exit(wants_successor=self.alive)
+
+    @property
+    def _is_retired(self) -> bool:
+        return self._retirement is not None and bool(self._retirement[0])
 
     def _log_trouble(self, trouble: str) -> None:
         """Log once when the metadata becomes unwritable, and once when it becomes writable again.
@@ -241,25 +273,31 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
 
     # -- shutdown ------------------------------------------------------------------------------------------------
 
-    def _drain(self, services: list[Service], acceptors: list[Acceptor]) -> None:
+    def _drain(self, services: list[Service], acceptors: list[Acceptor], lifecycle: Lifecycle | None) -> None:
         """Close the listeners and idle connections, then wait for the requests in flight, for a bounded time."""
-        began = monotonic()
-        patience_s = max(self.cfg.graceful_timeout - STOP_RESERVE_S, self.cfg.graceful_timeout / 2)
+        self._drains_until_s = min(self._drains_until_s, monotonic() + RETIRED_MAX_S)
         for service in services:
-            service.is_stopping = True
+            service.is_stopping, service.is_retired = True, self._is_retired
         for acceptor in acceptors:
             acceptor.stop()
         for service in services:
             service.stop()
             gevent.spawn_later(service.limits.fresh_grace_ms / 1_000, service.end_idle)
-        while (left_s := began + patience_s - monotonic()) > 0:
+        while (left_s := self._drains_until_s - monotonic()) > 0:
             self.notify()
             unfinished = [service for service in services if service.connections]
             if not unfinished:
                 return
+            if lifecycle is not None and _is_outdated(lifecycle):
+                self._limit_drain()
             unfinished[0].is_empty.wait(min(left_s, HEARTBEAT_S))
         connections = sum(service.connections for service in services)
         _log.warning("worker.stopped_unfinished", extra={"pid": os.getpid(), "connections": connections})
+
+    def _limit_drain(self) -> None:
+        """From now on, give the requests in flight only as long as `server.shutdown_timeout_s` allows."""
+        patience_s = max(self.cfg.graceful_timeout - STOP_RESERVE_S, self.cfg.graceful_timeout / 2)
+        self._drains_until_s = min(self._drains_until_s, monotonic() + patience_s)
 
     def _exit(self, *, wants_successor: bool) -> NoReturn:
         if self.own_master is not None:
@@ -268,7 +306,12 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
 
     def handle_exit(self, sig: int, frame: FrameType | None) -> None:
         self.alive = False
+        self._limit_drain()
         gevent.get_hub().loop.run_callback(self._wake.set)
+
+    def handle_winch(self, sig: int, fname: FrameType | None) -> None:
+        if self._is_retired:
+            gevent.get_hub().loop.run_callback(self._wake.set)
 
     def handle_quit(self, sig: int, frame: FrameType | None) -> NoReturn:
         """Exit at once on SIGINT and SIGQUIT. No cleanup is needed, because the server runs recovery at every start."""

@@ -83,6 +83,8 @@ class Supervisor:
         runner = self._runners.get(name)
         if runner is None:
             runner = self._runners[name] = Runner(self._store, self._tail, name, build, self._observer)
+        if self._store.retirement.has_begun:  # the checks go on, because the last requests still write to the feed
+            runner.stop()
         runner.lease.keep()
         if runner.lease.is_held and not runner.is_running:
             runner.start()

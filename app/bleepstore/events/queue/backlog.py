@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from contextlib import suppress
-from typing import Final, NoReturn
+from typing import Final
 
 from bleepstore import runtime
 from bleepstore.core.feed import status
@@ -40,12 +40,12 @@ def remove(store: Store) -> None:
     store.metadata.unregister_consumer(CONSUMER)
 
 
-def limit_forever(store: Store, observer: FeedObserver) -> NoReturn:
+def limit_forever(store: Store, observer: FeedObserver) -> None:
     """Enforce the limit on the queue's backlog from a node on which the queue is off, in case it is off everywhere.
 
     Such a node does not compete for the queue's lease, because that would delay the nodes that can publish.
     """
-    while True:
+    while not store.retirement.has_begun:
         with suppress(S3Error):  # the next round may succeed
             if CONSUMER in store.feed.known:
                 _limit(store, observer)

@@ -114,6 +114,9 @@ class JobRunner(Background):
             self._work_lease.release()
         return has_worked
 
+    def _release_lease(self) -> None:
+        self._work_lease.release()
+
     def _advance(self, job: Job, jobs: Collection[Job], progress: Progress) -> None:
         if job.status in ENDING:
             self._execution_of(job).finish_report(progress)

@@ -72,12 +72,12 @@ class Acceptor:
     def stop(self) -> None:
         """Accept the connections in the backlog, then close the listener.
 
-        Closing the listener first would reset those connections.
+        Closing the listener first would reset those connections. After a reload, the new workers accept them.
         """
         for watcher in (self._watcher, self._pause):
             watcher.stop()
             watcher.close()
-        for _ in range(BACKLOG_DRAIN_MAX):
+        for _ in range(0 if self._service.is_retired else BACKLOG_DRAIN_MAX):
             if not self._accept_one():
                 break
         self._sock.close()

@@ -242,6 +242,9 @@ class Connection:
         keeps: bool | None = False
         try:
             keeps = serve()
+            if keeps and self._service.is_retired:  # the response began before the reload
+                keeps = False
+                self._linger_if_unread()
         except (Disconnected, TooSlow) as error:
             if isinstance(error, TooSlow):
                 self._service.note_rejected("too_slow")

@@ -66,6 +66,7 @@ class Service:
         self._note_connections = note_connections or _nothing
         self.note_rejected: Callable[[str], None] = note_rejected or _nothing
         self.is_stopping = False
+        self.is_retired = False  # a reload has replaced the worker, so no connection outlives its current request
         self.requests_served = 0
         self.vacancies = 0  # connections that have lately ended after one request, and that no new one has replaced
         self.logs_refusal_at = 0.0  # the monotonic time before which no further refused handshake is logged

@@ -1,0 +1,90 @@
+"""Lets the workers that a reload has replaced finish their requests (decision 0078).
+
+Gunicorn would stop them as surplus workers, and wait for them. They are therefore kept outside its table of workers,
+except while it signals, watches or reaps its children.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from logging import getLogger
+from typing import TYPE_CHECKING, Any, Final
+
+from bleepstore.config.kinds import walk
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+    from bleepstore.server.worker import BleepWorker
+
+OLD_PER_WORKER_MAX: Final = 3  # old workers for each configured worker
+
+# The prefixes of the settings that grant no access. A change of any other may have removed a key or a right.
+_HARMLESS: Final = (
+    "server.workers", "server.log_", "server.shutdown_timeout_s", "server.limits.", "server.short_way",
+    "server.console_url", "server.public_url", "server.default_buckets", "server.tls.key_file",
+    "auth.former_identity_key", "auth.users_file", "observability.bucket_labels_max", "observability.traces_",
+    "observability.audit_file", "lifecycle.", "feed.", "notifications.", "queue.", "select.", "client.",
+    "metadata.", "storage.", "cluster.",
+)  # fmt: skip
+
+_log = getLogger("bleepstore.server")
+
+
+class OldWorkers:
+    """The master's list of old workers. `server` is Gunicorn's arbiter."""
+
+    def __init__(self, server: Any, config: Config) -> None:
+        self._server = server
+        self._grants = _grants(server, config)
+        self._workers: dict[int, BleepWorker] = {}  # by process id, oldest first
+        for name in ("murder_workers", "reap_workers", "handle_usr1", "stop"):
+            setattr(server, name, partial(self._call_with_all, getattr(server, name)))
+
+    def retire_all(self, config: Config, *, has_other_cas: bool) -> None:
+        """Make the running workers old ones. Call this before the workers for `config` are forked.
+
+        Those that must not stay are left in Gunicorn's table, so that it stops them with SIGTERM.
+        """
+        table, before, self._grants = self._server.WORKERS, self._grants, _grants(self._server, config)
+        for worker in table.values():
+            worker.retire()
+        revoked = sorted(name for name, grant in before.items() if not _keeps(grant, self._grants[name]))
+        revoked += ["the clients' CAs"] * has_other_cas
+        kept = 0 if revoked else OLD_PER_WORKER_MAX * max(len(table), self._server.num_workers)
+        self._workers |= table
+        table.clear()
+        while len(self._workers) > kept:
+            oldest = next(iter(self._workers))
+            table[oldest] = self._workers.pop(oldest)
+        if table:
+            reason = f"changed: {', '.join(revoked)}" if revoked else f"there are more than {kept} old workers"
+            _log.info("reload.stopping_workers", extra={"workers": len(table), "reason": reason})
+
+    def close_in_worker(self) -> None:
+        """Close a new worker's copies of the heartbeat files, as Gunicorn does for the workers in its table."""
+        for worker in self._workers.values():
+            worker.tmp.close()
+
+    def _call_with_all(self, method: Callable[..., object], *args: Any, **named: Any) -> None:
+        table, old, self._workers = self._server.WORKERS, self._workers, {}
+        table.update(old)
+        try:
+            method(*args, **named)
+        finally:
+            self._workers = {pid: table.pop(pid) for pid in old if pid in table}
+
+
+def _grants(server: Any, config: Config) -> dict[str, object]:
+    """Return everything in the configuration that may grant access, by the name of its setting."""
+    grants = {each.path: each.default for each in walk(config) if not each.path.startswith(_HARMLESS)}
+    provisioner = getattr(getattr(server.app.wsgi(), "lifecycle", None), "provisioner", None)
+    return grants | {
+        "auth.users": frozenset(config.auth.users),
+        "server.tls.cert_file": bool(config.server.tls.cert_file),
+        "server.state_file": None if provisioner is None else provisioner.state,
+    }
+
+
+def _keeps(before: object, after: object) -> bool:
+    return before <= after if isinstance(before, frozenset) and isinstance(after, frozenset) else before == after
