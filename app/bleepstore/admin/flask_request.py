@@ -12,6 +12,7 @@ import flask
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.principals import Principal
+from bleepstore.s3.outcome import PLAIN
 from bleepstore.s3.parsing.proxies import TrustedProxies
 from bleepstore.s3.request import S3Request, Target
 from bleepstore.s3.routing.rule import Level, Needs, Rule
@@ -39,6 +40,7 @@ def current_request(store: Store, proxies: TrustedProxies | None, caller: Princi
         remote_address=peer if proxies is None else proxies.client(headers, peer),
         is_secure=is_secure if proxies is None else proxies.is_secure(headers, peer, is_secure=is_secure),
         is_signed=True,
+        protocols=request.environ.get("bleepstore.protocols", PLAIN[1]),
     )
 
 

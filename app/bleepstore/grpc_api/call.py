@@ -123,7 +123,8 @@ class Call:
         elif method == "HEAD":
             sent.append((ERROR_HEADER, "true"))
         self.close()
-        exchange = self._exchange = Exchange(self._relay, self.address)
+        tls_version = b"".join(self._context.auth_context().get("ssl_tls_version", ())).decode()
+        exchange = self._exchange = Exchange(self._relay, self.address, tls_version)
         await exchange.request(method, target, sent, body)
         if exchange.status == NotModified.status:
             raise NotModified("The object has the ETag in if_none_match.")

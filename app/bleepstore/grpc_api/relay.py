@@ -1,7 +1,7 @@
 """Sends one HTTP request to a worker, and reads the response.
 
 Each request has a socket pair of its own. One end travels to a worker over the relay socket, together with the caller's
-address (see server/relay.py). Closing the other end aborts the request, as it does for any S3 client. Only our own
+address and TLS version (see server/relay.py). Closing the other end aborts the request, as it does for any S3 client. Only our own
 workers respond, so this is not a general HTTP client.
 """
 
@@ -30,14 +30,14 @@ class BrokenOff(ServiceUnavailable):
 class Exchange:
     """One request and its response. Header names are in lower case, and values have one character for each byte."""
 
-    def __init__(self, relay: socket.socket, address: str) -> None:
+    def __init__(self, relay: socket.socket, address: str, tls_version: str = "") -> None:
         """Connect to a worker on behalf of the client at `address`. Raises: SlowDown, ServiceUnavailable."""
         self._sock, theirs = socket.socketpair()
         with theirs:
             for end in (self._sock, theirs):
                 end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, CHUNK_BYTES)
             try:
-                socket.send_fds(relay, [address.encode()], [theirs.fileno()])
+                socket.send_fds(relay, [f"{address} {tls_version}".encode()], [theirs.fileno()])
             except OSError as error:
                 self._sock.close()
                 is_stopping = isinstance(error, ConnectionError)

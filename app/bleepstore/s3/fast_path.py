@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from bleepstore.s3.outcome import CachedResponse
+from bleepstore.s3.outcome import PLAIN, CachedResponse, Protocols
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers
 from bleepstore.s3.response import BlobResponse, SentBody, start_line
@@ -64,11 +64,11 @@ class FastPath:
             return None
 
     def repeat(
-        self, found: Found, headers: Headers, remote_address: str, is_secure: bool
+        self, found: Found, headers: Headers, remote_address: str, is_secure: bool, protocols: Protocols = PLAIN[1]
     ) -> CachedResponse | BlobResponse | None:
         """Return the response to a plain read. If the result is None, the caller must call `respond`."""
         try:
-            return self._pipeline.repeat(found, headers, remote_address, is_secure)
+            return self._pipeline.repeat(found, headers, remote_address, is_secure, protocols)
         except Exception:  # An event loop callback cannot report it. `respond` does the same steps, and logs the error.
             return None
 

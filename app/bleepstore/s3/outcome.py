@@ -16,23 +16,30 @@ if TYPE_CHECKING:
 
 
 class Protocols(NamedTuple):
-    """The HTTP version, TLS version and cipher suite of a request. The last two are None without TLS."""
+    """The HTTP version, TLS version and cipher suite of a request. The last two are None without TLS.
+
+    `client_tls` is the value of s3:TlsVersion, such as "1.3". It is also None if the peer is a trusted proxy.
+    """
 
     http: str = "HTTP/1.1"
     tls_version: str | None = None
     cipher_suite: str | None = None
+    client_tls: str | None = None
 
 
 PLAIN: Final = (Protocols("HTTP/1.0"), Protocols())  # without TLS; indexed by the HTTP minor version
 
 
-def over_tls(version: str | None, cipher: tuple[str, str, int] | None) -> tuple[Protocols, Protocols]:
+def over_tls(
+    version: str | None, cipher: tuple[str, str, int] | None, *, is_proxy: bool
+) -> tuple[Protocols, Protocols]:
     """Return the possible `Protocols` of a request on a TLS connection, indexed by the HTTP minor version (0 or 1).
 
     The arguments are the results of `SSLSocket.version()` and `SSLSocket.cipher()`.
     """
     suite = None if cipher is None else cipher[0]
-    return Protocols("HTTP/1.0", version, suite), Protocols("HTTP/1.1", version, suite)
+    client_tls = None if is_proxy or version is None else version.removeprefix("TLSv")
+    return Protocols("HTTP/1.0", version, suite, client_tls), Protocols("HTTP/1.1", version, suite, client_tls)
 
 
 class AccessLog(Protocol):

@@ -22,7 +22,7 @@ from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Body, Described, Lookup, Version
 from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
 from bleepstore.s3.access.authorize import PolicyContext
-from bleepstore.s3.outcome import CachedResponse, Counts, HandledOutcome, Outcome, Recorder, RequestTracker
+from bleepstore.s3.outcome import CachedResponse, Counts, HandledOutcome, Outcome, Protocols, Recorder, RequestTracker
 from bleepstore.s3.plain_reads import depends_on_caller, is_plain, plain_response
 from bleepstore.s3.request import Headers, S3Request, S3Response, Target
 from bleepstore.s3.response import BlobResponse, SentBody, add_encrypted_at_rest, add_vary, describe
@@ -75,7 +75,9 @@ class ResponseCache:
             return None
         return routed, form, found, found.version, time.perf_counter() - started
 
-    def repeat(self, read: Found, headers: Headers, peer: str, is_secure: bool) -> CachedResponse | BlobResponse | None:
+    def repeat(
+        self, read: Found, headers: Headers, peer: str, is_secure: bool, protocols: Protocols
+    ) -> CachedResponse | BlobResponse | None:
         """Return the response to a plain read, without switching greenlets.
 
         The headers come from the cache, or from the metadata alone (plain_reads.py). The client is authenticated and
@@ -106,7 +108,7 @@ class ResponseCache:
             return None
         if settings.enforces_access and not (
             access.permits(principal, rule.action, found.bucket, version, key)
-            or self._meets_conditions(routed, headers, principal, found, peer, is_secure)
+            or self._meets_conditions(routed, headers, principal, found, peer, is_secure, protocols)
         ):
             return None
         described = described or self._describe_plain(found, version, rule, form, body)
@@ -149,7 +151,14 @@ class ResponseCache:
         _describe(found, form, response, self._metric_offset(outcome, body_bytes))
 
     def _meets_conditions(
-        self, routed: Routed, headers: Headers, principal: Principal, found: Lookup, peer: str, is_secure: bool
+        self,
+        routed: Routed,
+        headers: Headers,
+        principal: Principal,
+        found: Lookup,
+        peer: str,
+        is_secure: bool,
+        protocols: Protocols,
     ) -> bool:
         """Authorise a read again, now with the request's values for the conditions and variables in policies."""
         if principal.member is not None and cast("IamIdentity", principal.member).own_policies.is_long:
@@ -160,6 +169,7 @@ class ResponseCache:
         request = S3Request(
             rule.method, target, routed.query, headers, _no_payload, principal, "", rule, self._store,
             remote_address=peer, is_secure=is_secure, looked_up=found, is_signed=not principal.is_anonymous,
+            protocols=protocols,
         )  # fmt: skip
         return access.permits(principal, rule.action, found.bucket, found.version, target.key, PolicyContext(request))
 

@@ -149,6 +149,7 @@ class MasterHooks:
         worker.data_dir = server.master_state.config.data_dir  # a reload does not move data
         worker.server_id = server.master_state.server_id
         worker.lifeline = server.master_state.lifeline_read
+        worker.trusted_proxies = self.config.server.trusted_proxies
         worker.grpc = server.master_state.grpc
         worker.certificate = server.master_state.certificate
         worker.shares = shares = server.master_state.shares

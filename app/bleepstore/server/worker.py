@@ -71,6 +71,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     * `listener_names` gives the name of the listener that each socket belongs to, in the order of the sockets.
     * `grpc` is the gRPC process, whose calls this worker also serves, or None if there is none.
     * `certificate` is the TLS certificate in use, or None if the master has loaded none.
+    * `trusted_proxies` is the setting of that name.
     * `own_master` is set if there is no fork, because the master itself becomes this worker.
     """
 
@@ -84,6 +85,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     listener_names: tuple[str, ...] = (S3,)
     grpc: GrpcProcess | None = None
     certificate: Certificate | None = None
+    trusted_proxies: tuple[str, ...] = ()
     own_master: SingleProcess | None = None
     _is_troubled = False
     _retirement: mmap.mmap | None = None  # one byte, which the master sets
@@ -223,6 +225,11 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             services[WEBSITE] = Service(self.wsgi, limits, tls, note_rejected=rejected)
         if self.grpc is not None:
             services[GRPC] = Service(self.wsgi, limits, tls if self.grpc.is_secure else None, short_way, None, rejected)
+        if tls is not None and self.trusted_proxies:
+            from bleepstore.s3.parsing.proxies import TrustedProxies
+
+            for service in services.values():
+                service.is_proxy = TrustedProxies(self.trusted_proxies).is_trusted
         return services
 
     def _acceptors(self, services: dict[str, Service]) -> list[Acceptor]:

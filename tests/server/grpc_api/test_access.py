@@ -234,3 +234,13 @@ def test_tls_counts_for_policies_and_customer_keys(start: Start, tmp_path: Path,
     with fails("INVALID_ARGUMENT", "InvalidRequest"):
         client.get("photos", "k")
     assert encoded not in server.log()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("proxy", "status"), [("192.0.2.1", "PERMISSION_DENIED"), ("127.0.0.1", "OK")])
+def test_policies_see_the_tls_version_of_direct_callers(start: Start, tmp_path: Path, proxy: str, status: str) -> None:
+    certificate = self_signed(tmp_path, LOOPBACK)
+    server, client = start("--server.trusted_proxies", proxy, certificate=certificate)
+    denial = statement("photos", "PutObject", effect="Deny", condition={"NumericEquals": {"s3:TlsVersion": "1.3"}})
+    server.client(verify=str(certificate)).put_bucket_policy(Bucket="photos", Policy=policy(denial))
+    assert status_of(lambda: client.put("photos", "k")) == status

@@ -26,7 +26,7 @@ PRESENT = (
     "s3:InventoryAccessibleOptionalFields",
     "s3:object-lock-legal-hold", "s3:object-lock-mode", "s3:object-lock-remaining-retention-days",
     "s3:object-lock-retain-until-date", "s3:prefix", "s3:RequestObjectTagKeys",
-    "s3:ResourceAccount", "s3:signatureAge", "s3:signatureversion",
+    "s3:ResourceAccount", "s3:signatureAge", "s3:signatureversion", "s3:TlsVersion",
     "s3:VersionId", "s3:x-amz-acl", "s3:x-amz-content-sha256", "s3:x-amz-copy-source",
     "s3:x-amz-grant-full-control", "s3:x-amz-grant-read", "s3:x-amz-grant-read-acp", "s3:x-amz-grant-write",
     "s3:x-amz-grant-write-acp", "s3:x-amz-metadata-directive", "s3:x-amz-object-ownership",
@@ -34,14 +34,13 @@ PRESENT = (
     "s3:x-amz-server-side-encryption-customer-algorithm", "s3:x-amz-storage-class",
     "s3:x-amz-website-redirect-location",
 )  # fmt: skip
-# These keys describe MFA, AWS services, organisations, VPCs, access points and the TLS version.
+# These keys describe MFA, AWS services, organisations, VPCs and access points.
 ABSENT = (
     "aws:MultiFactorAuthAge",
     "aws:PrincipalServiceName", "aws:SourceAccount", "aws:SourceArn", "aws:SourceOrgID", "aws:SourceOwner",
     "aws:PrincipalOrgID", "aws:PrincipalOrgPaths", "aws:ResourceOrgID",
     "aws:SourceVpc", "aws:SourceVpce", "aws:VpcSourceIp",
     "s3:DataAccessPointAccount", "s3:DataAccessPointArn",
-    "s3:TlsVersion",
 )  # fmt: skip
 KEYS = frozenset(key.lower() for key in (*PRESENT, *ABSENT))
 

@@ -1,7 +1,7 @@
 """Computes the values of policy condition keys for a request.
 
-This module is imported only when a policy needs a value. Condition keys that it does not list, such as those for VPCs
-and TLS versions, never have a value. Source: specs/policies.md.
+This module is imported only when a policy needs a value. Condition keys that it does not list, such as those for VPCs,
+never have a value. Source: specs/policies.md.
 """
 
 from __future__ import annotations
@@ -301,6 +301,7 @@ _READERS: dict[str, Callable[[S3Request], tuple[str, ...] | None]] = {
     "s3:authtype": _auth_type,
     "s3:signatureversion": _signature_version,
     "s3:signatureage": _signature_age,
+    "s3:tlsversion": lambda request: _one(request.protocols.client_tls),
     "s3:x-amz-copy-source": _copy_source,
     "s3:x-amz-metadata-directive": _metadata_directive,
     "s3:x-amz-server-side-encryption-aws-kms-key-id": _master_key,

@@ -37,7 +37,7 @@ class TrustedProxies:
         The parameter `is_secure` says whether the direct connection from `peer` to this server uses TLS.
         """
         forwarded = headers.get(PROTOCOL_HEADER)
-        if not forwarded or not self._is_trusted(peer):
+        if not forwarded or not self.is_trusted(peer):
             return is_secure
         # Some proxies append their own protocol to the header they received, so every entry must be https.
         return all(text.strip().lower() == "https" for text in forwarded.split(","))
@@ -45,7 +45,7 @@ class TrustedProxies:
     def _find(self, forwarded: str, peer: str) -> str:
         found = peer
         for text in reversed(forwarded.split(",")):
-            if not self._is_trusted(found):
+            if not self.is_trusted(found):
                 break
             address = _address(text)
             if address is None:
@@ -53,7 +53,7 @@ class TrustedProxies:
             found = str(address)
         return found
 
-    def _is_trusted(self, text: str) -> bool:
+    def is_trusted(self, text: str) -> bool:
         address = _address(text)
         return address is not None and any(address in network for network in self._networks)
 

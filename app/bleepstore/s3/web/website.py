@@ -227,6 +227,7 @@ class Websites:
             self._store,
             remote_address=outcome.remote_address,
             is_secure=visit.is_secure,
+            protocols=visit.protocols,
             looked_up=found,
             enforces_access=self._enforces_access,
         )

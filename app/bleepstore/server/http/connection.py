@@ -18,7 +18,7 @@ from time import monotonic
 from typing import Any
 
 from bleepstore.domain.errors import InternalError, RequestTimeout, S3Error
-from bleepstore.s3.outcome import PLAIN, CachedResponse
+from bleepstore.s3.outcome import PLAIN, CachedResponse, Protocols
 from bleepstore.s3.response import BlobResponse, SentBody
 from bleepstore.s3.response_cache import Found
 from bleepstore.s3.routing.routed import Incoming, Routed
@@ -67,11 +67,18 @@ class Connection:
         "requests_served",
     )
 
-    def __init__(self, sock: socket.socket, address: Any, base_environ: dict[str, Any], service: Service) -> None:
+    def __init__(
+        self,
+        sock: socket.socket,
+        address: Any,
+        base_environ: dict[str, Any],
+        service: Service,
+        protocols: tuple[Protocols, Protocols] = PLAIN,
+    ) -> None:
         sock.setblocking(False)
         self._sock = sock
         self._peer = (str(address[0]), str(address[1])) if isinstance(address, tuple) else ("", "")
-        self._protocols = PLAIN  # indexed by the HTTP minor version
+        self._protocols = protocols  # indexed by the HTTP minor version
         self._base_environ = base_environ
         self._service = service
         self._transport = Transport(sock, service.next_tick)
@@ -364,7 +371,7 @@ class Connection:
         service = self._service
         if found is None or service.fast_path is None or service.is_stopping:
             return None
-        return service.fast_path.repeat(found, head.fields, self._peer[0], service.tls is not None)
+        return service.fast_path.repeat(found, head.fields, self._peer[0], service.tls is not None, self._protocols[1])
 
     def _send_cached(self, head: RequestHead, cached: CachedResponse) -> bool:
         """Send a cached response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""

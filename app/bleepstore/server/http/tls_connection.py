@@ -69,7 +69,7 @@ class SecureConnection(Connection):
             self._end_with(self._linger)  # the client may be sending its request, and a reset would hide the alert
         else:
             self._transport = TlsTransport(sock, self._service.next_tick)
-            self._protocols = over_tls(sock.version(), sock.cipher())
+            self._protocols = over_tls(sock.version(), sock.cipher(), is_proxy=self._service.is_proxy(self._peer[0]))
             self.idle_since = monotonic()
             self._watch(READABLE, self._on_readable)
 

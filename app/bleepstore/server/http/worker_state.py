@@ -65,6 +65,7 @@ class Service:
         self.fast_path = fast_path
         self._note_connections = note_connections or _nothing
         self.note_rejected: Callable[[str], None] = note_rejected or _nothing
+        self.is_proxy: Callable[[str], bool] = lambda _: False  # whether an address is that of a trusted proxy
         self.is_stopping = False
         self.is_retired = False  # a reload has replaced the worker, so no connection outlives its current request
         self.requests_served = 0
