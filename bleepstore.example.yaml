@@ -15,7 +15,7 @@ server:
   trusted_proxies: []      # proxies whose X-Forwarded-For and X-Forwarded-Proto are trusted: [10.0.0.0/8]
   signing_hosts: []        # additional host[:port] values that clients may sign for: [minio:9000]
   cors_origins: []         # origins allowed to access buckets that have no CORS rules: [https://app.example.com]
-  workers: auto            # worker processes; auto: one per available CPU core, up to 8; 0: a single process
+  workers: auto            # worker processes; auto: one per CPU core and 256 MiB of memory, up to 8; 0: a single process
   log_level: info          # debug, info, warning, error
   log_format: text         # text, json
   read_only: false         # true: reject writes, and send and delete nothing; for a drill (docs/operation.md)

@@ -13,7 +13,8 @@ import pytest
 
 from bleepstore.config import load_config
 from bleepstore.server.settings import gunicorn_settings
-from bleepstore.server.worker_count import resolve_workers
+from bleepstore.server.worker_count import WORKER_MEMORY_BYTES, resolve_workers
+from bleepstore.util.cgroups import memory_bytes
 from tests import ROOT
 from tests.support.servers import RunningServer
 
@@ -50,7 +51,9 @@ def cgroup(root: Path, files: dict[str, str]) -> Path:
 def test_auto_worker_count_follows_cpu_quota_and_affinity_up_to_the_maximum(
     tmp_path: Path, files: dict[str, str], affinity: int, workers: int
 ) -> None:
-    assert resolve_workers("auto", affinity, cgroup(tmp_path, files), shared=True) == workers
+    root = cgroup(tmp_path, files | {"own": "3:cpu,cpuacct:/\n"})
+    by_memory = memory_bytes(root) // WORKER_MEMORY_BYTES
+    assert resolve_workers("auto", affinity, root, root / "own", shared=True) == min(workers, by_memory)
 
 
 def test_explicit_worker_count_is_used_but_unshared_engines_get_one_worker(tmp_path: Path) -> None:

@@ -91,9 +91,12 @@ class Supervisor:
             signal.signal(number, lambda *_: None)  # the number arrives through the pipe
         thread = threading.Thread(target=self._run_services, name="services", daemon=True)
         thread.start()
+        poll = select.poll()
+        for fd in (self._wake_read, self._channel.fileno()):
+            poll.register(fd, select.POLLIN)
         while self._exit_status is None or self._is_started:
             self._adjust()
-            ready = select.select([self._wake_read, self._channel.fileno()], [], [], TURN_S)[0]
+            ready = dict(poll.poll(TURN_S * 1_000))
             if self._wake_read in ready:
                 for received in os.read(self._wake_read, 256).replace(b"\0", b""):
                     self._handle_signal(signal.Signals(received))

@@ -88,7 +88,8 @@ class Server:
     workers: int | Auto = setting(
         "auto",
         AutoOr(Integer(0, WORKERS_MAX)),
-        "number of worker processes; auto: one per available CPU core, up to 8; 0: a single process without a master",
+        "number of worker processes; auto: one per available CPU core and 256 MiB of memory, up to 8; 0: a single "
+        "process without a master",
     )
     log_level: str = setting(
         "info", Choice(("debug", "info", "warning", "error")), "minimum log level: debug, info, warning or error"

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import resource
 import signal
 import socket
 import sys
@@ -19,7 +18,7 @@ from grpc_health.v1 import health, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection
 
 from bleepstore.grpc_api.health import Health
-from bleepstore.grpc_api.service import CALLS_MAX, SERVICE, ObjectStore
+from bleepstore.grpc_api.service import SERVICE, ObjectStore
 from bleepstore.grpc_api.settings import CONTROL_MAX_BYTES, LISTENING, Settings
 from bleepstore.observe import logging
 
@@ -27,7 +26,6 @@ MESSAGE_MAX_BYTES: Final = 4 << 20
 METADATA_MAX_BYTES: Final = 16 << 10
 STREAMS_MAX: Final = 100  # per connection; a client queues further calls
 WINDOW_BYTES: Final = 2 << 20  # how far an upload may be ahead of the worker
-DESCRIPTORS_RESERVED: Final = 64
 
 
 def main() -> None:
@@ -43,7 +41,6 @@ def main() -> None:
 
 async def _serve(control: socket.socket, relay: socket.socket) -> None:
     service = ObjectStore(relay, _receive_settings(control))
-    _allow_descriptors(service.settings.connections_max + CALLS_MAX + DESCRIPTORS_RESERVED)
     stopping = asyncio.Event()
 
     def reload() -> None:
@@ -72,11 +69,6 @@ def _receive_settings(control: socket.socket) -> Settings:
             logging.configure(settings.log_level, settings.log_format)
             return settings
     os._exit(0)
-
-
-def _allow_descriptors(count: int) -> None:
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, count)), hard))
 
 
 def _options(settings: Settings) -> dict[str, int]:

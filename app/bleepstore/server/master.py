@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 from bleepstore.config.kinds import ConfigError
 from bleepstore.observe import logging
 from bleepstore.observe.metrics import registry as metrics
-from bleepstore.server import final_checkpoint
+from bleepstore.server import final_checkpoint, open_files
 from bleepstore.server.bind_errors import bind_problem
 from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
@@ -78,6 +78,7 @@ class MasterHooks:
         if self.config.server.workers == 0 and not getattr(server, "becomes_worker", False):
             sys.exit("bleepstore: cannot start: server.workers: 0 works only with `bleepstore serve`")
         syscalls.prepare_to_fork()
+        open_files.raise_limit()
         self._configure_observability()
         warn(self.config)
         server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), ConnectionBalancer(), self.config)

@@ -11,7 +11,7 @@ from bleepstore.server.http.limits import WireLimits, wire_limits
 from bleepstore.server.listeners import listeners
 from bleepstore.server.master import MasterHooks
 from bleepstore.server.reload import Reloading, Reread
-from bleepstore.server.worker_count import CGROUP_ROOT, resolve_workers
+from bleepstore.server.worker_count import resolve_workers
 from bleepstore.util import syscalls
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ def gunicorn_settings(
     return {
         "bind": [each.bind for each in listeners(config)],
         "backlog": BACKLOG,
-        "workers": resolve_workers(server.workers, syscalls.usable_cpus(), CGROUP_ROOT, shared=shared),
+        "workers": resolve_workers(server.workers, syscalls.usable_cpus(), shared=shared),
         "worker_class": "bleepstore.server.preload.create_worker",
         "worker_connections": limits.connections_max,
         "worker_tmp_dir": syscalls.memory_directory(),  # a heartbeat must not wait for a disk

@@ -7,10 +7,13 @@ from collections.abc import Iterator, Sequence
 from logging import getLogger
 from typing import TYPE_CHECKING
 
+from bleepstore.config.backend_checks import config_of
 from bleepstore.config.locations import describe_locations, origin_location
 from bleepstore.config.new_store import composed, decomposed
 from bleepstore.config.variables import names_in
-from bleepstore.server.listeners import names_of
+from bleepstore.server import open_files
+from bleepstore.server.listeners import listeners, names_of
+from bleepstore.util import mounts
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -62,6 +65,38 @@ def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
             "disk is lost, only a backup can restore the store. Put it on RAID, or use the metadata engine raft"
         )
         yield "metadata.not_redundant", {"path": config.metadata.path, "reason": reason}
+    yield from _open_files_warnings(config)
+    yield from database_warnings(config, mounts.mounts())
+
+
+def _open_files_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
+    limit, wanted = open_files.allowed(), config.server.limits.worker_connections
+    weight = open_files.weight_of([each.name for each in listeners(config)], has_grpc=bool(config.server.grpc_bind))
+    if (fitting := open_files.connections_within(limit, weight)) < wanted:
+        reason = (
+            f"a process may open only {limit} files, so each worker admits {fitting} connections instead of {wanted}. "
+            "Raise the hard limit (ulimit -Hn, LimitNOFILE), or lower server.limits.worker_connections"
+        )
+        yield "config.few_open_files", {"reason": reason}
+
+
+def database_warnings(config: Config, table: Sequence[mounts.Mount]) -> Iterator[tuple[str, dict[str, str]]]:
+    for path in _database_paths(config):
+        if kind := mounts.network_kind(table, path):
+            reason = (
+                f"a database is on a network file system ({kind}), where failed locks or syncs can destroy it. "
+                "Move it to a local disk or a block device"
+            )
+            yield "config.database_on_network", {"path": os.path.abspath(path), "reason": reason}
+
+
+def _database_paths(config: Config) -> list[str]:
+    """Return the files and directories of all databases that the server keeps itself."""
+    storages = [config.storage, *(config_of(config, each).storage for each in config.storage.backends)]
+    paths = [config.metadata.path, *(each.sqlite.path for each in storages if each.backend == "sqlite")]
+    if config.manages_rqlite:
+        paths += [config.cluster.data_dir] if config.is_cluster else config.storage.erasure.disks
+    return [each for each in paths if each]
 
 
 def announce(config: Config, binds: Sequence[str]) -> None:

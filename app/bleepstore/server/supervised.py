@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import resource
 import sys
 import time
 from collections.abc import Callable
@@ -23,7 +22,7 @@ from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging
-from bleepstore.server import bind_errors
+from bleepstore.server import bind_errors, open_files
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.placeholder import Placeholder
@@ -36,7 +35,6 @@ if TYPE_CHECKING:
 # Commands such as `restore` take the data directory's ordinary lock while the supervisor keeps running.
 LOCK_NAME: Final = ".supervisor.lock"
 PORT_POLL_S: Final = 0.05
-OPEN_FILES_WANTED: Final = 16_384  # each connection from another node needs a socket, and may hold a fragment open
 
 RunMaster = Callable[["Config", Reread | None, Supervision], object]
 
@@ -45,8 +43,7 @@ def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> N
     """Run the supervisor until it is stopped, then exit the process. Call this before any thread has been started."""
     logging.configure(config.server.log_level, config.server.log_format)
     channel = forker.start(partial(_master, config, reread, run_master))
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES_WANTED)), hard))
+    open_files.raise_limit()
     with ExitStack() as held:
         try:
             check_certificate(config)

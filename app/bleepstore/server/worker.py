@@ -40,6 +40,7 @@ from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import CONSOLE_CONNECTIONS_MAX, CONSOLE_WEIGHT, GRPC, S3, SERVICE_CONNECTIONS_MAX
 from bleepstore.server.locks import DataLock
+from bleepstore.server.open_files import weight_of
 from bleepstore.server.trim import trim_forever
 
 if TYPE_CHECKING:
@@ -206,8 +207,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         descriptors. Every other listener has its own small limit.
         """
         tls = None if self.certificate is None else self.certificate.context
-        has_websites = WEBSITE in self.listener_names
-        with_files = 1 + has_websites + CONSOLE_WEIGHT * (CONSOLE in self.listener_names) + (self.grpc is not None)
+        with_files = weight_of(self.listener_names, has_grpc=self.grpc is not None)
         shares, limits = self.shares, fitting_limits(self.limits, with_files)
         short_way, counters = (None, None) if lifecycle is None else (lifecycle.short_way, lifecycle.counters)
         rejected = None if counters is None else counters.rejected
@@ -221,7 +221,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
                 services[name] = Service(
                     self.wsgi, few, self.certificate.context_for(name) if self.certificate else None
                 )
-        if has_websites:
+        if WEBSITE in self.listener_names:
             services[WEBSITE] = Service(self.wsgi, limits, tls, note_rejected=rejected)
         if self.grpc is not None:
             services[GRPC] = Service(self.wsgi, limits, tls if self.grpc.is_secure else None, short_way, None, rejected)

@@ -1,8 +1,9 @@
-"""Reads the limits of this process's control group, in cgroups v1 and v2."""
+"""Reads the limits of this process's control group, in cgroups v1 and v2. The groups above it limit it too."""
 
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -11,20 +12,44 @@ OWN_GROUPS: Final = Path("/proc/self/cgroup")
 
 
 def memory_bytes(root: Path = ROOT, own_groups: Path = OWN_GROUPS) -> int:
-    """Return the memory that this process may use: the machine's, or the lowest limit of its group and those above."""
+    """Return the memory that this process may use: the machine's, or the lowest limit of its groups."""
     limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
-    for line in ["0::/", "0:memory:/", *words(own_groups)]:  # a container may see its own group as the root
-        controllers, _, group = line.partition(":")[2].partition(":")
-        if controllers in ("", "memory"):
-            name, path = "memory.limit_in_bytes" if controllers else "memory.max", Path(group.lstrip("/"))
-            found = (word for each in (path, *path.parents) for word in words(root / controllers / each / name))
-            limits += [int(word) for word in found if word.isdigit()]
+    for group in _groups("memory", root, own_groups):
+        limits += _numbers(group / "memory.max", group / "memory.limit_in_bytes")
     return min(limits)
 
 
-def words(path: Path) -> list[str]:
-    """Return the words of a control file, or none if it cannot be read."""
+def cpu_quota(root: Path = ROOT, own_groups: Path = OWN_GROUPS) -> int | None:
+    """Return how many CPUs this process may use, rounded up, or None without a limit."""
+    quotas = []
+    for group in _groups("cpu", root, own_groups):
+        match _numbers(group / "cpu.max", group / "cpu.cfs_quota_us", group / "cpu.cfs_period_us"):
+            case [quota, period]:
+                quotas.append(-(-quota // period))
+    return min(quotas, default=None)
+
+
+def _groups(controller: str, root: Path, own_groups: Path) -> Iterator[Path]:
+    """Yield the directories in which a controller's limits may be. Most of them do not exist.
+
+    A line of `own_groups` is "0::/PATH" in v2, and such as "4:cpu,cpuacct:/PATH" in v1. A container may see its own
+    group as the root of the tree, whatever PATH says.
+    """
+    for line in ("0::/", f"0:{controller}:/", *_text(own_groups).splitlines()):
+        controllers, _, group = line.partition(":")[2].partition(":")
+        if not controllers or controller in controllers.split(","):
+            path = Path(group.lstrip("/"))
+            for tree in {controllers, controllers and controller}:
+                yield from (root / tree / each for each in (path, *path.parents))
+
+
+def _numbers(*paths: Path) -> list[int]:
+    """Return the positive numbers in some files. "max" and -1 mean that there is no limit."""
+    return [int(word) for path in paths for word in _text(path).split() if word.isdecimal() and int(word)]
+
+
+def _text(path: Path) -> str:
     try:
-        return path.read_text(encoding="ascii").split()
-    except (OSError, UnicodeDecodeError):
-        return []
+        return os.fsdecode(path.read_bytes())
+    except OSError:
+        return ""

@@ -6,9 +6,14 @@ import os
 import re
 from collections.abc import Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from bleepstore.util.file_modes import nearest_existing
+
+_NETWORK_KINDS: Final = frozenset({
+    "nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "afs", "ceph", "lustre", "beegfs", "gpfs", "glusterfs", "davfs",
+    "ceph-fuse", "sshfs", "juicefs", "mfs", "seaweedfs", "s3fs", "gcsfuse", "blobfuse2", "rclone",
+})  # fmt: skip
 
 
 class Mount(NamedTuple):
@@ -31,6 +36,12 @@ def mounts() -> list[Mount]:
 def mount_of(table: Sequence[Mount], path: Path) -> Mount:
     above = [each for each in reversed(table) if path.is_relative_to(each.point)]
     return max(above, key=lambda each: len(each.point), default=Mount("", "/", "/", ""))
+
+
+def network_kind(table: Sequence[Mount], path: str) -> str | None:
+    """Return the kind of the network file system that holds `path`, or would hold it. None means that it is local."""
+    kind = mount_of(table, Path(os.path.realpath(path))).kind
+    return kind if kind.removeprefix("fuse.") in _NETWORK_KINDS else None
 
 
 def on_device(table: Sequence[Mount], path: Path) -> Path:

@@ -254,14 +254,9 @@ def prepare_to_fork() -> None:
     """Change the defaults of macOS that do not suit a server with forked workers."""
     if not IS_MACOS:
         return
-    import resource
-
     # Without any proxy variable, urllib asks a system framework for the proxies, which can crash a forked process.
     if not any(value and name.lower().endswith("_proxy") for name, value in os.environ.items()):
         os.environ["no_proxy"] = "*"
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)  # 256 and infinite by default
-    with suppress(OSError, ValueError):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, MACOS_OPEN_FILES)), hard))
 
 
 @contextmanager

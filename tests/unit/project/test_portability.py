@@ -24,6 +24,7 @@ READERS_OF_PROC = {
     "core/leases.py",
     "observe/metrics/process_collector.py",
     "observe/metrics/worker_files.py",
+    "util/cgroups.py",
     "util/child_python.py",
     "util/mounts.py",
     "util/procinfo.py",

@@ -15,14 +15,13 @@ from bleepstore.server.http.environ import base_environ
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import S3
+from bleepstore.server.open_files import connections_within
 
 ACCEPT_BATCH_MAX = 16
 FULL_PAUSE_S = 0.1  # a worker at its connection limit waits this long before it tries to accept again
 YIELD_PAUSE_S = 0.001  # a worker with more connections than another worker waits this long to let that worker accept
 YIELDS_MAX = 5  # the maximum number of consecutive waits, because the other worker may be stuck
 BACKLOG_DRAIN_MAX = 256  # connections that a stopping worker still accepts from the backlog
-DESCRIPTORS_RESERVED = 96  # reserved for files, databases and logs
-DESCRIPTORS_PER_CONNECTION = 2  # the socket, and the file that is sent through it
 
 _EXHAUSTED = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 
@@ -158,8 +157,7 @@ def fitting_limits(limits: WireLimits, listeners: float = 1) -> WireLimits:
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY:
         return limits
-    affordable = max(1, int((soft - DESCRIPTORS_RESERVED) / DESCRIPTORS_PER_CONNECTION / listeners))
-    return replace(limits, connections_max=min(limits.connections_max, affordable))
+    return replace(limits, connections_max=min(limits.connections_max, connections_within(soft, listeners)))
 
 
 def _server_name(sock: Any) -> tuple[str, str]:
