@@ -107,10 +107,10 @@ _UNBATCHED: Final = (
 
 
 # Each bucket is recounted in one statement, so that its counts come from one snapshot. This assumes that buckets are
-# either few or small.
+# either few or small. A bucket that has been deleted since it was listed is not judged.
 _BUCKETS: Final = "SELECT id, name FROM buckets WHERE id > :after ORDER BY id LIMIT :limit"
 _MISCOUNTED: Final = f"""
-SELECT 1 FROM (SELECT 1) LEFT JOIN bucket_usage ON bucket_id = :id
+SELECT 1 FROM (SELECT 1 FROM buckets WHERE id = :id) LEFT JOIN bucket_usage ON bucket_id = :id
 WHERE objects IS NOT (SELECT count(*) FROM versions WHERE bucket_id = :id AND {LISTED})
     OR versions - objects IS NOT (SELECT ifnull(sum(NOT is_marker), 0) FROM versions WHERE bucket_id = :id AND {HIDDEN})
     OR size_bytes IS NOT (SELECT ifnull(sum(size_bytes), 0) FROM versions WHERE bucket_id = :id AND {LISTED})

@@ -81,6 +81,8 @@ class WalKeeper:
         That length also includes what other processes have written to the log.
         """
         self._frame_bytes = int(connection.execute("PRAGMA page_size").get) + _FRAME_HEADER_BYTES
+        # Long reads judge the log's room by the size of its file, so a file that has grown must shrink at a restart.
+        connection.pragma("journal_size_limit", self._bounds.wal_restart_bytes)
         connection.set_wal_hook(self._on_commit)
 
     def is_due(self) -> bool:

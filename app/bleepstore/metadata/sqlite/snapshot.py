@@ -163,7 +163,7 @@ def copy(
     """
     for _ in range(TRIES_MAX):
         try:
-            if _copy_pages(path, to, wal_limit_bytes, progress):
+            if copy_pages(path, to, wal_limit_bytes, progress):
                 if not keeps_commit_log:
                     _drop_commit_log(to)
                 made = SqliteCopy(to, progress)
@@ -183,7 +183,7 @@ def copy(
     )
 
 
-def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], object]) -> bool:
+def copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], object]) -> bool:
     """Copy the database at `path` to `to`, page by page, and return whether the copy was completed.
 
     Concurrent writes make the write-ahead log grow during the copy. If the log gets too close to `wal_limit_bytes`,

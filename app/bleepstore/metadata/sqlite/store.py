@@ -17,7 +17,7 @@ from bleepstore.metadata.base import EditNotes
 from bleepstore.metadata.sql import properties, verify
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import GenerationCounters
-from bleepstore.metadata.sql.mutation import Mutation, Params, Step
+from bleepstore.metadata.sql.mutation import Mutation, Params, Read, Step
 from bleepstore.metadata.sql.store import SqlStore
 from bleepstore.metadata.sqlite.cache import PointCache
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
@@ -256,16 +256,21 @@ class SqliteStore(SqlStore):
     # -- the files -----------------------------------------------------------------------------------------------
 
     def verify(self) -> Sequence[str]:
-        return self._opened.scan(verify.problems)
+        return self._opened.scan(self._sparing_writers(verify.problems))
 
     def recheck(self) -> Sequence[str]:
         files = self._files
         if files is None or not files.state.read(StateRecord.CHECK):
             return ()
-        found = self._opened.scan(verify.recheck)
+        found = self._opened.scan(self._sparing_writers(verify.recheck))
         if not found:
             files.state.write(StateRecord.CHECK, None)
         return found
+
+    def _sparing_writers(self, check: Callable[[Read], list[str]]) -> Callable[[Read], list[str]]:
+        from bleepstore.metadata.sqlite.long_reads import sparing_writers
+
+        return sparing_writers(check, self.path, self._reserve_bytes)
 
     def file_bytes(self) -> Mapping[str, int]:
         paths = {"database": self.path, "wal": f"{self.path}-wal"}
