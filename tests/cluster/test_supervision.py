@@ -14,6 +14,7 @@ import pytest
 from bleepstore.cluster import hello
 from tests.cluster.hung_disks import frozen_disk, running_on_own_disks
 from tests.guard.long_timeouts import TIMEOUTS, real_timeouts
+from tests.server.wire import Wire
 from tests.support.cluster import Cluster, RunningNode, free_range, have_ended
 from tests.support.components import require_database
 from tests.support.process_tree import tree
@@ -186,3 +187,21 @@ def test_the_launcher_runs_three_nodes_until_ctrl_c(tmp_path: Path, is_tiered: b
         wait_until(lambda: have_ended(pids), "all processes to end")  # noqa: B023
     for name in ("secret", "node1.yaml"):
         assert (tmp_path / "data/cluster" / name).stat().st_mode & 0o077 == 0
+
+
+def test_an_upload_outlasts_a_reload_and_the_old_worker_ends_after_it(node: RunningNode) -> None:
+    s3, old = node.client(signature_version="s3v4"), node.worker_pids()
+    s3.create_bucket(Bucket="slow")
+    url, body = s3.generate_presigned_url("put_object", {"Bucket": "slow", "Key": "k"}), bytes(1 << 20)
+    head = f"PUT {url.removeprefix(node.endpoint)} HTTP/1.1\r\nHost: {node.host}:{node.port}\r\n"
+    with Wire(node.port) as wire:
+        wire.send(f"{head}Content-Length: {len(body)}\r\nExpect: 100-continue\r\n\r\n".encode())
+        assert wire.answer("PUT").status == 100
+        os.kill(node.pid, signal.SIGHUP)
+        wait_until(lambda: "reload.done" in node.log(), "the reload")
+        wire.send(body)
+        assert wire.answer("PUT").status == 200
+    wait_until(lambda: have_ended(old), "the old worker to end")
+    assert node.client().get_object(Bucket="slow", Key="k")["Body"].read() == body
+    assert "reload.stopping_workers" not in node.log()
+    assert "Traceback" not in node.log()

@@ -2,11 +2,13 @@
 
 import itertools
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 
 import pytest
 
 from bleepstore.core.buckets.fork_rules import fork_of
+from bleepstore.core.retirement import Retirement
 from bleepstore.domain.errors import NoSuchBucket, ServiceUnavailable
 from bleepstore.domain.types import Versioning
 from bleepstore.history import commands
@@ -149,3 +151,12 @@ def test_a_cancelled_job_can_be_repeated(bench, kind):
                     bench.run(Kind.DISCARD, bucket=day.target, target=day.target)
             bench.run(**day.job.order._asdict())
         assert bench.objects(day.target) == day.good
+
+
+@each_kind
+def test_a_retired_worker_leaves_its_job_to_another(bench, kind):
+    day, retired = BadDay(bench, kind), replace(bench.rows_only, retirement=Retirement())
+    retired.retirement.begin()
+    with pytest.raises(Superseded):
+        bench.finish(day.job, retired)
+    day.assert_undone()

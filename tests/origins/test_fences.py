@@ -67,3 +67,11 @@ def test_a_copy_that_ends_after_its_object_was_deleted_leaves_nothing(store):
     fill.copy_in(store, version)
 
     assert (keys(store), list(store.storage.scan(2**62))) == ([], [])
+
+
+def test_a_retired_worker_leaves_its_round_to_another(store):
+    round_ = Round(store, store.metadata.bucket("photos"))
+    store.retirement.begin()
+    with pytest.raises(Superseded):
+        actions.scan(round_, Request(Action.SCAN))
+    assert status.read(store, round_.bucket).activity, "the next worker would not resume at once"

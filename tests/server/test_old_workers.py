@@ -11,13 +11,16 @@ from pathlib import Path
 
 import pytest
 
+from bleepstore.server.certificate import Certificate
 from bleepstore.server.old_workers import OLD_PER_WORKER_MAX
+from tests.server.certificates import LOOPBACK, signed
 from tests.server.conftest import StartApp, begin
 from tests.server.test_reload import KINDS, Configured, Start, start
 from tests.server.wire import Wire, get
 from tests.support.cluster import have_ended
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually, takes_at_least
+from tests.support.webhooks import Receiver
 
 __all__ = ["start"]
 
@@ -170,3 +173,41 @@ def test_an_old_worker_gives_up_its_leases(start: Start, opened: ExitStack) -> N
     assert eventually(lambda: all(expires_ms < held[name] for name, expires_ms in leases().items()))
     upload.send(b"late")
     assert upload.answer("PUT").status == 200
+
+
+def test_client_cas_count_as_changed_even_if_a_renewal_has_loaded_them_before_the_reload(tmp_path: Path) -> None:
+    own, cas = str(signed(tmp_path / "server", LOOPBACK, None)), tmp_path / "cas"
+    running = Certificate(own, own, str(signed(cas, LOOPBACK, None)))
+    signed(Path(own), LOOPBACK, None)
+    assert running.renew()
+    assert not running.has_had_other_cas(Certificate(own, own, str(cas)))
+    signed(cas, LOOPBACK, None)
+    assert running.has_had_other_cas(Certificate(own, own, str(cas)))
+    assert running.renew()
+    assert running.has_had_other_cas(Certificate(own, own, str(cas)))
+
+
+@pytest.mark.full
+def test_events_are_delivered_while_an_old_worker_lives_and_for_its_last_write(start: Start, opened: ExitStack) -> None:
+    receiver = opened.enter_context(Receiver())
+    more = f"notifications: {{targets: [{{name: hook, type: webhook, url: '{receiver.url}'}}]}}"
+    server = start("ann", more=more)
+    server.client().create_bucket(Bucket="slow")
+    rule = {"QueueArn": "arn:minio:sqs::hook:webhook", "Events": ["s3:ObjectCreated:*"]}
+    server.client().put_bucket_notification_configuration(
+        Bucket="slow", NotificationConfiguration={"QueueConfigurations": [rule]}, SkipDestinationValidation=True
+    )
+
+    def is_delivered(key: str) -> bool:
+        return eventually(lambda: any(f'"slow/{key}"'.encode() in each.body for each in receiver.accepted))
+
+    server.client().put_object(Bucket="slow", Key="before")
+    assert is_delivered("before")
+    upload = unfinished_upload(server, opened)
+    server.configure("ann", "bob", more=more)
+    reload(server, lambda: server.answer("bob") == "")
+    server.client().put_object(Bucket="slow", Key="after")
+    assert is_delivered("after")
+    upload.send(b"late")
+    assert upload.answer("PUT").status == 200
+    assert is_delivered("k")

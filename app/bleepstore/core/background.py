@@ -120,10 +120,10 @@ class Background:
             self._attempted(now_s)
             if step is lease:
                 self._holds_lease = result
-            if retirement.has_begun:
-                self._retire()
-            elif result and step is not lease:
+            elif result:
                 self._sleep(BATCH_PAUSE_S)
+        if retirement.has_begun:
+            self._retire()
 
     def renewing(self) -> AbstractContextManager[None]:
         """Keep renewing the lease during a long batch, so that no other process starts the same work."""

@@ -28,7 +28,7 @@ from bleepstore.server.old_workers import OldWorkers
 from bleepstore.server.preload import preload
 from bleepstore.server.recovery import needs_recovery, recover_in_child
 from bleepstore.server.reload import Reloading, reload
-from bleepstore.server.startup_log import announce, warn
+from bleepstore.server.startup_log import announce, warn, warn_after_reload
 from bleepstore.util import syscalls
 from bleepstore.util.frozen import frozen_dataclass
 
@@ -129,6 +129,7 @@ class MasterHooks:
 
     def on_reload(self, server: Any) -> None:
         self._configure_observability()  # the settings for logs and metrics may have changed
+        warn_after_reload(self.config)
         before = server.master_state.certificate
         try:
             _load_certificate(server)

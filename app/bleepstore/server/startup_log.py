@@ -29,6 +29,11 @@ def warn(config: Config) -> None:
         _log.warning(event, extra=fields)
 
 
+def warn_after_reload(config: Config) -> None:
+    for event, fields in _open_files_warnings(config):
+        _log.warning(event, extra=fields)
+
+
 def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
     """Yield a log event and its fields for each setting that may not do what the operator intended."""
     for path in config.literal_paths:

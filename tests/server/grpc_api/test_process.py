@@ -16,6 +16,7 @@ from bleepstore.config import load_config
 from bleepstore.config.kinds import ConfigError
 from tests.conftest import StartServer
 from tests.server.certificates import LOOPBACK, self_signed
+from tests.server.conftest import paused
 from tests.server.grpc_api.conftest import (
     BIND,
     UNFINISHED_BYTES,
@@ -236,3 +237,17 @@ def test_unusable_settings_are_explained(tmp_path: Path, monkeypatch: pytest.Mon
     assert "choose a secret key" in problem(":9003", **tls)
     monkeypatch.setitem(sys.modules, "grpc_health", None)
     assert "install 'grpcio>=" in problem("127.0.0.1:9003")
+
+
+@pytest.mark.full
+def test_a_call_outlasts_a_reload_and_later_ones_reach_a_new_worker(start: Start) -> None:
+    server, client = start()
+    (old,) = set(server.worker_pids()) - {grpc_pid(server)}
+    with unfinished_upload(client, "photos", "k") as (call, finish):
+        os.kill(server.pid, signal.SIGHUP)
+        logged(server, "reload.done")
+        with paused(old):
+            assert serves(client)
+        finish()
+        assert call.result().etag
+    assert eventually(lambda: have_ended([old]))

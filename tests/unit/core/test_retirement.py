@@ -38,7 +38,9 @@ def test_a_task_releases_its_lease_as_soon_as_no_batch_runs(tmp_path: Path, kind
             raise Retired
         return when != "asleep"
 
-    task = Background("task", world.store, own, make_dataclass("Report", [])(), sleep=lambda _: retire())
+    task = Background(
+        "task", world.store, own, make_dataclass("Report", [])(), sleep=lambda _: when == "asleep" and retire()
+    )
     task.steps = [Step("step", batch, 3_600)]
     task.run_forever()
     assert was_free == [when == "asleep"]

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
+from bleepstore.core.retirement import Retired
 from bleepstore.healing import repairs
 from bleepstore.healing.pace import BATCH_S, BEAT_EVERY_S, BURST_S, Pace
 from bleepstore.runtime.may_hang import in_parallel
@@ -86,3 +87,20 @@ def test_threads_share_one_allowance() -> None:
         return own.now_s
 
     assert sorted(in_parallel(waited_s, range(4)).values()) == [1, 2, 3, 4]
+
+
+@pytest.mark.parametrize("name", ["pending", "survey"])
+def test_a_blob_that_a_retiring_worker_leaves_half_done_is_healed_by_the_next(new_rig, name) -> None:
+    def retire() -> None:
+        raise Retired
+
+    rig = new_rig(2, 1)
+    ref = rig.put(4 * MIB)
+    rig.lose(0, ref)
+    rig.disk(1).add_pending(ref)
+    old, new = Process(rig, pace=Clock(MIB, retire).pace), Process(rig)
+    with pytest.raises(Retired):
+        old.finish(getattr(old, name))
+    assert not rig.is_in_place(ref)
+    new.finish(getattr(new, name))
+    assert rig.is_in_place(ref)
