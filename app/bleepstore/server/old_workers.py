@@ -25,7 +25,7 @@ _HARMLESS: Final = (
     "server.console_url", "server.public_url", "server.default_buckets", "server.tls.key_file",
     "auth.former_identity_key", "auth.users_file", "observability.bucket_labels_max", "observability.traces_",
     "observability.audit_file", "lifecycle.", "feed.", "notifications.", "queue.", "select.", "client.",
-    "metadata.", "storage.", "cluster.",
+    "metadata.", "storage.", "cluster.", "backup.",
 )  # fmt: skip
 
 _log = getLogger("bleepstore.server")
