@@ -285,6 +285,18 @@ tests:
       - {series: 'bleepstore_backup_failing{job="bleepstore", instance="s3:9000"}', values: '1x30 0x60'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreBackupFails", alertstate="firing"})', eval_time: 80m, exp_samples: []}
+  - name: BleepStoreDatabaseIsDamaged fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_database_damaged{job="bleepstore", instance="s3:9000", database="metadata"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreDatabaseIsDamaged", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{alertname="BleepStoreDatabaseIsDamaged", severity="critical", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreDatabaseIsDamaged is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_database_damaged{job="bleepstore", instance="s3:9000", database="metadata"}', values: '1x10 0x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreDatabaseIsDamaged", alertstate="firing"})', eval_time: 15m, exp_samples: []}
   - name: BleepStoreHasManyOrphans fires
     interval: 1m
     input_series:

@@ -5,10 +5,16 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from bleepstore.domain.errors import S3Error
+from bleepstore.domain.types import Health
+from bleepstore.util.sqlite_files import DAMAGED, is_marked_damaged
+
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from bleepstore.config import Config
     from bleepstore.core.store import Store
-    from bleepstore.observe.health import HealthChecks
+    from bleepstore.observe.health import Check, HealthChecks
     from bleepstore.observe.metrics.registry import Metrics
 
 
@@ -33,6 +39,7 @@ def register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
         orphans=lambda: scraped.orphan_gauges(quarantines(store)),
         deletes=lambda: scraped.suspension_gauges(store.delete_gate.why_suspended, store.storage.members()),
         damage=lambda: scraped.damage_gauges(damage.read(metadata)),
+        databases=partial(scraped.database_gauges, scraped.databases_of(config)),
         clock=lambda: scraped.clock_gauges(StoreClock(store).difference_s()),
         processes=process_metrics,
     )
@@ -54,6 +61,7 @@ def health_checks(config: Config, store: Store) -> HealthChecks:
     created. By default, that is the main backend. A failure of any other backend affects only the buckets stored there.
     """
     from bleepstore.observe.health import HealthChecks
+    from bleepstore.observe.metrics.store_collector import databases_of
     from bleepstore.storage.base import MAIN
 
     needed = MAIN if store.placement is None else store.placement.default
@@ -71,4 +79,26 @@ def health_checks(config: Config, store: Store) -> HealthChecks:
 
         checks["tier"] = partial(health_of_tier, store)
         optional.append("tier")  # the hot tier goes on serving
+    if databases := databases_of(config):
+        for name, check in checks.items():
+            notice = store.why_root_only if name == "metadata" else str
+            checks[name] = partial(_despite_damage, check, databases.get(name), notice)
     return HealthChecks(checks, optional=optional, obstacles=lambda: status()["obstacles"] if status else ())
+
+
+def _despite_damage(check: Check, database: str | None, notice: Callable[[], str]) -> Health:
+    """Run a check, and add a notice and the known damage of its SQLite file to the text.
+
+    Damage fails no probe, because no restart cures it, and the requests that avoid the damaged page still succeed.
+    """
+    try:
+        health, text = check(), notice()
+    except S3Error as error:
+        if DAMAGED not in error.message:
+            raise
+        return Health(True, error.message)
+    if DAMAGED in health.detail:
+        return Health(True, health.detail)
+    if database is not None and is_marked_damaged(database):
+        text = f"The {DAMAGED}, so some requests fail. See docs/integrity.md."
+    return Health(health.ok, f"{text} {health.detail}".strip())

@@ -20,7 +20,9 @@ from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.metadata import properties
+from bleepstore.observe.metrics.store_collector import databases_of
 from bleepstore.storage.base import MAIN
+from bleepstore.util.sqlite_files import unmark_damaged
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -70,6 +72,10 @@ def fsck(invocation: Invocation) -> int:
             report = run(store, Progress(), verify_bytes=not options.quick)
         except S3Error as error:
             return print_error(error)
+    if not (options.quick or report.errors):
+        for name, path in databases_of(config).items():
+            if name != "metadata":
+                unmark_damaged(path)  # the `sqlite` backend has no check of its own, but all its blobs have been read
     for finding in report.findings:
         print(_format_finding(finding))
     hidden = sum(report.counts.values()) - len(report.findings)

@@ -164,7 +164,7 @@ class Store:
     verified: VerifiedBlobs = field(default_factory=VerifiedBlobs)
     converted: ConvertedPool | None = None  # None unless this is a node of a cluster
     new_object_id: Callable[[], str] = new_version_id  # gives PutObject its version ids
-    why_read_only: Callable[[], str] = str  # returns "" unless the store is fenced or has `server.read_only`
+    why_read_only: Callable[[], str] = str  # returns "" unless the store is fenced, salvaged or has `server.read_only`
     # These two are false while a cluster has nodes that lack the arrival times of replicas, or read-only buckets.
     are_nodes_upgraded: Callable[[], bool] = lambda: True
     do_nodes_check_guards: Callable[[], bool] = lambda: True
@@ -175,6 +175,7 @@ class Store:
     startup_origins: Mapping[str, str] = field(default_factory=dict)  # the origins with `attach_as`, by bucket
     downloads: Downloads = field(default_factory=Downloads)
     retirement: Retirement = field(default_factory=Retirement)
+    why_root_only: Callable[[], str] = str  # returns "" unless a salvage waits for the operator to accept it
 
     def require_writable(self) -> None:
         """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""

@@ -32,7 +32,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import READER_HEADER, bucket_of_host, check_key, new_request_id
 from bleepstore.domain.types import Bucket
 from bleepstore.s3 import awaited_rebuild
-from bleepstore.s3.access.authorize import authorise, look_up_target
+from bleepstore.s3.access.authorize import authorise, look_up_target, require_served
 from bleepstore.s3.error_responses import ErrorResponder, with_admin_hint
 from bleepstore.s3.outcome import Counts, HandledOutcome, Recorder, RequestTracker
 from bleepstore.s3.parsing.body import RequestPayload
@@ -362,13 +362,14 @@ class Pipeline:
         the right error.
         """
         authenticated = None if parsed_signature is None else self._authenticator.verify(parsed_signature)
-        if authenticated is not None:
-            return authenticated
-        if services:
-            return self._authenticator.authenticate_for(
+        if authenticated is None and services:
+            authenticated = self._authenticator.authenticate_for(
                 services, method, target.raw_path, target.raw_query, headers.values
             )
-        return self._authenticator.authenticate(method, target.raw_path, target.raw_query, headers.values)
+        elif authenticated is None:
+            authenticated = self._authenticator.authenticate(method, target.raw_path, target.raw_query, headers.values)
+        require_served(self._store, authenticated.principal)
+        return authenticated
 
     def _match(self, method: str, target: Target, query: Query, headers: Headers) -> tuple[Rule | None, S3Error | None]:
         try:

@@ -10,19 +10,28 @@ The SQLite metadata engine and the SQLite storage backend both guard against two
   deleted or replaced, but those writes are gone at the next start.
 
 The engine and the backend each define their own format for the state file, in their `wal_check.py`.
+
+A damaged database cannot be trusted to record its own damage, so both do that with a marker file (`mark_damaged`).
 """
 
 from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from logging import getLogger
 from typing import Final
 from urllib.parse import quote
+
+from bleepstore.util import file_modes
 
 # Two changes to a directory within one tick of the file system's clock have the same modification time. So for this
 # long after a change, every check compares the files themselves.
 TICK_MAX_S: Final = 2.0
 MISSING: Final = ""  # the identity of a file that does not exist
+DAMAGED: Final = "database is damaged"  # in the message of every error that a damaged page causes
+
+_log = getLogger("bleepstore.sqlite")
 
 
 def log_files(database: str) -> tuple[str, str]:
@@ -187,4 +196,20 @@ class FileWatch:
 
 def damage_marker_of(database: str) -> str:
     """Return the path of the file that exists while the database is known to have a damaged page."""
-    return f"{database}.damage"
+    return f"{os.path.realpath(database)}.damage"
+
+
+def is_marked_damaged(database: str) -> bool:
+    return os.path.exists(damage_marker_of(database))
+
+
+def mark_damaged(database: str, reason: object) -> None:
+    """Record damage for all processes, and log it once. If the marker cannot be created, the next call tries again."""
+    with suppress(OSError):
+        os.close(file_modes.open_file(damage_marker_of(database), os.O_WRONLY | os.O_EXCL))
+        _log.error("database.damaged", extra={"path": database, "reason": str(reason)})
+
+
+def unmark_damaged(database: str) -> None:
+    with suppress(FileNotFoundError):
+        os.unlink(damage_marker_of(database))

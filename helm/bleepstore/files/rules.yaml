@@ -200,6 +200,13 @@ groups:
           summary: BleepStore at {{ $labels.instance }} cannot make its scheduled backup
           description: Every attempt has failed for an hour. The console and the log event backup.failed give the reason.
           runbook: specs/alerts.md#bleepstorebackupfails
+      - alert: BleepStoreDatabaseIsDamaged
+        expr: bleepstore_database_damaged == 1
+        labels: {severity: critical}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} has found a damaged page in a SQLite database
+          description: The requests that need the page fail, and so do backups. A restart does not help.
+          runbook: specs/alerts.md#bleepstoredatabaseisdamaged
       - alert: BleepStoreHasManyOrphans
         expr: bleepstore_orphan_deletion_suspended == 1
         labels: {severity: critical}

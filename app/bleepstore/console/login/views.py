@@ -20,6 +20,7 @@ from bleepstore.console.pages import render
 from bleepstore.domain.errors import S3Error, SignatureDoesNotMatch
 from bleepstore.domain.names import new_request_id
 from bleepstore.domain.principals import ANONYMOUS, Principal
+from bleepstore.s3.access.authorize import require_served
 from bleepstore.s3.outcome import Outcome
 
 bp = flask.Blueprint("login", __name__)
@@ -81,6 +82,11 @@ def login_page(problem: str = "", status: int = 200) -> Response:
 
 def welcome(credential: Credential, wanted: str, token: str | None = None) -> Response:
     """Begin a session, and go to the page that the visitor wanted if it is on this host."""
+    try:
+        require_served(store(), credential.principal)
+    except S3Error as error:
+        _record("ConsoleLogin", credential.principal, error)
+        return login_page(error.message, error.status)
     response = flask.redirect(wanted if _LOCAL_PATH.fullmatch(wanted) else flask.url_for("home.index"), 303)
     sessions.begin(response, credential, token)
     _record("ConsoleLogin", credential.principal)

@@ -280,9 +280,10 @@ def _undo(connection: apsw.Connection) -> None:
 def _error_for_submitter(error: Exception, connection: apsw.Connection) -> Exception:
     """Return the exception to report to the code that submitted a failed write request.
 
-    An SQLite error becomes ServiceUnavailable, unless the disk is full or the error ended the whole transaction. In
-    those two cases, and for errors from outside SQLite, the original exception is returned.
+    An SQLite error becomes ServiceUnavailable, unless the disk is full, a page is damaged or the error ended the whole
+    transaction. In those cases, and for errors from outside SQLite, the original exception is returned.
     """
-    if isinstance(error, apsw.FullError) or not isinstance(error, apsw.Error) or not connection.in_transaction:
+    is_fatal = isinstance(error, apsw.FullError | apsw.CorruptError) or not connection.in_transaction
+    if is_fatal or not isinstance(error, apsw.Error):
         return error
     return ServiceUnavailable(f"The metadata database failed: {error}")

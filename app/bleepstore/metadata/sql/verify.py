@@ -10,10 +10,13 @@ from bleepstore.domain.encryption import FRAME_BYTES, TAG_BYTES
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sql.mutation import Read
 from bleepstore.metadata.sql.schema import COUNTED_WRITER, HIDDEN, LISTED
+from bleepstore.util import sqlite_files
 
+DAMAGED: Final = f"The metadata {sqlite_files.DAMAGED}"
+REMEDY: Final = "Restore a backup. Or stop the server and run `bleepstore salvage`, which keeps every readable row."
 MISMATCH: Final = (
-    "The metadata database is damaged: a page does not match its checksum. Restore a backup. Or stop the server, copy "
-    "the database, and run `bleepstore fsck --renew-checksums`, which accepts the page and names damaged objects."
+    f"{DAMAGED}: a page does not match its checksum. {REMEDY} To accept the page as it is instead, copy the database "
+    "and run `bleepstore fsck --renew-checksums`."
 )
 
 _TABLES: Final = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%' ORDER BY name"
@@ -37,6 +40,8 @@ def _has_newer(where: str) -> str:
     """  # noqa: S608 - called with constants
 
 
+IS_NEWEST: Final = f"NOT ({_has_newer(LISTED)} OR {_has_newer(HIDDEN)})"  # of the row `version`
+
 # Encrypted bytes have an authentication tag after each frame (domain/encryption.py).
 _TAGS_OF_FRAMES: Final = f"{TAG_BYTES} * ((version.size_bytes + {FRAME_BYTES - 1}) / {FRAME_BYTES})"
 
@@ -44,7 +49,7 @@ _TAGS_OF_FRAMES: Final = f"{TAG_BYTES} * ((version.size_bytes + {FRAME_BYTES - 1
 _BY_SEQUENCE: Final = (
     f"""
     SELECT version.sequence, 'is_current of version ' || version.sequence || ' is wrong' FROM slice AS version
-    WHERE version.is_current <> NOT ({_has_newer(LISTED)} OR {_has_newer(HIDDEN)})
+    WHERE version.is_current <> {IS_NEWEST}
     """,  # noqa: S608 - constants
     """
     SELECT version.sequence, 'version ' || version.sequence || ' is in no bucket' FROM slice AS version
@@ -129,6 +134,12 @@ SELECT 'the usage counters of user ' || user_id || ' are wrong' FROM (
     SELECT {COUNTED_WRITER}, -({LISTED}), -size_bytes FROM versions WHERE NOT is_marker AND {COUNTED_WRITER} IS NOT NULL
 ) GROUP BY user_id HAVING sum(objects) <> 0 OR sum(size_bytes) <> 0 LIMIT :limit
 """  # noqa: S608 - constants
+LONG_TEXT_BYTES: Final = 900  # a shorter body fits into the page of its row
+_ZEROED: Final = " UNION ".join(
+    f"SELECT '{table}' FROM {table} WHERE substr(CAST(body AS BLOB), -1) = x'00' "  # noqa: S608 - constants
+    f"AND length(CAST(body AS BLOB)) >= {LONG_TEXT_BYTES}"
+    for table in ("bucket_documents", "identities", "notes")
+)
 
 
 def problems(read: Read) -> list[str]:
@@ -141,6 +152,11 @@ def problems(read: Read) -> list[str]:
     if found:
         return found  # row checks are unreliable in a damaged file
     return problems_of_rows(read)
+
+
+def all_problems(read: Read) -> list[str]:
+    """Add to `problems` the long values whose last page is zeroed. SQLite misses them, and they stop no restore."""
+    return problems(read) or _faults([f"a row of {table} ends in zeros" for (table,) in read(_ZEROED, {})])
 
 
 def problems_of_rows(read: Read) -> list[str]:
@@ -167,12 +183,21 @@ def recheck(read: Read) -> list[str]:
         raise ServiceUnavailable("The check of the metadata database was interrupted by many writes.") from None
     except apsw.Error as error:
         return [_unreadable(error)]
-    return [f"The file is damaged: {each}" for each in found] or _rows(read)
+    return _faults(found) or _rows(read)
 
 
 def is_mismatch(error: BaseException) -> bool:
     """Return whether an error means that a page does not match its checksum."""
     return getattr(error, "extendedresult", None) == apsw.SQLITE_IOERR_DATA
+
+
+def is_damage(error: BaseException) -> bool:
+    """Return whether an error of SQLite means that the database file is damaged."""
+    return is_mismatch(error) or isinstance(error, apsw.CorruptError | apsw.NotADBError | UnicodeDecodeError)
+
+
+def describe_damage(error: BaseException) -> str:
+    return MISMATCH if is_mismatch(error) else f"{DAMAGED}: {error}. {REMEDY}"
 
 
 def _rows(read: Read) -> list[str]:
@@ -202,7 +227,7 @@ def _miscounted(read: Read) -> list[str]:
 
 
 def _unreadable(error: apsw.Error) -> str:
-    return MISMATCH if is_mismatch(error) else f"The file cannot be read: {error}"
+    return describe_damage(error) if is_damage(error) else f"The file cannot be read: {error}"
 
 
 def _pages(read: Read) -> list[str]:
@@ -212,4 +237,9 @@ def _pages(read: Read) -> list[str]:
         return ["The check of the file was interrupted, because it kept the write-ahead log from being emptied."]
     except apsw.Error as error:
         return [_unreadable(error)]
-    return [f"The file is damaged: {row[0]}" for row in rows if row[0] != "ok"]
+    return _faults([row[0] for row in rows if row[0] != "ok"])
+
+
+def _faults(found: list[str]) -> list[str]:
+    """Return the messages for what SQLite's check of the pages has found."""
+    return [*(f"{DAMAGED}: {each}" for each in found), REMEDY] if found else []

@@ -11,7 +11,8 @@ from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.metadata.sql.execution import Request
-from bleepstore.metadata.sql.verify import MISMATCH, is_mismatch
+from bleepstore.metadata.sql.verify import describe_damage, is_damage
+from bleepstore.util.sqlite_files import mark_damaged
 
 Ticket = runtime.Ticket[Request, Any]
 
@@ -44,9 +45,17 @@ def rejection_for(error: BaseException) -> SlowDown | ServiceUnavailable:
         return error
     if isinstance(error, apsw.FullError):
         return SlowDown("The disk is full. Delete something or add space.")
-    if is_mismatch(error):
-        return ServiceUnavailable(MISMATCH)
+    if is_damage(error):
+        return ServiceUnavailable(describe_damage(error))
     return ServiceUnavailable(f"The metadata database cannot be written: {error}")
+
+
+def record_damage(path: str, error: Exception) -> Exception:
+    """If an error means damage, mark the database at `path` and return an error that says so. Else return `error`."""
+    if not is_damage(error):
+        return error
+    mark_damaged(path, error)
+    return rejection_for(error)
 
 
 def outcome_unknown(error: BaseException) -> OutcomeUnknown:

@@ -9,6 +9,7 @@ from typing import Final
 import apsw
 
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
+from bleepstore.metadata.sqlite.failures import record_damage
 from bleepstore.metadata.sqlite.space import DiskSpace
 
 SIZES: Final = """
@@ -74,7 +75,8 @@ class Housekeeping:
                     self._keeper.truncate(connection)  # the file shrinks only in a complete checkpoint
                 if not self.has_more or self._clock_s() >= until_s:
                     return
-        except apsw.Error:
+        except apsw.Error as error:
+            record_damage(connection.filename, error)
             self.has_more = False  # the disk is full, or a reader is blocking the work: retry later
 
     def _vacuum(self, connection: apsw.Connection, until_s: float) -> bool:

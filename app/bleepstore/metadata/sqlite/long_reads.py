@@ -22,7 +22,7 @@ import apsw
 from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sql.mutation import Params, Read
-from bleepstore.metadata.sql.verify import is_mismatch
+from bleepstore.metadata.sql.verify import is_damage
 from bleepstore.metadata.sqlite import snapshot
 from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, open_reader, retry_while_busy
 from bleepstore.metadata.sqlite.space import MIB, DiskSpace
@@ -94,7 +94,7 @@ class _Reads:
                 runtime.sleep(RETRY_S)
             reason = "it is written faster than it can be copied"
         except (apsw.Error, OSError) as error:
-            if is_mismatch(error) or isinstance(error, apsw.CorruptError | apsw.NotADBError):
+            if is_damage(error):
                 raise  # the check reports damage
             reason = str(error)
         finally:

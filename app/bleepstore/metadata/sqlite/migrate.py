@@ -18,6 +18,7 @@ from bleepstore.metadata.sql.properties import KEEP_NOTE
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.sqlite import checksums, rewrite_checksums, wal_check
 from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES, check_schema, schema_version
+from bleepstore.metadata.sqlite.failures import record_damage
 from bleepstore.metadata.sqlite.open_files import OWN_SUFFIXES, SQLITE_SUFFIXES
 from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.util import file_modes, sqlite_files
@@ -46,8 +47,13 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS, prepare
         # SQLite gives -wal and -shm the permissions of the database file, so that file is created first. SQLite treats
         # an empty file as a new database.
         if not os.path.exists(path):
+            sqlite_files.unmark_damaged(path)
             os.close(file_modes.open_file(path, os.O_RDWR))
-        _migrate(path, migrations, state, prepare)
+        try:
+            _migrate(path, migrations, state, prepare)
+        except apsw.Error as error:
+            record_damage(path, error)
+            raise
     for each in (directory, os.path.dirname(os.path.abspath(directory))):
         sync_directory(each)  # SQLite syncs only the files
 

@@ -5,8 +5,8 @@ A point read is usually one statement, on a connection that never waits for a lo
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager
 from itertools import chain, islice, repeat
 from time import perf_counter
 from typing import Any, Final, TypeVar
@@ -17,14 +17,14 @@ from bleepstore import runtime
 from bleepstore.domain.errors import InternalError, NoSuchBucket, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.metadata.base import LOOK_UPS_MAX
-from bleepstore.metadata.sql import rows
+from bleepstore.metadata.sql import rows, verify
 from bleepstore.metadata.sql.buckets import READ_BUCKET
-from bleepstore.metadata.sql.mutation import Params
+from bleepstore.metadata.sql.mutation import Params, Read
 from bleepstore.metadata.sql.rows import VERSION_COLUMNS, VERSION_WIDTH, newest_of
-from bleepstore.metadata.sql.verify import MISMATCH, is_mismatch
 from bleepstore.metadata.sqlite.cache import PointCache
 from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, POINT_CACHE_KIB, Readers, retry_while_busy
 from bleepstore.metadata.sqlite.short_scans import ShortScans
+from bleepstore.util.sqlite_files import file_size, is_marked_damaged, mark_damaged, unmark_damaged
 
 R = TypeVar("R")
 
@@ -69,6 +69,7 @@ class Reader:
     """
 
     def __init__(self, path: str) -> None:
+        self._path = path
         self.points = Readers(path, POINT_CACHE_KIB)
         self.scans = Readers(path, OTHER_CACHE_KIB)
         self._short_scans = ShortScans(self.points)
@@ -157,7 +158,7 @@ class Reader:
         except apsw.BusyError:
             pass
         except (apsw.Error, UnicodeDecodeError) as error:
-            raise _failure(error) from error
+            raise _failure(self._path, error) from error
         # Another process is recovering the WAL. Wait for it in a thread, so that the hub is not blocked.
         result: R = runtime.offload(self._wait, function, args)
         return result
@@ -170,12 +171,18 @@ class Reader:
             self.points.give_back(connection)
 
     def _wait(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
-        with self.scans.long() as connection:
-            try:
-                result: R = retry_while_busy(lambda: function(connection, *args))
-            except (apsw.Error, UnicodeDecodeError) as error:
-                raise _failure(error) from error
+        with self._long() as connection:
+            result: R = retry_while_busy(lambda: function(connection, *args))
             return result
+
+    @contextmanager
+    def _long(self) -> Iterator[apsw.Connection]:
+        """Yield a connection for a long read, and convert SQLite's errors into S3 errors."""
+        try:
+            with self.scans.long() as connection:
+                yield connection
+        except (apsw.Error, UnicodeDecodeError) as error:
+            raise _failure(self._path, error) from error
 
     # -- scans ---------------------------------------------------------------------------------------------------
 
@@ -197,7 +204,7 @@ class Reader:
         try:
             found = self._short_scans.rows(sql, params)
         except (apsw.Error, UnicodeDecodeError) as error:
-            raise _failure(error) from error
+            raise _failure(self._path, error) from error
         return self.scan_rows(sql, params) if found is None else found
 
     def scan(self, function: Callable[..., R], *args: Any) -> R:
@@ -209,27 +216,50 @@ class Reader:
         result: R = runtime.offload_scan(self._scan, function, args)
         return result
 
-    def _scan(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
+    def check(self, find_problems: Callable[[Read], list[str]]) -> list[str]:
+        """Run a check from verify.py and return its messages. If it finds a damaged page, mark the database."""
+        found = self.scan(find_problems)
+        if found and found[0].startswith(verify.DAMAGED):
+            mark_damaged(self._path, found[0])
+        return found
+
+    def verify(self, find_problems: Callable[[Read], list[str]]) -> list[str]:
+        """Run a check of the whole database like `check`. If it finds nothing, the database is no longer marked."""
+        found = self.check(find_problems)
+        if not found and is_marked_damaged(self._path):
+            found = runtime.offload_scan(self._read_every_page)
+            if not found:
+                unmark_damaged(self._path)
+        return found
+
+    def _read_every_page(self) -> list[str]:
+        """Verify the checksums of free pages too. SQLite's check skips them, but a backup fails on them."""
         with self.scans.long() as connection:
+            try:
+                page_bytes = int(connection.pragma("page_size"))
+                for offset in range(0, file_size(self._path), page_bytes):
+                    connection.read("main", 0, offset, page_bytes)
+            except apsw.Error as error:
+                return [_failure(self._path, error).message]
+        return []
+
+    def _scan(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
+        with self._long() as connection:
 
             def read(sql: str, params: Params) -> Sequence[Any]:
                 found: Sequence[Any] = retry_while_busy(lambda: connection.execute(sql, params).fetchall())
                 return found
 
-            try:
-                return function(read, *args)
-            except (apsw.Error, UnicodeDecodeError) as error:
-                raise _failure(error) from error
+            return function(read, *args)
 
 
-def _failure(error: apsw.Error | UnicodeDecodeError) -> S3Error:
+def _failure(path: str, error: apsw.Error | UnicodeDecodeError) -> S3Error:
     """Return the S3 error for a failed read. Clients get an error rather than a result that might be wrong."""
     if isinstance(error, apsw.InterruptError):
         return SlowDown("The listing took too long under a heavy write load. Please reduce your request rate.")
-    if is_mismatch(error):
-        return InternalError(MISMATCH)
-    if isinstance(error, apsw.CorruptError | apsw.NotADBError | UnicodeDecodeError):
-        return InternalError(f"The metadata database is damaged: {error}")
+    if verify.is_damage(error):
+        mark_damaged(path, error)
+        return InternalError(verify.describe_damage(error))
     return ServiceUnavailable(f"The metadata database cannot be read: {error}")
 
 
@@ -317,4 +347,6 @@ def _read_bucket(connection: apsw.Connection, name: str) -> Bucket:
     if not found:
         raise NoSuchBucket(BucketName=name)
     documents = {str(kind): str(body) for kind, body, *_ in found if kind is not None}
+    if any(body.endswith("\0") and len(body) >= verify.LONG_TEXT_BYTES for body in documents.values()):
+        raise apsw.CorruptError("a bucket's configuration ends in zeros")  # see `verify.all_problems`
     return rows.bucket(found[0][2:], documents)

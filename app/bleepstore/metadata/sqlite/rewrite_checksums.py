@@ -19,7 +19,7 @@ from typing import Final
 import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.metadata.sql.verify import is_mismatch
+from bleepstore.metadata.sql.verify import REMEDY, is_damage
 from bleepstore.metadata.sqlite import checksums
 from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.metadata.sqlite.wal_check import Content, content_of, open_without_log
@@ -60,18 +60,27 @@ def renew(path: str, state: StateFile) -> None:
     state.write(StateRecord.CONTENT, None)
     state.write(StateRecord.CHECK, {"check": "due"})
     with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)) as connection:
+        if found := faults_of_structure(connection):
+            sqlite_files.mark_damaged(path, found)
+            raise ServiceUnavailable(f"{path} is damaged. {REMEDY} SQLite reports: {found}")
         connection.pragma("fullfsync", True)
-        connection.execute("PRAGMA checksum_verification = OFF").fetchall()
-        found = [row[0] for row in connection.execute(f"PRAGMA integrity_check({PROBLEMS_SHOWN})")]
-        if found != ["ok"]:
-            raise ServiceUnavailable(
-                f"{path} is damaged; restore a backup. SQLite reports: {'; '.join(map(str, found))}"
-            )
         connection.execute("VACUUM")
         connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
     if not _checksums_match(path):
-        raise ServiceUnavailable(f"{path} or its disk is damaged: restore a backup.")
+        raise ServiceUnavailable(f"{path} or its disk is damaged. {REMEDY}")
     _log.warning("metadata.checksums_renewed", extra={"path": path, "reason": "another program wrote to the database"})
+
+
+def faults_of_structure(connection: apsw.Connection) -> str:
+    """Make a connection ignore the page checksums. Return what SQLite's check then finds, or "" if nothing."""
+    try:
+        connection.execute("PRAGMA checksum_verification = OFF").fetchall()
+        found = [str(row[0]) for row in connection.execute(f"PRAGMA integrity_check({PROBLEMS_SHOWN})")]
+    except apsw.Error as error:
+        if not is_damage(error):
+            raise
+        return str(error)
+    return "" if found == ["ok"] else "; ".join(found)
 
 
 def _was_written_elsewhere(path: str, state: StateFile) -> bool:
@@ -100,7 +109,7 @@ def _checksums_match(path: str) -> bool:
         with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)) as connection:
             connection.pragma("fullfsync", True)  # closing it may checkpoint the log
             return connection.execute("PRAGMA quick_check(1)").fetchall() == [("ok",)]
-    except apsw.IOError as error:
-        if is_mismatch(error):
+    except apsw.Error as error:
+        if is_damage(error):
             return False
         raise

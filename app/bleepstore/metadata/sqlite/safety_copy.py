@@ -51,7 +51,7 @@ def make(database: str, reserve_bytes: int | str, progress: Callable[[float], ob
         fcntl.flock(lock, fcntl.LOCK_EX)
         return _make(database, DiskSpace(database, reserve_bytes), progress)
     except (ServiceUnavailable, apsw.Error) as error:
-        if isinstance(error, snapshot.Damaged) or _is_damage(error.__cause__ or error):
+        if isinstance(error, snapshot.Damaged) or verify.is_damage(error.__cause__ or error):
             safety_copies.hold(database)
         if isinstance(error, apsw.Error):
             raise ServiceUnavailable(f"{database} could not be copied: {error}") from error
@@ -157,7 +157,3 @@ def _state(connection: apsw.Connection) -> _State:
     )
     sequence = connection.execute("SELECT sequence FROM plan").get
     return _State((store, restored), sequence, (identity_key, targets, connection.execute(_USER_QUOTAS).fetchall()))
-
-
-def _is_damage(error: BaseException) -> bool:
-    return isinstance(error, apsw.CorruptError | apsw.NotADBError) or verify.is_mismatch(error)

@@ -26,14 +26,15 @@ from bleepstore.metadata.base import EditNotes
 from bleepstore.metadata.features.snapshot import CopiedBlob, MetadataCopy
 from bleepstore.metadata.sql import move, scans
 from bleepstore.metadata.sql.properties import named_blobs
-from bleepstore.metadata.sql.verify import MISMATCH, is_mismatch, problems
+from bleepstore.metadata.sql.verify import REMEDY, problems
 from bleepstore.metadata.sqlite import checksums, commit_log
 from bleepstore.metadata.sqlite.connections import has_commit_log, open_reader, retry_while_busy
+from bleepstore.metadata.sqlite.failures import record_damage
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.wal_check import open_without_log
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from bleepstore.util import file_modes, safety_copies, syscalls
-from bleepstore.util.sqlite_files import file_size
+from bleepstore.util.sqlite_files import file_size, mark_damaged
 
 STEP_PAGES: Final = 1_024
 STEP_INSTRUCTIONS: Final = 1_000_000  # SQLite virtual machine steps: a few milliseconds
@@ -151,7 +152,7 @@ class SqliteCopy(MetadataCopy):
 
 
 def _damaged(problem: str) -> Damaged:
-    return Damaged(f"The metadata is damaged: {problem}. Run `bleepstore fsck` for details.")
+    return Damaged(f"The metadata is damaged: {problem}. Run `bleepstore fsck` for details. {REMEDY}")
 
 
 def copy(
@@ -171,10 +172,12 @@ def copy(
                 return made
         except (apsw.Error, OSError) as error:
             _remove(to)
-            reason = MISMATCH if is_mismatch(error) else error
+            reason = record_damage(path, error)
             raise ServiceUnavailable(f"{path} could not be copied to {to}: {reason}") from error
-        except BaseException:
+        except BaseException as error:
             _remove(to)
+            if isinstance(error, Damaged):
+                mark_damaged(path, error)
             raise
         _remove(to)
     raise ServiceUnavailable(
@@ -323,7 +326,8 @@ def _prepare_restored(path: str, edit_notes: EditNotes) -> None:
 
 def _auxiliary_files(path: str) -> list[str]:
     """Return the paths of the auxiliary files that exist next to a database while it is in use."""
-    return [f"{path}{end}" for end in ("-wal", "-shm", "-journal", ".slots", ".next", ".turn", ".state", ".ballast")]
+    ends = ("-wal", "-shm", "-journal", ".slots", ".next", ".turn", ".state", ".ballast", ".damage")
+    return [f"{path}{end}" for end in ends]
 
 
 def _sync(path: str) -> None:

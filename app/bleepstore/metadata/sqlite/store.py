@@ -256,13 +256,13 @@ class SqliteStore(SqlStore):
     # -- the files -----------------------------------------------------------------------------------------------
 
     def verify(self) -> Sequence[str]:
-        return self._opened.scan(self._sparing_writers(verify.problems))
+        return self._opened.verify(self._sparing_writers(verify.all_problems))
 
     def recheck(self) -> Sequence[str]:
         files = self._files
         if files is None or not files.state.read(StateRecord.CHECK):
             return ()
-        found = self._opened.scan(self._sparing_writers(verify.recheck))
+        found = self._opened.check(self._sparing_writers(verify.recheck))
         if not found:
             files.state.write(StateRecord.CHECK, None)
         return found

@@ -83,7 +83,7 @@ def difference(path: str, state: StateFile) -> str | None:
     try:
         return _difference(connection, expected)
     except apsw.NotADBError:
-        return "it is not a database"
+        return "it is not a database. If it is damaged instead, run `bleepstore salvage` and move nothing"
     except apsw.Error:
         # Other read errors are inconclusive: even the correct file can be unreadable during a checkpoint, or after a
         # crash has interrupted one.

@@ -19,7 +19,7 @@ from bleepstore.metadata.sql.execution import Request, execute
 from bleepstore.metadata.sql.mutation import Outcome
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
 from bleepstore.metadata.sqlite.connections import has_commit_log
-from bleepstore.metadata.sqlite.failures import TransactionLost, error_of
+from bleepstore.metadata.sqlite.failures import TransactionLost, error_of, record_damage
 from bleepstore.metadata.sqlite.observer import WriterObserver
 from bleepstore.metadata.sqlite.simple_writes import SimpleWriter
 
@@ -36,6 +36,7 @@ class WriteConnection:
         self._connect = connect
         self._keeper = keeper
         self._watch = watch
+        self._path = ""
         self.current: apsw.Connection | None = None
         self.is_logging = False
         self.recorder: CommitRecorder | None = None  # only in a tiered store
@@ -43,6 +44,7 @@ class WriteConnection:
 
     def open(self) -> apsw.Connection:
         self.current = self._connect()
+        self._path = self.current.filename
         self._keeper.watch(self.current)
         if has_commit_log(self.current):
             from bleepstore.metadata.sqlite.commit_log import CommitRecorder
@@ -80,7 +82,8 @@ class WriteConnection:
         """Execute one request in the open transaction. Return its result, or the error that rejects it.
 
         If this method raises an exception, the transaction must not be committed. It raises TransactionLost if the disk
-        is full or SQLite has aborted the transaction. Exceptions from `simple_writer` propagate unchanged.
+        is full, a page is damaged or SQLite has aborted the transaction. Exceptions from `simple_writer` propagate
+        unchanged.
         """
         if self.recorder is not None and (rejection := self.recorder.rejection(request)) is not None:
             return rejection
@@ -91,7 +94,7 @@ class WriteConnection:
                 return outcome
             simple_writer.settle()
         outcome = execute(connection, request, self.is_logging, now_ms)
-        if isinstance(outcome, apsw.FullError) or not connection.in_transaction:
+        if isinstance(outcome, apsw.Error) or not connection.in_transaction:
             raise TransactionLost(error_of(outcome))
         if request.mutation is changes.REGISTER:
             self.is_logging = True
@@ -99,6 +102,11 @@ class WriteConnection:
             found = outcome.found if isinstance(outcome, Outcome) else None
             simple_writer.resume(None if found is None else found.sequence, is_logging=self.is_logging)
         return outcome
+
+    def discard_after(self, error: Exception) -> Exception:
+        """Discard the connection after an error, and return the error to report. Damage is recorded."""
+        self.discard()
+        return record_damage(self._path, error)
 
     def discard(self) -> None:
         """Roll back and close the connection. The next transaction opens another one."""

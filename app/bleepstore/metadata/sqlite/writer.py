@@ -199,9 +199,9 @@ class Writer:
         try:
             return self.connection.begin(self._wait_max_s)
         except (apsw.Error, ServiceUnavailable, OSError) as error:
-            self._last_failure = f"a transaction could not begin: {error}"
-            self.connection.discard()
-            return rejection_for(error)
+            cause = self.connection.discard_after(error)
+            self._last_failure = f"a transaction could not begin: {cause}"
+            return rejection_for(cause)
 
     def _save_log(self, error: FilesReplaced) -> None:
         """Stop writing because database files were deleted or replaced, and rescue the write-ahead log if possible.
@@ -298,8 +298,7 @@ class Writer:
             self._generations.end(counters)
             return self._start_over(tickets, error, may_retry)
         except apsw.Error as error:
-            self._last_failure = f"a commit failed: {error}"
-            self.connection.discard()
+            self._last_failure = f"a commit failed: {self.connection.discard_after(error)}"
             return fail_as_unknown(done, rest, error)
         try:
             self._sync_and_check(connection, done)
@@ -343,8 +342,8 @@ class Writer:
 
         Return the tickets of the requests that still have no outcome.
         """
+        error = self.connection.discard_after(error)
         self._last_failure = f"a transaction failed: {error}"
-        self.connection.discard()
         rejection = rejection_for(error)
         if isinstance(error, apsw.FullError) and may_retry and self._space.drop_ballast():
             self._shortage = rejection.message

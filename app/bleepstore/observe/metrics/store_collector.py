@@ -13,11 +13,13 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from bleepstore.domain.types import BucketUsage, Usage
 from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS
+from bleepstore.util.sqlite_files import is_marked_damaged
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
 
     from bleepstore.config import Config
+    from bleepstore.config.model import Storage
 
 Samples = Mapping[tuple[str, ...], float]  # keyed by label values
 
@@ -55,12 +57,8 @@ def largest_and_rest(usage: Usage) -> Iterator[BucketUsage]:
 
 def disks_of(config: Config) -> dict[str, str]:
     """Return the configured data directories by label: "metadata", "storage", "storage.NAME" or "storage:PATH"."""
-    from bleepstore.config.backend_checks import config_of
-
     found = {"metadata": os.path.dirname(config.metadata.path)} if config.metadata.path else {}
-    storages = {"storage": config.storage}
-    storages |= {f"storage.{each.name}": config_of(config, each).storage for each in config.storage.backends}
-    for name, storage in storages.items():
+    for name, storage in _storages_of(config).items():
         if storage.uses_root_dir:
             found[name] = storage.local.root_dir
         elif storage.backend == "sqlite":
@@ -69,6 +67,19 @@ def disks_of(config: Config) -> dict[str, str]:
             # The mount point of a missing disk lacks this directory, so the file system below it is not reported.
             found |= {f"{name}:{path}": os.path.join(path, "fragments") for path in storage.erasure.disks}
     return {name: path or "." for name, path in found.items()}
+
+
+def databases_of(config: Config) -> dict[str, str]:
+    """Return the paths of the embedded SQLite databases by label: "metadata", "storage" or "storage.NAME"."""
+    found = {"metadata": config.metadata.sqlite.path} if config.metadata.engine == "sqlite" else {}
+    return found | {name: each.sqlite.path for name, each in _storages_of(config).items() if each.backend == "sqlite"}
+
+
+def _storages_of(config: Config) -> dict[str, Storage]:
+    from bleepstore.config.backend_checks import config_of
+
+    further = {f"storage.{each.name}": config_of(config, each).storage for each in config.storage.backends}
+    return {"storage": config.storage} | further
 
 
 def usage_gauges(usage: Usage) -> list[Metric]:
@@ -165,6 +176,11 @@ def damage_gauges(record: Damage) -> list[Metric]:
         gauge("damaged_objects", "Blobs and inline objects that are known to be damaged", {(): record.damaged}),
         gauge("last_scrub_timestamp_seconds", "End of the last complete scrub; 0: none yet", {(): finished_s}),
     ]
+
+
+def database_gauges(databases: Mapping[str, str]) -> list[Metric]:
+    damaged: Samples = {(name,): int(is_marked_damaged(path)) for name, path in databases.items()}
+    return [gauge("database_damaged", "1 while a SQLite file is known to have a damaged page", damaged, "database")]
 
 
 def clock_gauges(difference_s: float) -> list[Metric]:

@@ -175,7 +175,7 @@ class SqliteStorage(ObjectStorage):
 
     def clean_up(self) -> int:
         owners = self._values("SELECT DISTINCT owner FROM blobs WHERE owner IS NOT NULL")
-        with as_s3_errors():
+        with as_s3_errors(self._database.path):
             remove_dead(self._owners)
             dead = [owner for owner in owners if not os.path.isdir(os.path.join(self._owners, owner))]
         left = [row for owner in dead for row in self._unfinished(owner) if self._abandon(row)]
@@ -191,7 +191,7 @@ class SqliteStorage(ObjectStorage):
 
     def require_space(self, size_bytes: int) -> None:
         """Raise SlowDown if writing `size_bytes` would leave less free space than the minimum (`reserve_bytes`)."""
-        with as_s3_errors():
+        with as_s3_errors(self._database.path):
             self._space.require(size_bytes)
 
     def begin(self, ref: BlobRef, chunk: memoryview) -> int:

@@ -29,7 +29,7 @@ from bleepstore.storage.base import PlaceGone
 from bleepstore.storage.local.files import as_s3_errors as file_errors_as_s3, exists
 from bleepstore.storage.sqlite.open_files import OpenFiles
 from bleepstore.storage.sqlite.wal_check import WalGuard
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, sqlite_files
 
 CHUNK_BYTES: Final = 1 << 20
 CHUNKS_MAX: Final = 1 << 22  # per blob: 4 TiB
@@ -95,7 +95,7 @@ class Database:
 
         Raises: ServiceUnavailable if it is not a usable storage database.
         """
-        with self._mutex, as_s3_errors():
+        with self._mutex, as_s3_errors(self._path):
             if self._writer is not None:
                 return
             if self.had_marker and not exists(self._path):
@@ -143,7 +143,7 @@ class Database:
         timer.daemon = True
         timer.start()
         try:
-            with as_s3_errors():
+            with as_s3_errors(self._path):
                 writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
         except BaseException:
             # `close` would start another checkpoint, which could not be interrupted.
@@ -160,7 +160,7 @@ class Database:
 
         Raises: ServiceUnavailable, SlowDown.
         """
-        with as_s3_errors():
+        with as_s3_errors(self._path):
             if not exists(self._path):
                 return False
         with self.reading_current_file() as connection:
@@ -181,7 +181,7 @@ class Database:
         # Without a log, the file is complete by itself. `immutable` then keeps SQLite from creating an empty log.
         is_whole = not os.path.exists(f"{os.path.realpath(self._path)}-wal")
         uri = f"file:{quote(self._path)}?mode=ro{'&immutable=1' if is_whole else ''}"
-        with as_s3_errors():
+        with as_s3_errors(self._path):
             self._log.require()
             connection = apsw.Connection(uri, flags=apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI)
             with closing(connection):
@@ -199,7 +199,7 @@ class Database:
             with self.reading_current_file() as connection:
                 yield connection
             return
-        with as_s3_errors():
+        with as_s3_errors(self._path):
             try:
                 connection = self._readers.pop()
             except IndexError:
@@ -220,7 +220,7 @@ class Database:
         If `durable` is False, the commit is not fsynced. It becomes safe from a power cut once a later transaction
         commits with `durable=True`. Commits are never lost out of order: if one is lost, so are all later ones.
         """
-        with self._mutex, as_s3_errors():
+        with self._mutex, as_s3_errors(self._path):
             writer = self._writer
             if writer is None:
                 raise ServiceUnavailable("The storage is closed.")
@@ -300,6 +300,7 @@ class Database:
         real = os.path.realpath(self._path)
         with suppress(FileExistsError):
             os.close(file_modes.open_file(real, os.O_RDWR | os.O_EXCL))
+            sqlite_files.unmark_damaged(real)
         for path in (real, f"{real}-wal", f"{real}-shm", f"{self._path}.turn"):
             file_modes.restrict(path)
 
@@ -346,8 +347,8 @@ def _close(connection: apsw.Connection) -> None:
 
 
 @contextmanager
-def as_s3_errors() -> Iterator[None]:
-    """Convert SQLite and operating system errors into S3 errors.
+def as_s3_errors(path: str) -> Iterator[None]:
+    """Convert SQLite and operating system errors into S3 errors, and mark the database at `path` if it is damaged.
 
     The messages contain no paths, because clients see them.
     """
@@ -359,7 +360,8 @@ def as_s3_errors() -> Iterator[None]:
         except (apsw.BusyError, apsw.LockedError, apsw.NoMemError) as error:
             raise SlowDown("The storage is busy. Please reduce your request rate.") from error
         except (apsw.CorruptError, apsw.NotADBError) as error:
-            raise DamagedData("The storage is damaged.") from error
+            sqlite_files.mark_damaged(path, error)
+            raise DamagedData(f"The storage {sqlite_files.DAMAGED}.") from error
         except apsw.Error as error:
             raise ServiceUnavailable(f"The storage is not available: {type(error).__name__}.") from error
 
