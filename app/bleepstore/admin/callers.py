@@ -16,6 +16,7 @@ from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.config.state_file.schema import SEED_MAX_BYTES
 from bleepstore.domain.errors import InvalidRequest, MaxMessageLengthExceeded
 from bleepstore.domain.principals import Principal
+from bleepstore.s3.access.authorize import require_served
 from bleepstore.s3.parsing.body import RequestPayload, Wire, read_all
 from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
 from bleepstore.s3.request import Headers
@@ -66,6 +67,7 @@ class AdminAuthenticator:
         authenticated = self._server.authenticator.authenticate_for(SERVICES, method, path, query, headers.values)
         if authenticated.principal.is_anonymous:
             raise Unauthorized
+        require_served(self._server.store, authenticated.principal)
         is_checked = self._server.config.auth.enabled
         if is_checked and not authenticated.payload.sha256 and (wire.length or wire.is_chunked):
             raise InvalidRequest(f"Sign the body too: {payload_mode.HEADER} has to be its SHA-256.")

@@ -29,6 +29,10 @@ if TYPE_CHECKING:
     from bleepstore.tiering.two_tiers import TwoTiers
 
 DEFAULT_REGION = "us-east-1"
+SALVAGED = (
+    "This store's metadata was salvaged. It is read-only and serves only root until the operator has stopped the "
+    "server and run `bleepstore salvage --accept`."
+)
 
 
 def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> Store:
@@ -52,9 +56,10 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
     if metrics is not None and isinstance(metadata, registry.Instrumented):
         metadata.watch = metrics.sqlite()
     tiered = _tiered(config, metadata, metrics)
-    why_read_only = _why_read_only(config, tiered)
+    why_root_only = _why_root_only(metadata)
+    why_read_only = _why_read_only(config, tiered, why_root_only)
     monitor = _ownership_monitor(config, metadata, why_read_only) if metadata.keeps_notes else None
-    guard = None if monitor is None else _guard(config, monitor)
+    guard = None if monitor is None else _guard(config, monitor, why_root_only)
     storage = registry.object_storages(config, None if metrics is None else metrics.backend, guard, tiered)
     rules = [
         Rule(each.name, each.buckets, each.location, each.is_default, each.storage_class)
@@ -100,6 +105,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         verified=VerifiedBlobs(config.storage.verify_reads),
         converted=_converted(config, metadata),
         why_read_only=why_read_only,
+        why_root_only=why_root_only,
         are_nodes_upgraded=_upgrade_check(config, of_guards=False),
         do_nodes_check_guards=_upgrade_check(config, of_guards=True),
         refills_replicas=config.feed.refill_replicas,
@@ -217,10 +223,17 @@ def _tiered(config: Config, metadata: MetadataStore, metrics: Metrics | None) ->
     return storage
 
 
-def _why_read_only(config: Config, tiered: TwoTiers | None) -> Callable[[], str]:
+def _why_root_only(metadata: MetadataStore) -> Callable[[], str]:
+    """The answer is read once, because no process may use the database during a salvage or its acceptance."""
+    from bleepstore.metadata.properties import SALVAGE
+
+    return cache(lambda: SALVAGED if SALVAGE.text(metadata) else "") if metadata.name == "sqlite" else str
+
+
+def _why_read_only(config: Config, tiered: TwoTiers | None, why_root_only: Callable[[], str]) -> Callable[[], str]:
     if config.server.read_only:
         return lambda: "This server is read-only, because server.read_only is set."
-    return str if tiered is None else tiered.why_fenced
+    return why_root_only if tiered is None else lambda: why_root_only() or tiered.why_fenced()
 
 
 def _upgrade_check(config: Config, *, of_guards: bool) -> Callable[[], bool]:
@@ -354,7 +367,9 @@ def _ownership_monitor(config: Config, metadata: MetadataStore, why_read_only: C
     return OwnershipMonitor(metadata, home, seen_as=seen_as, adopt=config.storage.adopt, why_read_only=why_read_only)
 
 
-def _guard(config: Config, monitor: OwnershipMonitor) -> Callable[[str, ObjectStorage], ObjectStorage]:
+def _guard(
+    config: Config, monitor: OwnershipMonitor, why_root_only: Callable[[], str]
+) -> Callable[[str, ObjectStorage], ObjectStorage]:
     from bleepstore.config.locations import describe_locations
     from bleepstore.storage.base import MAIN
     from bleepstore.storage.guard import GuardedBackend
@@ -370,7 +385,7 @@ def _guard(config: Config, monitor: OwnershipMonitor) -> Callable[[str, ObjectSt
         if not storage.keeps_mark:
             return storage
         # A fenced store still owns its hot tier, but it may share any other location with the server that replaced it.
-        why_read_only = str if name == MAIN and not config.server.read_only else monitor.why_read_only
+        why_read_only = why_root_only if name == MAIN and not config.server.read_only else monitor.why_read_only
         monitor.add(name, storage, locations["storage" if name == MAIN else f"storage.{name}"], why_read_only)
         return GuardedBackend(name, storage, monitor, why_read_only=why_read_only)
 

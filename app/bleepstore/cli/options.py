@@ -14,7 +14,19 @@ from bleepstore.cli.migrate import options as migrate_options
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.cli import clock, cluster, disk, export_import, health, identity_key, lifecycle, scrub, store, tier
+    from bleepstore.cli import (
+        clock,
+        cluster,
+        disk,
+        export_import,
+        health,
+        identity_key,
+        lifecycle,
+        salvage,
+        scrub,
+        store,
+        tier,
+    )
     from bleepstore.cli.backup import command as backup, safety_copies
     from bleepstore.cli.migrate import command as migrate
 else:
@@ -28,6 +40,7 @@ else:
     lifecycle = LazyModule("bleepstore.cli.lifecycle")
     migrate = LazyModule("bleepstore.cli.migrate.command")
     safety_copies = LazyModule("bleepstore.cli.backup.safety_copies")
+    salvage = LazyModule("bleepstore.cli.salvage")
     scrub = LazyModule("bleepstore.cli.scrub")
     store = LazyModule("bleepstore.cli.store")
     tier = LazyModule("bleepstore.cli.tier")
@@ -102,6 +115,13 @@ def _add_checks(commands: Commands) -> None:
         action="store_true",
         help="first rewrite the checksums of a database that another program, such as sqlite3, has copied or "
         "modified; the server must be stopped",
+    )
+
+    text = "Copy the readable rows of a damaged SQLite database into a new one, and report what is lost."
+    parser = commands.add("salvage", lambda call: salvage.run(call), text)
+    parser.set_defaults(is_anonymous=True)
+    parser.add_argument(
+        "--accept", action="store_true", help="accept the result, so that the store takes writes and serves all users"
     )
 
     text = "Delete data that no object refers to. A running server does this automatically."

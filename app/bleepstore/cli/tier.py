@@ -78,7 +78,7 @@ def _status(invocation: Invocation) -> int:
 def _flush(invocation: Invocation) -> int:
     with opened(invocation.config) as store:
         tier = Tier.of(store)
-        if tier.is_read_only:
+        if tier.is_read_only or store.why_root_only():
             raise ServiceUnavailable(store.why_read_only())
         _require_in_use(tier)
         for takeovers in range(TAKEOVERS_MAX + 1):

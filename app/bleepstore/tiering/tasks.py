@@ -47,7 +47,8 @@ class Lease:
 
 def run(tier: Tier, finishing: threading.Event, lease: Lease) -> None:
     """Work until `finishing` is set, and then until everything so far is shipped or an attempt fails."""
-    if tier.is_read_only or (not tier.log.is_shared and tier.log.state().fence == READ_ONLY):
+    is_held = tier.is_read_only or tier.store.why_root_only()
+    if is_held or (not tier.log.is_shared and tier.log.state().fence == READ_ONLY):
         finishing.wait()
         return
     has_shipped = threading.Event()

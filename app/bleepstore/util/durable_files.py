@@ -37,10 +37,15 @@ def replace(path: str, content: bytes, temporary: str = "") -> None:
     sync_directory(os.path.dirname(path))
 
 
-def sync_directory(directory: str) -> None:
-    """Make the entries of a directory durable. Syncing a new file does not sync its name."""
-    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+def sync(path: str) -> None:
+    """Make the content of a file durable, or the entries of a directory."""
+    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         syscalls.fsync(fd)
     finally:
         os.close(fd)
+
+
+def sync_directory(directory: str) -> None:
+    """Make the entries of a directory durable. Syncing a new file does not sync its name."""
+    sync(directory)

@@ -33,7 +33,7 @@ from bleepstore.domain.names import HOST_ID, bucket_of_host, check_key, new_requ
 from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.domain.types import Bucket, FileSpan
 from bleepstore.s3 import access_logs, awaited_rebuild, request_filters
-from bleepstore.s3.access.authorize import authorise
+from bleepstore.s3.access.authorize import authorise, require_served
 from bleepstore.s3.outcome import PLAIN, Counts, HandledOutcome, Protocols, Recorder, RequestTracker
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.response import VARY, SentBody, start_line
@@ -143,6 +143,7 @@ class Websites:
         self, environ: dict[str, Any], outcome: HandledOutcome, page: CrossOriginRequest | None, *, is_secure: bool
     ) -> S3Response:
         method, bucket_name, raw_target = outcome.method, outcome.bucket, environ["bleepstore.target"]
+        require_served(self._store, ANONYMOUS)
         if method not in _READS:
             raise MethodNotAllowed(headers=(("Allow", "GET, HEAD"),), Method=method, ResourceType="WEBSITE")
         if not bucket_name:

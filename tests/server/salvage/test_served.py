@@ -1,0 +1,162 @@
+"""What a server does with a damaged database, and with a salvaged one."""
+
+from __future__ import annotations
+
+import re
+from random import Random
+
+import grpc
+import pytest
+import requests
+from botocore.exceptions import ClientError
+
+from tests.console.site import ROOT, Client, Site
+from tests.server.salvage.sample import PUBLIC, overwrite, pages_by_kind, read_all, report_in
+from tests.support import grpc_client
+from tests.support.data_files import blob_files
+from tests.support.ports import free_port
+from tests.support.servers import boto_client
+from tests.support.waiting import PATIENCE_S
+
+PAGES, PAGES_PER_TEST = 200, 10
+AT_ONCE = ("--storage.garbage_grace_s=0", "--storage.orphan_grace_s=1", "--storage.orphan_keep_s=0")
+
+pytestmark = pytest.mark.ci
+
+
+def get(url, **options):
+    return requests.get(url, timeout=PATIENCE_S, allow_redirects=False, **options)
+
+
+def shows_damage(server, database="metadata"):
+    """Return whether the server reports damage. Damage fails no probe."""
+    assert [get(server.endpoint + path).status_code for path in ("/healthz", "/readyz", "/health")] == [200] * 3
+    is_in_text = "damaged" in get(f"{server.endpoint}/health").json()["checks"][database]["detail"]
+    sample = f'\nbleepstore_database_damaged{{database="{database}"}} {int(is_in_text)}'
+    assert sample in get(f"{server.endpoint}/metrics").text
+    return is_in_text
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("first", range(0, PAGES, PAGES_PER_TEST))
+def test_a_salvaged_store_serves_every_object_that_is_not_reported(
+    sample, data_dir, run, start_server, tmp_path, first
+):
+    pages = Random(0).sample(sorted(number for numbers in sample.pages.values() for number in numbers), PAGES)
+    for number in pages[first : first + PAGES_PER_TEST]:
+        overwrite(sample.copy(data_dir), number)
+        run("salvage")
+        report = "\n" + report_in(data_dir)
+        server = start_server(data_dir=data_dir, environ=sample.environ)
+        served = read_all(server.client())
+        assert served.items() <= sample.held.items(), number
+        for bucket, key, _ in sample.held.keys() - served.keys():
+            assert re.search(rf"\n{bucket}/{re.escape(key)}: .* is lost", report), (number, key, report)
+        assert "errors 0" in run("fsck", status=None), number
+        run("backup", tmp_path / f"backup{number}")
+        run("export", "--with-secrets", tmp_path / f"export{number}")
+        server.kill9()
+
+
+@pytest.mark.parametrize(
+    ("kind", "with_garbage"),
+    [("versions_listed leaf", True), ("bucket_usage leaf", True), ("bucket_usage leaf", False)],
+)
+def test_damage_shows_on_all_workers_and_after_a_restart_until_a_clean_check(
+    sample, data_dir, run, start_server, kind, with_garbage
+):
+    database = sample.copy(data_dir)
+    (number,) = sample.pages[kind][:1]
+    intact = database.read_bytes()[(number - 1) * 4_096 :][:4_096]
+    overwrite(database, number, with_garbage=with_garbage)
+    server = start_server(data_dir=data_dir, environ=sample.environ, workers=2)
+    with pytest.raises(ClientError, match="`bleepstore salvage`"):
+        server.client().put_object(Bucket=PUBLIC, Key="a")
+    assert all(shows_damage(server) for _ in range(5))
+    assert "damaged" in Site(server).client().get("/overview").text
+    assert server.log().count("database.damaged") == 1
+    server.kill9()
+    assert shows_damage(server.start())
+    server.kill9()
+    run("fsck", "--quick", status=1)
+    with database.open("r+b") as file:
+        file.seek((number - 1) * 4_096)
+        file.write(intact)
+    run("fsck", "--quick")
+    assert not shows_damage(server.start())
+
+
+def test_damage_in_the_sqlite_backend_shows_too(start_server):
+    server = start_server("--storage.backend", "sqlite")
+    s3 = server.client()
+    s3.create_bucket(Bucket="bucket")
+    s3.put_object(Bucket="bucket", Key="key", Body=bytes(100_000))
+    assert not shows_damage(server, "storage")
+    server.terminate()
+    (database,) = {each for each in server.data_dir.glob("*.db") if each.name != "metadata.db"}
+    (number,) = pages_by_kind(database)["chunks leaf"]
+    overwrite(database, (number - 1) * 4 + 1)  # its pages are four times as large
+    server.start()
+    with pytest.raises(ClientError, match="storage database is damaged"):
+        s3.get_object(Bucket="bucket", Key="key")
+    assert shows_damage(server, "storage")
+    assert not shows_damage(server)
+
+
+def test_only_root_is_served_and_nothing_is_written_until_the_operator_accepts(sample, data_dir, run, start_server):
+    overwrite(sample.copy(data_dir), sample.pages["versions_listed leaf"][0])
+    run("salvage")
+    website, grpc_port = f"127.0.0.1:{free_port()}", free_port()
+    flags = ("--server.website_bind", website, "--server.grpc_bind", f"127.0.0.1:{grpc_port}")
+    server = start_server(*flags, data_dir=data_dir, environ=sample.environ)
+    site, where = Site(server), {"Bucket": PUBLIC, "Key": "in/inline/"}
+
+    def statuses(keys):
+        url = boto_client(server.endpoint, *keys).generate_presigned_url("get_object", where)
+        with grpc_client.connect(grpc_port, *keys) as client:
+            try:
+                is_served = bool(client.get(PUBLIC, where["Key"]))
+            except grpc.RpcError as error:
+                is_served = "salvaged" not in error.details()
+        return {get(url).status_code, get(url).status_code, Client(site.url).log_in(keys).status_code}, is_served
+
+    def anonymous():
+        urls = [f"{server.endpoint}/{PUBLIC}/{where['Key']}"] * 2
+        return {get(url).status_code for url in urls} | {
+            get(f"http://{website}/", headers={"Host": PUBLIC}).status_code
+        }
+
+    assert statuses(ROOT) == ({200, 303}, True)
+    assert statuses(sample.keys) == ({503}, False)
+    assert anonymous() == {503}
+    assert site.admin.ask("GET", "/admin/status").status == 200
+    assert site.admin.ask("GET", "/admin/status", keys=sample.keys).status == 503
+    assert "salvaged" in get(f"{server.endpoint}/health").text
+    assert not shows_damage(server)
+    with pytest.raises(ClientError, match="`bleepstore salvage --accept`"):
+        site.s3.delete_object(**where)
+    assert "Stop the server first" in run("salvage", "--accept", status=1)
+    server.terminate()
+    run("salvage", "--accept")
+    server.start()
+    assert statuses(sample.keys) == ({200, 303}, True)
+    assert anonymous() == {200, 301}
+    site.s3.delete_object(**where)
+
+
+@pytest.mark.parametrize("others", [(), ("notes leaf",), ("parts leaf", "uploads leaf")])
+def test_the_blobs_of_lost_rows_stay_until_they_are_adopted(sample, data_dir, run, start_server, others):
+    database = sample.copy(data_dir)
+    overwrite(database, *sample.pages["versions leaf"][:2], *(n for kind in others for n in sample.pages[kind]))
+    blobs = blob_files(data_dir)
+    run("salvage")
+    assert "its data is in the blobs " in report_in(data_dir)
+    assert "salvaged" in run("sweep", *AT_ONCE, status=1)
+    run("salvage", "--accept")
+    server = start_server(data_dir=data_dir, environ=sample.environ)
+    assert "Nothing was deleted" in run("sweep", *AT_ONCE, status=1)
+    run("fsck", "--adopt")
+    run("sweep", *AT_ONCE)
+    assert blob_files(data_dir) == blobs
+    whole = {body for (_, key, _), body in sample.held.items() if key.startswith("in/blob/")}
+    assert whole <= set(read_all(server.client()).values())
