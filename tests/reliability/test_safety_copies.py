@@ -13,7 +13,8 @@ import pytest
 
 from bleepstore.util import safety_copies
 from tests.conftest import StartServer
-from tests.support.commands import command
+from tests.support.advice import advised
+from tests.support.commands import command, start_command
 from tests.support.disks import mount_tmpfs, unmount
 from tests.support.servers import RunningServer
 from tests.support.waiting import wait_until
@@ -154,3 +155,15 @@ def test_copies_give_way_before_a_write_is_refused(
     server.environ = OFTEN | reserve
     server.start()
     wait_until(lambda: "The safety copy was skipped" in server.log(), "the warning")
+
+
+def test_a_salvage_holds_the_earlier_copies(start_server: StartServer) -> None:
+    server = filled(start_server(environ=OFTEN))
+    server.terminate()
+    before = [each.name for each in copies(server)]
+    with open(server.data_dir / "metadata.db", "r+b") as file:
+        file.write(bytes(100))
+    with start_command(server, *advised(refusal(server), "salvage", "save what is readable")) as salvage:
+        salvage.communicate()
+    assert "is damaged" not in command(server, "config", "check")[1]
+    assert [each.name for each in copies(server) if each.is_held] == before

@@ -143,3 +143,10 @@ def test_the_child_shows_no_secret_and_ends_with_the_server(start_server: StartS
         return True
 
     wait_until(has_ended, "the child to end")
+
+
+def test_a_reload_hands_the_schedule_to_the_new_worker(start_server: StartServer, disk: Path) -> None:
+    server = start_server(environ=scheduled(disk))
+    wait_for(server, "backup.finished")
+    os.kill(server.pid, signal.SIGHUP)
+    wait_for(server, "backup.finished", 3)

@@ -14,6 +14,7 @@ from bleepstore.backup.schedule import Record, Schedule
 from bleepstore.core.background import Background, Step
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.leases import ERROR_MAX_CHARS, ExpiringLease
+from bleepstore.core.retirement import Retired
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.util import logins
@@ -87,7 +88,7 @@ class ScheduleRunner(Background):
         return child
 
     def _follow(self, child: subprocess.Popen[bytes]) -> str:
-        """Return the end of the child's output, and keep the lease until then. Raises: _Failed."""
+        """Return the end of the child's output, and keep the lease until then. Raises: _Failed, Retired."""
         assert child.stdout is not None
         output, heard_s = b"", self._monotonic()
         renewed_s = heard_s
@@ -97,6 +98,8 @@ class ScheduleRunner(Background):
                 if not (received := os.read(child.stdout.fileno(), OUTPUT_MAX_BYTES)):
                     return output.decode(errors="replace")
                 output, heard_s = (output + received)[-OUTPUT_MAX_BYTES:], self._monotonic()
+            if self._store.retirement.has_begun:
+                raise Retired
             if self._monotonic() - renewed_s >= WATCH_EVERY_S:
                 renewed_s = self._monotonic()
                 with suppress(S3Error):  # the next renewal may succeed

@@ -40,7 +40,7 @@ from bleepstore.metadata.sqlite.salvage.copy_rows import RowCopier
 from bleepstore.metadata.sqlite.salvage.describe import describe_gaps
 from bleepstore.metadata.sqlite.salvage.pages import Pages
 from bleepstore.metadata.sqlite.state import StateFile, StateRecord
-from bleepstore.util import durable_files, file_modes, sqlite_files
+from bleepstore.util import durable_files, file_modes, safety_copies, sqlite_files
 
 REPORT: Final = "report.txt"
 CACHE_KIB: Final = 32_768
@@ -76,6 +76,7 @@ def salvage(path: str, options: Options) -> str | None:
             sqlite_files.unmark_damaged(real)
             return None
         sqlite_files.mark_damaged(real, "`bleepstore salvage` has found damage")
+        safety_copies.hold(path)
         folder = _work_folder(real)
         try:
             _build(real, folder, pages, options)
