@@ -116,6 +116,16 @@ def test_slow_but_steady_download_is_not_disconnected(impatient: AppServer, tmp_
     read_slowly(impatient, tmp_path, pause_s=0.01)
 
 
+def test_a_reader_that_frees_little_of_a_full_socket_is_not_disconnected(impatient: AppServer, tmp_path: Path) -> None:
+    """At 400 kB/s, the socket stays full for several stall timeouts."""
+    with impatient.wire() as wire:
+        wire.send(large_answer(LARGE_ANSWERS[0], tmp_path))
+        for _ in range(40):
+            wire.rest += wire.sock.recv(40_000)
+            time.sleep(0.1)
+        assert len(wire.answer().body) == 50_000_000
+
+
 def test_large_uploads_do_not_block_other_clients(app_server: AppServer, figure: Figure) -> None:
     uploads, requests = Laps(), Laps()
     upload_beside_paused_clients(app_server, uploads)

@@ -247,6 +247,30 @@ tests:
       - {series: 'bleepstore_garbage_backlog_age_seconds{job="bleepstore", instance="s3:9000"}', values: '0+60x150 5x60'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreSweepFallsBehind", alertstate="firing"})', eval_time: 200m, exp_samples: []}
+  - name: BleepStoreBreaksDownloads fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_broken_responses_total{job="bleepstore", instance="s3:9000", by="server"}', values: '0x5 1+1x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreBreaksDownloads", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="BleepStoreBreaksDownloads", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreBreaksDownloads is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_broken_responses_total{job="bleepstore", instance="s3:9000", by="client"}', values: '0x5 1+1x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreBreaksDownloads", alertstate="firing"})', eval_time: 20m, exp_samples: []}
+  - name: BleepStoreRefusesTransfers fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_limited_requests_total{job="bleepstore", instance="s3:9000", limit="transfer_memory"}', values: '0x5 1+1x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreRefusesTransfers", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="BleepStoreRefusesTransfers", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreRefusesTransfers is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_limited_requests_total{job="bleepstore", instance="s3:9000", limit="user"}', values: '0x5 1+1x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreRefusesTransfers", alertstate="firing"})', eval_time: 20m, exp_samples: []}
   - name: BleepStoreHasDamagedObjects fires
     interval: 1m
     input_series:

@@ -118,6 +118,24 @@ run_hub_until(lambda: _thread._count() == 0)
     assert printed.splitlines() == ["[]", "[0, 2, 3] 3 1"]
 
 
+def test_a_transfer_that_is_under_way_outwaits_a_new_one() -> None:
+    printed = in_gevent("""
+from bleepstore.domain.errors import SlowDown
+pool = runtime.Threads(1, 0.01)
+def go_on_reading():
+    runtime.IS_UNDER_WAY.set(True)
+    return pool.offload(str, "served")
+first, running = gevent.spawn(pool.offload, hold, ()), gevent.spawn(go_on_reading)
+run_hub_until(begun.is_set)
+try:
+    pool.offload(str)
+except SlowDown:
+    go_on.set()
+    print("refused", running.get())
+""")
+    assert printed == "refused served"
+
+
 def test_a_pool_reuses_its_thread_and_keeps_nothing_of_a_failed_job() -> None:
     printed = in_gevent("""
 import gc, weakref

@@ -52,6 +52,7 @@ def assemble_app(
 ) -> WsgiApp:
     """Return the application for a store. `bleepstore.testing` brings its own clock and pipeline."""
     from bleepstore.bootstrap.request_logging import request_recorder
+    from bleepstore.bootstrap.transfers import limit_transfers
     from bleepstore.config.addresses import domains_in
     from bleepstore.core.integrity.schedule import Schedule
     from bleepstore.s3.access.rate_limits import LoginLimit
@@ -64,7 +65,8 @@ def assemble_app(
     metrics = if_enabled(counters)
     domains = domains_in(config.server.domain)
     traces = _traces(config)
-    record, proxies = request_recorder(config, traces), _proxies(config)
+    record, proxies = request_recorder(config, traces, metrics), _proxies(config)
+    limit_transfers(config, metrics)
     settings = Settings(
         domains,
         enforces_access=config.auth.enabled,

@@ -9,12 +9,14 @@ from bleepstore.observe import logging
 if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.observe.logging import FinishedRequest, RequestLog
+    from bleepstore.observe.metrics.registry import Metrics
     from bleepstore.observe.traces import Traces
 
 
-def request_recorder(config: Config, traces: Traces | None) -> RequestLog:
+def request_recorder(config: Config, traces: Traces | None, metrics: Metrics | None = None) -> RequestLog:
     """Return the callback that records the outcome and duration of each finished request."""
-    record = logging.request_log(config.server.log_level, config.server.log_format)
+    count_broken = (lambda _: None) if metrics is None else metrics.response_broken
+    record = logging.request_log(config.server.log_level, config.server.log_format, count_broken=count_broken)
     if config.observability.audit_file:
         from bleepstore.observe.audit import audit_log
 

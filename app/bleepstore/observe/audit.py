@@ -115,5 +115,6 @@ def _record(write: Callable[[bytes], None], request: FinishedRequest, seconds: f
         "bytes_in": request.bytes_in,
         "bytes_out": request.bytes_out,
         "ms": round(seconds * 1_000, 3),
+        "broken_by": request.broken_by,
     }
     write(_encode({name: value for name, value in fields.items() if value != ""}).encode() + b"\n")

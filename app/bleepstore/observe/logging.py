@@ -57,6 +57,7 @@ class FinishedRequest(Protocol):
     bytes_out: int
     principal: Principal
     remote_address: str
+    broken_by: str  # "server" or "client" if the response was not sent to its end, or ""
 
 
 RequestLog = Callable[[FinishedRequest, float], None]  # takes a request and its duration in seconds
@@ -72,11 +73,16 @@ def configure(level: str, log_format: str) -> None:
         logger.propagate = False
 
 
-def request_log(level: str, log_format: str, write: Callable[[bytes], None] | None = None) -> RequestLog:
+def request_log(
+    level: str,
+    log_format: str,
+    write: Callable[[bytes], None] | None = None,
+    count_broken: Callable[[str], object] = lambda _: None,
+) -> RequestLog:
     """Return the function that logs a finished request.
 
-    A request is logged at error level if its status is 500 or above, and otherwise at info level. Events below `level`
-    are omitted.
+    A request is logged at error level if its status is 500 or above or the server has broken its response, and
+    otherwise at info level. Events below `level` are omitted. `count_broken` is called at any level.
 
     The parameter `write` is a function that outputs one whole line. By default, lines go to standard error, in one
     batch per iteration of the event loop.
@@ -86,8 +92,12 @@ def request_log(level: str, log_format: str, write: Callable[[bytes], None] | No
     status_min = {"debug": 0, "info": 0}.get(level, 500)
 
     def log_request(request: FinishedRequest, seconds: float) -> None:
-        if request.status >= status_min:
-            text = line("error" if request.status >= 500 else "info", request, seconds * 1000)
+        status = request.status
+        if request.broken_by:
+            count_broken(request.broken_by)
+            status = 500 if request.broken_by == "server" else status
+        if status >= status_min:
+            text = line("error" if status >= 500 else "info", request, seconds * 1000)
             write(text.encode("utf-8", "backslashreplace"))
 
     return log_request
@@ -134,7 +144,8 @@ def _request_text(level: str, request: FinishedRequest, ms: float) -> str:
         f"{_field('bucket', request.bucket[:BUCKET_CHARS_MAX])}"
         f"{f' key={key if _PLAIN_KEY(key) else _quoted(key)}' if key else ''} status={request.status}"
         f"{_field('code', request.code)} bytes_in={request.bytes_in} bytes_out={request.bytes_out} ms={ms:.3f}"
-        f"{_field('principal', request.principal.name)}{_field('remote_address', request.remote_address)}\n"
+        f"{_field('principal', request.principal.name)}{_field('remote_address', request.remote_address)}"
+        f"{request.broken_by and _field('broken_by', request.broken_by)}\n"
     )
 
 
@@ -149,7 +160,8 @@ def _request_json(level: str, request: FinishedRequest, ms: float) -> str:
         f"{_json_field('bucket', request.bucket[:BUCKET_CHARS_MAX])}{_json_field.__wrapped__('key', request.key)}, "
         f'"status": {request.status}{_json_field("code", request.code)}, "bytes_in": {request.bytes_in}, '
         f'"bytes_out": {request.bytes_out}, "ms": {ms:.3f}'
-        f"{_json_field('principal', request.principal.name)}{_json_field('remote_address', request.remote_address)}}}\n"
+        f"{_json_field('principal', request.principal.name)}{_json_field('remote_address', request.remote_address)}"
+        f"{request.broken_by and _json_field('broken_by', request.broken_by)}}}\n"
     )
 
 

@@ -14,6 +14,7 @@ import _thread
 import select
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextvars import ContextVar
 from functools import partial
 from typing import Any, TypeVar
 
@@ -31,6 +32,9 @@ REMOTE_THREADS = 32  # per remote backend; these threads mostly wait for the net
 QUEUE_WAIT_MAX_S = 10.0
 WITHDRAW_EVERY_S = 0.05  # how often the hub checks for queued work that has passed its deadline
 STEP_MAX_S = 0.005  # long-running work on the hub yields to other requests after this time
+
+# True in the middle of a transfer, which SlowDown would cut short. `Threads` then lets the caller wait indefinitely.
+IS_UNDER_WAY: ContextVar[bool] = ContextVar("is_under_way", default=False)
 
 _gevent: GeventHub | None = None
 
@@ -70,7 +74,7 @@ class Threads:
         if self._wait_max_s is None:
             result: R = self._pool.run(partial(function, *args))
             return result
-        if not self._free_threads.acquire(timeout=self._wait_max_s):
+        if not self._free_threads.acquire(timeout=None if IS_UNDER_WAY.get() else self._wait_max_s):
             raise SlowDown("A service that this request needs is slow to respond. Please reduce your request rate.")
         try:
             result = self._pool.run(partial(function, *args))

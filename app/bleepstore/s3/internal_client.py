@@ -11,6 +11,7 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from bleepstore.domain.errors import S3Error
+from bleepstore.s3.outcome import INTERNAL
 from bleepstore.s3.parsing.unhashed_body import ReceivedBody
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers
@@ -46,7 +47,7 @@ def target(bucket: str, key: str | None, query: str) -> str:
 
 
 def unsigned(method: str, path: str, headers: Iterable[tuple[str, str]], body: bytes, address: str = "") -> Incoming:
-    return Incoming(method, path, Headers(headers), ReceivedBody(None, body), address, is_secure=True)
+    return Incoming(method, path, Headers(headers), ReceivedBody(None, body), address, True, INTERNAL)
 
 
 def send(pipeline: Pipeline, incoming: Incoming, routed: Routed | None = None, *, is_logged: bool = True) -> Stream:

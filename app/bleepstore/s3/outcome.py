@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
-from bleepstore.domain.errors import InternalError
+from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.domain.types import Described
 
@@ -28,6 +28,7 @@ class Protocols(NamedTuple):
 
 
 PLAIN: Final = (Protocols("HTTP/1.0"), Protocols())  # without TLS; indexed by the HTTP minor version
+INTERNAL: Final = Protocols()  # this very instance marks the requests of batch jobs and state files
 
 
 def over_tls(
@@ -70,6 +71,7 @@ class Outcome:
     bytes_in: int = 0
     bytes_out: int = 0
     started: float = field(default_factory=time.perf_counter)
+    broken_by: str = ""  # "server" or "client" if the response was not sent to its end
 
 
 @dataclass(slots=True)
@@ -150,6 +152,12 @@ class RequestTracker:
         else:
             counts.whole(self.outcome, seconds, whole_bytes)
 
+    def fail(self, broken_by: str, error: S3Error | None) -> None:
+        """Record that the response cannot be sent to its end. The first cause counts."""
+        outcome = self.outcome
+        if not outcome.broken_by:
+            outcome.broken_by, outcome.code = broken_by, outcome.code if error is None else error.code
+
     def __call__(self, sent_bytes: int) -> None:
         """Record the end of the response, complete or not. `sent_bytes` is the number of body bytes sent."""
         outcome = self.outcome
@@ -190,4 +198,6 @@ class CachedResponse(NamedTuple):
         """
         outcome = self.outcome
         outcome.bytes_out = sent_bytes
+        if has_waited and sent_bytes < len(self.body):
+            outcome.broken_by = "client"
         self.record(outcome, time.perf_counter() - outcome.started if has_waited else self.seconds)

@@ -15,7 +15,7 @@ from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.payload import CountedPayload
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Body, Bucket, Lookup, Tags, Version
-from bleepstore.s3.outcome import PLAIN, Protocols
+from bleepstore.s3.outcome import INTERNAL, PLAIN, Protocols
 
 if TYPE_CHECKING:
     from bleepstore.s3.routing.rule import Rule
@@ -293,6 +293,11 @@ class S3Request:
     def requester(self) -> str:
         """The name of the caller, or of a form's signer. It is empty for an anonymous caller."""
         return (self.principal if self.posted is None else self.posted[0]).name
+
+    @property
+    def is_internal(self) -> bool:
+        """Whether the server has sent this request for work of its own, such as a batch job."""
+        return self.protocols is INTERNAL
 
     @property
     def user_agent(self) -> str:

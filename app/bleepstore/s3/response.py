@@ -9,10 +9,13 @@ from typing import NamedTuple
 from bleepstore.core import bodies
 from bleepstore.core.objects import read as content
 from bleepstore.domain.config import names as documents
+from bleepstore.domain.errors import S3Error, SlowDown
 from bleepstore.domain.names import HOST_ID
-from bleepstore.domain.types import Described, FileSpan, Lookup
+from bleepstore.domain.types import Body, Described, FileSpan, Lookup
+from bleepstore.runtime.transfer_memory import BUDGET, SMALL_BYTES, Share
+from bleepstore.s3.outcome import RequestTracker
 from bleepstore.s3.parsing.headers import ENCRYPTED_AT_REST
-from bleepstore.s3.request import S3Response
+from bleepstore.s3.request import S3Request, S3Response
 
 # Sent with every response from a bucket with CORS rules, even if the request has no Origin. Otherwise an HTTP cache
 # could serve a response without Access-Control headers to a page that needs them.
@@ -40,17 +43,16 @@ class SentBody:
 
     `length` is the response's Content-Length. For HEAD, this is the length of a body that is not sent.
 
-    In two cases, an HTTP server may send the body directly instead of iterating:
+    An HTTP server may send the body directly instead of iterating:
 
-     * The attribute `whole` holds the body in memory. The server calls `begin(len(whole))`, then sends the bytes in one
-       write.
-     * The attribute `span` holds a range of a file. The server calls `begin(None)`, then sends that range. If
-       `release` is set, the server sends only as many bytes in total as its latest call has returned.
+     * If the attribute `whole` holds the body in memory, the server calls `begin(len(whole))` and sends those bytes.
+     * Otherwise it sends what `next_piece` returns, and calls `begin(None)` before the first byte.
 
-    In both cases, the server must set `sent` to the number of body bytes that it has sent.
+    It must then keep `sent` up to date with the number of body bytes that it has sent. If it cannot send the response
+    to its end, it calls `fail`.
     """
 
-    __slots__ = ("_body", "_finish", "begin", "length", "release", "sent", "span", "whole")
+    __slots__ = ("_body", "_finish", "_is_taken", "_share", "begin", "length", "sent", "whole")
 
     def __init__(
         self, response: S3Response, finish: Callable[[int], None], begin: Callable[[int | None], None] | None = None
@@ -59,12 +61,26 @@ class SentBody:
         self._body = body = response.body
         self._finish: Callable[[int], None] | None = finish
         self.whole = body if isinstance(body, bytes) else None
-        self.span = body if isinstance(body, FileSpan) else None
-        self.release: Callable[[], int] | None = None
-        if isinstance(body, content.UnverifiedFile):
-            self.span, self.release = body.span, body.release
+        self._share = Share(len(body)) if isinstance(body, bytes) and len(body) > SMALL_BYTES else None
+        self._is_taken = False
         self.sent = 0
         self.length = response.content_length
+
+    def next_piece(self) -> bytes | FileSpan | None:
+        """Return the next bytes, a span that is valid until the next call, or None at the end."""
+        body = self._body
+        if isinstance(body, bytes | FileSpan):
+            is_taken, self._is_taken = self._is_taken, True
+            return None if is_taken else body
+        chunks = self._body = content.chunks(body)
+        try:
+            return chunks.next_piece()
+        except StopIteration:
+            return None
+
+    def fail(self, broken_by: str, error: S3Error | None = None) -> None:
+        if isinstance(self._finish, RequestTracker):
+            self._finish.fail(broken_by, error)
 
     def __iter__(self) -> Iterator[bytes]:
         body = self._body
@@ -72,12 +88,16 @@ class SentBody:
             # `Chunks` closes the original body after reading it. Replace `_body` so that `close` does not close the
             # file descriptor a second time, when it may already belong to another request.
             body = self._body = content.chunks(body)
-        for chunk in (body,) if isinstance(body, bytes) else body:
-            if chunk:
-                if not self.sent:
-                    self.begin(None)
-                yield chunk
-                self.sent += len(chunk)
+        try:
+            for chunk in (body,) if isinstance(body, bytes) else body:
+                if chunk:
+                    if not self.sent:
+                        self.begin(None)
+                    yield chunk
+                    self.sent += len(chunk)
+        except S3Error as error:
+            self.fail("server", error)
+            raise
         self.begin(None)
 
     def close(self) -> None:
@@ -87,6 +107,8 @@ class SentBody:
         try:
             if self.whole is None:
                 bodies.close(self._body)
+            elif self._share is not None:
+                self._share.close()
         finally:
             finish(self.sent)
 
@@ -101,6 +123,17 @@ class BlobResponse(NamedTuple):
 
 def _do_nothing(whole_bytes: int | None) -> None:
     """Do nothing. This is the default for `SentBody.begin`."""
+
+
+def admitted(request: S3Request, body: Body) -> Body:
+    """Return the open body of a download. Raises: SlowDown, after closing it, if it needs memory and none is left."""
+    if (needed_bytes := content.needed_bytes(body)) is not None and not request.is_internal:
+        try:
+            BUDGET.require_room(needed_bytes)
+        except SlowDown:
+            bodies.close(body)
+            raise
+    return body
 
 
 def add_encrypted_at_rest(response: S3Response) -> None:

@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING, NoReturn, cast
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature
+from bleepstore.core import bodies
 from bleepstore.core.integrity.expected import is_intact
-from bleepstore.core.objects.read import open_at_once
+from bleepstore.core.objects.read import needed_bytes, open_at_once
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import InternalError, S3Error
@@ -21,6 +22,7 @@ from bleepstore.domain.names import new_request_id
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Body, Described, Lookup, Version
 from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
+from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.outcome import CachedResponse, Counts, HandledOutcome, Outcome, Protocols, Recorder, RequestTracker
 from bleepstore.s3.plain_reads import depends_on_caller, is_plain, plain_response
@@ -196,6 +198,9 @@ class ResponseCache:
     ) -> BlobResponse | None:
         """Return a response with the open blob, or None. Sending may wait for the disk, so the request is tracked."""
         if body is None:
+            return None
+        if (more_bytes := needed_bytes(body)) is not None and not BUDGET.has_room(more_bytes):
+            bodies.close(body)
             return None
         tracker = RequestTracker(outcome, self._counts, self._record)
         response = S3Response(200, [], body, version.size_bytes)

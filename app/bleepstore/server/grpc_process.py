@@ -134,7 +134,7 @@ def _settings_of(config: Config, limits: WireLimits) -> Settings:
         log_format=server.log_format,
         connections_max=limits.connections_max,
         request_timeout_ms=limits.head_timeout_ms,
-        send_timeout_ms=limits.send_stall_ms,
+        send_timeout_ms=limits.message_send_ms,
         idle_timeout_ms=limits.idle_timeout_ms,
         shutdown_timeout_s=server.shutdown_timeout_s,
         certificate=tls.cert_file and read_text(tls.cert_file),

@@ -271,6 +271,10 @@ class ObjectStorage(ABC):
         The blob gets a new reference, which must not contain a colon.
         """
 
+    def writer_bytes(self) -> int:
+        """Return about how much memory a writer keeps after `pause`. It counts against the memory for transfers."""
+        return 0
+
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
         """Return a writer that restores a blob from a backup under its original reference, which must not be in use.
 
@@ -342,6 +346,9 @@ class Wrapper(ObjectStorage):
 
     def check(self) -> Health:
         return self._below.check()
+
+    def writer_bytes(self) -> int:
+        return self._below.writer_bytes()
 
     def clean_up(self) -> int:
         return self._below.clean_up()

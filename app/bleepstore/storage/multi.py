@@ -98,6 +98,9 @@ class MultiBackend(ObjectStorage):
     def create(self, size_hint: int | None = None) -> BlobWriter:
         return self._main.create(size_hint)
 
+    def writer_bytes(self) -> int:
+        return self._main.writer_bytes()
+
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
         return self.holder(ref).restore(ref, size_hint)
 

@@ -17,6 +17,7 @@ import os
 import select
 import socket
 import sys
+import termios
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import cache
@@ -36,10 +37,12 @@ O_DIRECT: Final[int] = getattr(os, "O_DIRECT", 0)
 MSG_MORE: Final[int] = getattr(socket, "MSG_MORE", 0)
 TCP_CONGESTION: Final[int] = getattr(socket, "TCP_CONGESTION", 0)
 _TCP_CORK: Final[int] = getattr(socket, "TCP_CORK", 0)
+_TCP_NOTSENT_LOWAT: Final[int] = getattr(socket, "TCP_NOTSENT_LOWAT", 0)
 _RWF_NOWAIT: Final[int] = getattr(os, "RWF_NOWAIT", 0)
 _F_FULLFSYNC: Final[int] = getattr(fcntl, "F_FULLFSYNC", 0)
 
 _HUNG_UP: Final[int] = getattr(select, "POLLRDHUP", select.POLLHUP)  # macOS reports POLLHUP at the end of input
+_SO_NWRITE: Final = 0x1024  # on macOS
 _OPENAT2: Final = 437  # the system call number on every architecture except alpha
 _AT_FDCWD: Final = -100
 _RESOLVE_CACHED: Final = 0x20
@@ -204,6 +207,23 @@ def set_cork(sock: socket.socket, is_corked: bool) -> None:
     if _TCP_CORK:
         with suppress(OSError):  # a Unix socket has no cork
             sock.setsockopt(socket.IPPROTO_TCP, _TCP_CORK, is_corked)
+
+
+def limit_unsent(sock: socket.socket, most_bytes: int) -> None:
+    """If possible, limit what a TCP socket queues besides the bytes in flight. 0 restores the system's default."""
+    if _TCP_NOTSENT_LOWAT:
+        with suppress(OSError):  # a Unix socket has a short queue anyway
+            sock.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, most_bytes)
+
+
+def queued_bytes(sock: socket.socket) -> int:
+    """Return how many of the bytes written to a socket the other side has not accepted, or 0 if that is unknown."""
+    try:
+        if IS_MACOS:
+            return sock.getsockopt(socket.SOL_SOCKET, _SO_NWRITE)
+        return int.from_bytes(fcntl.ioctl(sock, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+    except (OSError, ValueError):  # ValueError: the socket was closed in the meantime
+        return 0
 
 
 def has_hung_up(socket_fd: int) -> bool:

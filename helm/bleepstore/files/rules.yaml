@@ -176,6 +176,21 @@ groups:
           summary: The sweep (garbage collection) of BleepStore at {{ $labels.instance }} is falling behind
           description: Some deleted data should have been removed {{ $value | humanizeDuration }} ago, and still takes up space.
           runbook: specs/alerts.md#bleepstoresweepfallsbehind
+      - alert: BleepStoreBreaksDownloads
+        expr: increase(bleepstore_broken_responses_total{by="server"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} has cut downloads short
+          description: In the last 15 minutes, the server could not read or verify the rest of a response that it had begun.
+          runbook: specs/alerts.md#bleepstorebreaksdownloads
+      - alert: BleepStoreRefusesTransfers
+        expr: rate(bleepstore_limited_requests_total{limit="transfer_memory"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} has no memory left for transfers
+          description: For ten minutes, new uploads and downloads have been getting SlowDown.
+          runbook: specs/alerts.md#bleepstorerefusestransfers
       - alert: BleepStoreHasDamagedObjects
         expr: bleepstore_damaged_objects > 0
         for: 5m

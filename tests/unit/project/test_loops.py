@@ -38,7 +38,7 @@ ENDS = {
     "no pause is left": ["runtime/back_off.retry"],
     "each round consumes input or rows": [
         "console/history/past.rows",
-        "core/objects/read.__next__",
+        "core/objects/read._next",
         "core/objects/ingest.run",
         "core/objects/rename_prefix.run",
         "iam/call.tags",
@@ -52,7 +52,6 @@ ENDS = {
         "server/http/connection._receive_head",
         "server/http/receiver.fill_paced",
         "server/http/receiver.wait_paced",
-        "server/http/transport._wait_writable",
         "server/http/transport.send_file_some",
     ],
     "no idle connection is left": [

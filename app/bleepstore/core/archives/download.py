@@ -10,7 +10,7 @@ from __future__ import annotations
 import base64
 import tempfile
 import zlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
 from functools import partial
 from typing import IO, Final, NamedTuple, Protocol
@@ -27,13 +27,15 @@ from bleepstore.domain.archives import ArchiveMember
 from bleepstore.domain.digests import FULL_OBJECT
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable
 from bleepstore.domain.types import Body, FileSpan, Version
+from bleepstore.runtime.transfer_memory import BUDGET, Share
 from bleepstore.util import syscalls
 
 SMALL_MAX_BYTES: Final = 1 << 20  # larger objects are streamed in chunks
 BATCH_MAX: Final = 128  # objects that are read together
-BATCH_MAX_BYTES: Final = 4 << 20  # a batch ends with the object that reaches this total
+BATCH_CHUNKS: Final = 4  # a batch ends with the object that reaches the size of this many chunks
 READS_MAX: Final = 16  # concurrent reads per archive
 CHUNK_BYTES: Final = 1 << 18  # small files are joined into chunks of at least this size
+BASE_BYTES: Final = SMALL_MAX_BYTES + (512 << 10)  # memory for the object that ends a batch, and for a page of keys
 DIRECTORY_IN_MEMORY_BYTES: Final = 1 << 20  # a larger ZIP central directory spills to a temporary file
 
 INCOMPLETE: Final = "ARCHIVE-IS-INCOMPLETE.txt"  # the last file of a failed archive; it is deliberately truncated
@@ -72,19 +74,19 @@ def write(store: Store, objects: Iterable[Found], find: Find, writer: Writer) ->
 
     Raises: any error from `objects`, from `find` or from reading an object.
     """
-    archive = _Archive(store, find, writer)
-    chunks = archive.chunks(objects)
-    return Chunks(OpenBody(next(chunks, b"")), _rest(archive, chunks))
+    chunks = _bodies(_Archive(store, find, writer), objects)
+    return Chunks(next(chunks), chunks)
 
 
-def _rest(archive: _Archive, chunks: Iterator[bytes]) -> Iterator[OpenBody]:
-    try:
-        for chunk in chunks:
-            yield OpenBody(chunk)
-    except S3Error as error:
-        if not archive.is_within_file:
-            yield OpenBody(archive.incomplete(error))
-        raise
+def _bodies(archive: _Archive, objects: Iterable[Found]) -> Iterator[OpenBody]:
+    with closing(archive.share), closing(archive.chunks(objects)) as chunks:
+        yield OpenBody(next(chunks, b""))
+        try:
+            yield from map(OpenBody, chunks)
+        except S3Error as error:
+            if not archive.is_within_file:
+                yield OpenBody(archive.incomplete(error))
+            raise
 
 
 class _Archive:
@@ -92,9 +94,10 @@ class _Archive:
         self._store = store
         self._find = find
         self._writer = writer
+        self.share = Share()
         self.is_within_file = False  # whether the output so far ends in the middle of a file
 
-    def chunks(self, objects: Iterable[Found]) -> Iterator[bytes]:
+    def chunks(self, objects: Iterable[Found]) -> Generator[bytes]:
         """Yield the archive's bytes. Raises: the error of the first object that fails."""
         pending: list[bytes] = []
         size_bytes = 0
@@ -128,15 +131,21 @@ class _Archive:
 
     def _batches(self, objects: Iterable[Found]) -> Iterator[list[Found]]:
         batch: list[Found] = []
-        size_bytes = 0
+        size_bytes, batch_bytes = 0, self._plan_batch()
         for found in objects:
             batch.append(found)
             if not _is_large(found):
                 size_bytes += found.version.size_bytes
-            if len(batch) == BATCH_MAX or size_bytes >= BATCH_MAX_BYTES:
+            if len(batch) == BATCH_MAX or size_bytes >= batch_bytes:
                 yield batch
-                batch, size_bytes = [], 0
+                batch, size_bytes, batch_bytes = [], 0, self._plan_batch()
         yield batch
+
+    def _plan_batch(self) -> int:
+        """Count the next batch against the memory for transfers, and return the size at which it ends."""
+        batch_bytes = BATCH_CHUNKS * BUDGET.chunk_bytes()
+        self.share.resize(batch_bytes + BASE_BYTES)
+        return batch_bytes
 
     def _read_all(self, batch: list[Found]) -> Iterator[Read]:
         """Read a batch of objects, and yield an (object, result) pair for each.

@@ -310,6 +310,7 @@ def _attempt(key: str, write: Write) -> S3Error | None:
 
     The error is returned instead of raised, because an exception would make `runtime.gather` abandon the other writes.
     """
+    runtime.IS_UNDER_WAY.set(True)  # in the job's own context. A file must not be left out for lack of memory.
     try:
         write()
     except S3Error as error:

@@ -26,6 +26,7 @@ from bleepstore.domain.digests import Digests, checksum_of
 from bleepstore.domain.encryption import CRC, FRAME_BYTES, TAG_BYTES, Seal, plain_bytes, sealed_bytes
 from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.types import BlobRef, Body, FileSpan
+from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobWriter, ObjectStorage, RoomWriter
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
 from bleepstore.util import syscalls
@@ -149,6 +150,9 @@ class SealedStorage:
         self.seal: Seal | None = None
         self._inner = inner
         self._data_key = data_key
+
+    def writer_bytes(self) -> int:
+        return FRAME_BYTES + self._inner.writer_bytes()
 
     def create(self, size_hint: int | None = None) -> BlobWriter:
         hint = None if size_hint is None else sealed_bytes(size_hint)
@@ -288,14 +292,14 @@ class DecryptingReader:
         if self._frames is None:
             self._cached_frames = None
             self._frames = _frames(self._body, self._sealed_length, self._number * _SEALED_FRAME - self._sealed_start)
-        return self._decrypt(self._frames, CHUNK_MAX_BYTES)
+        return self._decrypt(self._frames, BUDGET.chunk_bytes())
 
-    def next_at_once(self, max_bytes: int = AT_ONCE_BYTES) -> bytes | None:
+    def next_at_once(self, max_bytes: int = 0) -> bytes | None:
         """Return the next chunk from the page cache, or b"" at the end. After None, iterate in a thread instead."""
         if self._cached_frames is None:
             return None if self._left else b""
         try:
-            return self._decrypt(self._cached_frames, max_bytes)
+            return self._decrypt(self._cached_frames, max_bytes or min(AT_ONCE_BYTES, BUDGET.chunk_bytes()))
         except (OSError, DamagedData):  # a partly cached frame looks truncated, so only a blocking read can tell
             self._cached_frames = None
             return None

@@ -16,6 +16,7 @@ from bleepstore.core import bodies
 from bleepstore.core.integrity.expected import ExpectedContent, Verifier, expected_of, is_intact
 from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.types import Body, FileSpan, Part, Version
+from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
 from bleepstore.util import syscalls
@@ -174,7 +175,7 @@ def _chunks_of(body: Body) -> Iterator[bytes]:
         return
     at, end = body.offset, body.offset + body.length
     try:
-        while at < end and (chunk := os.pread(body.fd, min(CHUNK_MAX_BYTES, end - at), at)):
+        while at < end and (chunk := os.pread(body.fd, min(BUDGET.chunk_bytes(), end - at), at)):
             at += len(chunk)
             yield chunk
     except OSError as error:

@@ -10,9 +10,10 @@ See invariants I8 and I10 in app/DESIGN.md.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
 from typing import TYPE_CHECKING, NamedTuple
 
+from bleepstore.core.feed.describe import REQUEST
 from bleepstore.core.helper_threads import Helper, Helpers
 from bleepstore.core.store import Store
 from bleepstore.domain.digests import DEFAULT_ALGORITHM, Digests
@@ -21,7 +22,8 @@ from bleepstore.domain.errors import EntityTooLarge, S3Error
 from bleepstore.domain.payload import Payload, verify
 from bleepstore.domain.types import BlobRef, Checksum, Content
 from bleepstore.metadata.base import OutcomeUnknown
-from bleepstore.runtime import Yielder
+from bleepstore.runtime import IS_UNDER_WAY, Yielder
+from bleepstore.runtime.transfer_memory import BUDGET, SMALL_BYTES, Share
 from bleepstore.storage.base import BlobWriter, ObjectStorage
 from bleepstore.util.lazy_import import LazyModule
 
@@ -32,7 +34,10 @@ else:
 
 HELPER_MIN_BYTES = 8 << 20  # for bodies of this size or more, a helper thread computes the MD5
 HASHED_MIN_BYTES = 1 << 18  # collected before hashing, if they have arrived: each digest's update hands over the GIL
+UPLOAD_BYTES = 128 << 10  # the memory of an upload besides its writer's, mostly input that waits to be read
 YIELD_AFTER_BYTES = 8 << 20  # a thread reads this much from one client, and is then free to serve another
+
+_UNCOUNTED = nullcontext()
 
 
 class ReceivedBody(NamedTuple):
@@ -68,6 +73,7 @@ def receive_body(
     used, or CRC64NVME if the client declared none.
 
     Raises: EntityTooLarge, IncompleteBody, BadDigest, XAmzContentSHA256Mismatch, and any error raised by `payload`.
+    In a client's request, also SlowDown if the memory for transfers is in use.
     """
     declared = payload.size_bytes
     if declared is not None and declared > max_bytes:
@@ -87,7 +93,8 @@ def receive_body(
         return _received_body(digests, Content(None, None, True, inline), stored_algorithm, checked, seal)
     sealed = None if data_key is None else cipher.SealedStorage(storage, data_key)
     receiver = _BlobReceiver(store.helpers, sealed or storage, payload, digests, chunks, max_bytes)
-    blob, checked = receiver.run()
+    with _counted(max_bytes if declared is None else declared, (sealed or storage).writer_bytes()):
+        blob, checked = receiver.run()
     return _received_body(
         digests, Content(blob=blob), stored_algorithm, checked, None if sealed is None else sealed.seal
     )
@@ -120,22 +127,33 @@ def too_large(size_bytes: int, max_bytes: int) -> EntityTooLarge:
     return EntityTooLarge(ProposedSize=str(size_bytes), MaxSizeAllowed=str(max_bytes))
 
 
+def _counted(size_bytes: int, buffer_bytes: int) -> AbstractContextManager[object]:
+    """Count an upload against the memory for transfers. The server's own work is never refused. Raises: SlowDown."""
+    if size_bytes <= SMALL_BYTES:
+        return _UNCOUNTED
+    needed_bytes = UPLOAD_BYTES + min(size_bytes, buffer_bytes)
+    if (request := REQUEST.get()) is not None and not (request.is_internal or IS_UNDER_WAY.get()):
+        BUDGET.require_room(needed_bytes)
+    return closing(Share(needed_bytes))
+
+
 def _receive_small(payload: Payload, digests: Digests, chunks: list[bytes], limit_bytes: int) -> bool:
     """Receive a body, hash it and add it to `chunks`.
 
     Return False as soon as it exceeds `limit_bytes`, otherwise True.
     """
     pace = Yielder()
-    while digests.size_bytes <= limit_bytes:
-        received = payload.receive(limit_bytes + 1)
-        if not received:
-            return True
-        chunk = payload.decode(received)
-        digests.update(chunk)
-        chunks.append(chunk)
-        if payload.is_whole:
-            return digests.size_bytes <= limit_bytes
-        pace.pause()  # let other requests run: the chunked framing may be many times longer than the payload
+    with _counted(min(limit_bytes, payload.size_bytes or limit_bytes), limit_bytes):
+        while digests.size_bytes <= limit_bytes:
+            received = payload.receive(limit_bytes + 1)
+            if not received:
+                return True
+            chunk = payload.decode(received)
+            digests.update(chunk)
+            chunks.append(chunk)
+            if payload.is_whole:
+                return digests.size_bytes <= limit_bytes
+            pace.pause()  # let other requests run: the chunked framing may be many times longer than the payload
     return False
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from bleepstore import runtime
 from bleepstore.core.bodies import close, close_iterator
@@ -18,7 +18,7 @@ from bleepstore.domain import multipart
 from bleepstore.domain.encryption import Encryption
 from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
 from bleepstore.domain.types import BlobRef, Body, FileSpan, Manifest, Part, Version
-from bleepstore.storage.base import CHUNK_MAX_BYTES
+from bleepstore.runtime.transfer_memory import BUDGET, SMALL_BYTES, Share
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -27,8 +27,10 @@ else:
     cipher = LazyModule("bleepstore.core.encryption.cipher")  # most servers encrypt nothing
 
 YIELD_AFTER_BYTES = 4 << 20  # the hub decrypts this much in about 2 ms, and then lets other requests run (I8)
-PARTS_PAGE = 100  # part rows read ahead while a large object is sent
+PARTS_PAGE = 25  # part rows read ahead, which each running download keeps in memory
+READER_BYTES = 128 << 10  # the memory of a reader besides its chunks, such as a frame or a connection to a service
 
+T = TypeVar("T")
 _OpenPart = Callable[[Part, int, int], OpenBody]  # takes the start and the length of a range
 
 
@@ -99,6 +101,13 @@ def open_at_once(store: Store, version: Version) -> Body | None:
     return _held(store, ref, Chunks(OpenBody(body, storage.threads, storage.reads_ahead), iter(())))
 
 
+def needed_bytes(body: Body) -> int | None:
+    """Return what must fit into the memory for transfers before a body is sent, or None if the body needs none."""
+    if isinstance(body, Chunks):
+        return 0 if body.share.size_bytes else None  # it is already counted
+    return len(body) if isinstance(body, bytes) and len(body) > SMALL_BYTES else None
+
+
 def verify_inline(store: Store, version: Version) -> None:
     """Verify a version's inline data, if it has any. The data must have been loaded. Raises: DamagedData."""
     if version.content.is_inline and not is_intact(version.content.inline, version):
@@ -118,45 +127,84 @@ class Chunks:
     """An iterator over the chunks of several response bodies, one body after another.
 
     Reads that may block run in a thread pool, so that they do not stall gevent's event loop (invariant I8 in
-    DESIGN.md).
+    DESIGN.md). `share` counts the chunks against the memory for transfers.
     """
 
     def __init__(self, first: OpenBody, rest: Iterator[OpenBody]) -> None:
-        self._body, self._threads, self._is_slow, self._on_damage, self._next_at_once = first
+        self.share = Share()
         self._ahead: Callable[[], bytes] | None = None  # waits for the prefetched chunk of a slow body
         self._rest = rest
         self._unyielded_bytes = 0
-        self._offset = 0
         self.hold: object = None
+        self._begin(first)
 
     def __iter__(self) -> Iterator[bytes]:
         return self
 
     def __next__(self) -> bytes:
+        return self._next(self._chunk)
+
+    def next_piece(self) -> bytes | FileSpan:
+        """Like `next`, but return what is in a file as a span, for sendfile. Use this or iterate, not both.
+
+        The span is verified as a chunk would be. The caller does not close it, and may use it until the next call.
+        """
+        return self._next(self._piece)
+
+    def _next(self, read: Callable[[], T]) -> T:
         while True:
             try:
-                chunk = self._chunk()
+                piece = read()
             except DamagedData as error:
                 self._on_damage(error)
                 raise
-            if chunk:
-                return chunk
+            if piece:
+                return piece
             self._close_body()
-            self._body, self._threads, self._is_slow, self._on_damage, self._next_at_once = next(self._rest)
-            self._offset = 0
+            self._begin(next(self._rest))
+
+    def _begin(self, opened: OpenBody) -> None:
+        self._body, self._threads, self._is_slow, self._on_damage, self._next_at_once = opened
+        body, self._offset = opened.body, 0
+        self._span = body if isinstance(body, FileSpan) else body.span if isinstance(body, VerifyingReader) else None
+        if isinstance(body, bytes):
+            self.share.resize(len(body) if len(body) > SMALL_BYTES else 0)
+        elif self._span is None:
+            self._hold(BUDGET.chunk_bytes())
+
+    def _hold(self, chunk_bytes: int) -> None:
+        """Count two chunks: the one that is being sent, and the next one or the bytes that it was made from."""
+        self.share.resize(READER_BYTES + 2 * chunk_bytes)
+
+    def _piece(self) -> bytes | FileSpan:
+        body, span, start = self._body, self._span, self._offset
+        if span is None:
+            return self._chunk()
+        self._offset = span.length
+        if isinstance(body, VerifyingReader) and not body.is_verified:
+            self._offset = self._threads.offload(body.advance)  # the last step verifies before it releases its bytes
+        return FileSpan(span.fd, span.offset + start, self._offset - start) if self._offset > start else b""
 
     def _chunk(self) -> bytes:
         body = self._body
-        if isinstance(body, FileSpan):
-            count = min(CHUNK_MAX_BYTES, body.length - self._offset)
-            chunk: bytes = self._threads.offload(os.pread, body.fd, count, body.offset + self._offset) if count else b""
-            if count and not chunk:
-                raise DamagedData("A blob is shorter than its row says.")
-            self._offset += len(chunk)
-            return chunk
         if isinstance(body, bytes):
             self._body = b""
             return body
+        wanted_bytes = BUDGET.chunk_bytes()
+        self._hold(wanted_bytes)  # before the read, or many readers could all decide on a large chunk
+        chunk = self._read_file(body, wanted_bytes) if isinstance(body, FileSpan) else self._read(body, wanted_bytes)
+        self._hold(len(chunk))
+        return chunk
+
+    def _read_file(self, span: FileSpan, wanted_bytes: int) -> bytes:
+        count = min(wanted_bytes, span.length - self._offset)
+        chunk: bytes = self._threads.offload(os.pread, span.fd, count, span.offset + self._offset) if count else b""
+        if count and not chunk:
+            raise DamagedData("A blob is shorter than its row says.")
+        self._offset += len(chunk)
+        return chunk
+
+    def _read(self, body: Iterator[bytes], wanted_bytes: int) -> bytes:
         if self._unyielded_bytes >= YIELD_AFTER_BYTES:
             self._unyielded_bytes = 0
             runtime.yield_now()
@@ -165,12 +213,12 @@ class Chunks:
             return ready
         wait, self._ahead = self._ahead, None
         next_chunk: bytes = self._threads.offload(next, body, b"") if wait is None else wait()
-        if next_chunk and self._is_slow:
+        if next_chunk and self._is_slow and wanted_bytes > SMALL_BYTES:
             self._ahead = self._threads.begin(next, body, b"")
         return next_chunk
 
     def _close_body(self) -> None:
-        body, self._body = self._body, b""
+        body, self._body, self._span = self._body, b"", None
         wait, self._ahead = self._ahead, None
         try:
             if wait is not None:
@@ -178,28 +226,14 @@ class Chunks:
         except Exception:  # the prefetched chunk is not needed, so its error is irrelevant
             pass
         finally:
+            self.share.close()
             close(body)
 
     def close(self) -> None:
-        self._close_body()
-        close_iterator(self._rest)
-
-
-class UnverifiedFile(Chunks):
-    """A file that is verified while it is sent. Instead of iterating, a server may send `span` with sendfile."""
-
-    def __init__(self, opened: OpenBody, reader: VerifyingReader) -> None:
-        super().__init__(opened, iter(()))
-        self.span = reader.span
-        self._reader = reader
-
-    def release(self) -> int:
-        """Hash more of the file, and return how many of its bytes may be sent in total. Raises: DamagedData."""
         try:
-            return self._threads.offload(self._reader.advance)
-        except DamagedData as error:
-            self._on_damage(error)
-            raise
+            self._close_body()
+        finally:
+            close_iterator(self._rest)
 
 
 def _decrypt_at_once(store: Store, version: Version, encryption: Encryption) -> Body | None:
@@ -227,8 +261,6 @@ def _held(store: Store, ref: BlobRef, body: Body) -> Body:
 def _body_of(opened: OpenBody) -> Body:
     if isinstance(opened.body, bytes | FileSpan):
         return opened.body
-    if isinstance(opened.body, VerifyingReader) and opened.body.span is not None:
-        return UnverifiedFile(opened, opened.body)
     return Chunks(opened, iter(()))
 
 
@@ -248,7 +280,7 @@ def _part_bodies(store: Store, manifest: Manifest, start: int, length: int, open
     """
     for stretch in multipart.locate(manifest.runs, start, length):
         skip_bytes, left_bytes = stretch.skip_bytes, stretch.length_bytes
-        for part in _rows(store, manifest.upload_id, stretch.first_number, stretch.last_number):
+        for part in runtime.paced(_rows(store, manifest.upload_id, stretch.first_number, stretch.last_number)):
             count = min(part.size_bytes - skip_bytes, left_bytes)
             yield _open_part(store, manifest.upload_id, part, skip_bytes, count, open_part)
             skip_bytes, left_bytes = 0, left_bytes - count

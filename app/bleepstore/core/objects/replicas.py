@@ -282,6 +282,7 @@ class _OwnRequest:
     remote_address: str = ""
     looked_up: Lookup | None = None
     is_replica: bool = True
+    is_internal: bool = True
     operation_name: str = "Replication"
     requester: str = ""
     user_agent: str = ""

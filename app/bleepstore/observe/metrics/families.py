@@ -90,7 +90,7 @@ S3_REJECTED = Family(
     "Rejected requests by reason: bad_request (invalid request head), head_timeout (late request head), "
     "client_certificate (missing or invalid), "
     "connection_limit (each time a full worker finds waiting connections), descriptors (no free file descriptor), "
-    "too_slow (slow client), failed (no response could be produced), slow_down (503; also counted in other metrics)",
+    "too_slow (slow client), failed (no whole response could be produced), slow_down (503; also counted in other metrics)",
     ("reason",), (), tuple((reason,) for reason in REASONS),
 )  # fmt: skip
 BYTES_RECEIVED = Family("bytes_received_total", "counter", "Bytes received in S3 request bodies")
@@ -99,6 +99,12 @@ BYTES_SENT = Family("bytes_sent_total", "counter", "Bytes sent in S3 response bo
 # -- Counted separately ----------------------------------------------------------------------------------------------
 
 S3_IN_FLIGHT = Family("s3_requests_in_flight", "gauge", "S3 requests in progress, excluding cached responses")
+BROKEN_RESPONSES = Family(
+    "broken_responses_total", "counter",
+    "Responses that were not sent to their end, by cause: server (it could not read or verify the data) or client (it "
+    "left, or read too slowly)",
+    ("by",), (), (("server",), ("client",)),
+)  # fmt: skip
 OBJECT_SIZE = Family("object_size_bytes", "histogram", "Sizes of objects that were written", (), SIZE_BUCKETS_BYTES)
 AUTH_STAGES = ("parse", "key", "canonical", "compare")
 AUTH_DURATION = Family(
@@ -111,10 +117,11 @@ AUTH_FAILURES = Family(
     "auth_failures_total", "counter", "Requests that failed authentication, regardless of the response",
     ("reason",), (), tuple((reason,) for reason in AUTH_FAILURE_REASONS),
 )  # fmt: skip
-LIMITS = ("user", "address", "failures")
+LIMITS = ("user", "address", "failures", "transfer_memory")
 LIMITED_REQUESTS = Family(
     "limited_requests_total", "counter",
-    "Requests that got SlowDown from a rate limit: requests per user, requests per address or failures per address",
+    "Requests that got SlowDown from a limit: requests per user, requests per address, failures per address or the "
+    "memory for transfers",
     ("limit",), (), tuple((limit,) for limit in LIMITS),
 )  # fmt: skip
 IDENTITY_CHANGES = Family(
@@ -218,6 +225,7 @@ BUILD_INFO = Family("build_info", "gauge", "Always 1", ("version",))
 FAMILIES = (
     HTTP_REQUESTS, HTTP_DURATION, HTTP_REQUEST_SIZE, HTTP_RESPONSE_SIZE,
     S3_OPERATIONS, S3_REQUESTS, S3_DURATION, S3_FIRST_BYTE, S3_IN_FLIGHT, S3_ERRORS, S3_REJECTED,
+    BROKEN_RESPONSES,
     BYTES_RECEIVED, BYTES_SENT, OBJECT_SIZE, AUTH_DURATION, AUTH_FAILURES, LIMITED_REQUESTS, IDENTITY_CHANGES,
     SQLITE_COMMIT, SQLITE_BATCH, SQLITE_BUSY, SQLITE_CHECKPOINT, SQLITE_QUEUE,
     BACKEND_REQUESTS, BACKEND_DURATION, BACKEND_RETRIES,

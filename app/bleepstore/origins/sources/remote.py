@@ -121,7 +121,7 @@ class RemoteSource(Source):
         if length > CHUNK_MAX_BYTES:
             return body
         with closing(body):
-            return next(body)
+            return b"".join(body)
 
     def _open_range(self, name: str, token: str, start: int, end: int | None) -> Download:
         size, _, version = token.partition(":")

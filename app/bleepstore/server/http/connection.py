@@ -426,9 +426,9 @@ class Connection:
         if not isinstance(error, S3Error):
             _log.error("request.failed", extra={"method": head.method}, exc_info=error)
             error = InternalError()
+        if not is_counted:
+            self._service.note_rejected("failed")
         if not response.is_begun:
-            if not is_counted:
-                self._service.note_rejected("failed")
             self._reject(error, head.method, head.target.partition("?")[0])
         return False
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from bleepstore.server.http.min_rate import MinTransferRate
+from bleepstore.server.http.min_rate import MinReadRate
 from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
@@ -33,8 +33,11 @@ class WireLimits:
     # The minimum rate over each `body_window_ms` spent waiting for the client; 0 disables the check.
     body_rate_min_bytes_per_s: int = 1_024
     body_window_ms: int = 30_000  # the rate is checked at the end of each window, so the first window is a grace period
-    send_stall_ms: int = 60_000  # the longest time without any progress in sending a response
-    send_rate_min_bytes_per_s: int = 256  # the minimum rate over each `send_stall_ms` spent waiting for the client
+    # The longest time without any progress in sending a response. A client's kernel may accept nothing until the client
+    # has read 128 KiB, which takes 512 s at the minimum rate.
+    send_stall_ms: int = 600_000
+    send_rate_min_bytes_per_s: int = 256
+    message_send_ms: int = 60_000  # for each message of a gRPC response
 
     # If the application leaves part of a body unread, the connection is closed, unless that part has already arrived
     # and is at most this large.
@@ -48,12 +51,9 @@ class WireLimits:
     # A worker at its connection limit may close connections that have been idle for this long.
     evictable_after_ms: int = 1_000
 
-    def send_pace(self) -> MinTransferRate:
-        """Return a new `MinTransferRate`, which detects a client that reads a response too slowly.
-
-        Use one per response.
-        """
-        return MinTransferRate(self.send_stall_ms, self.send_stall_ms, self.send_rate_min_bytes_per_s)
+    def send_pace(self) -> MinReadRate:
+        """Return a new detector for a client that reads too slowly. Use one per response."""
+        return MinReadRate(self.send_stall_ms, self.send_rate_min_bytes_per_s)
 
 
 def wire_limits(config: Config) -> WireLimits:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+CHECKS_PER_STALL = 20  # how often a reader's progress is checked while its socket stays full
+
 
 class TooSlow(Exception):
     """The client stalled or fell below the minimum transfer rate."""
 
 
 class MinTransferRate:
-    """Enforces a minimum transfer rate on one client in one direction. Only time spent waiting for the client counts.
+    """Enforces a minimum transfer rate on a client that sends a body. Only time spent waiting for the client counts.
 
     The waiting time is divided into windows of fixed length, and the rate is checked at the end of each window. A fast
     start therefore does not make up for a slow finish. Nothing is checked against the minimum rate before the first
@@ -46,3 +48,27 @@ class MinTransferRate:
             if self._moved_bytes < self._required_bytes:
                 raise TooSlow
             self._waited_s, self._moved_bytes = 0.0, 0
+
+
+class MinReadRate:
+    """Enforces a minimum rate on a client that reads a response. Only time spent waiting for the client counts.
+
+    A client's kernel accepts data in bursts, which can be minutes apart while the client reads steadily. So the client
+    has an allowance of `stall_ms`. Waiting uses it up, and each byte restores the time that the minimum rate gives it.
+    """
+
+    __slots__ = ("_left_s", "_rate_min_bytes_per_s", "_stall_s")
+
+    def __init__(self, stall_ms: int, rate_min_bytes_per_s: int) -> None:
+        self._left_s = self._stall_s = stall_ms / 1_000
+        self._rate_min_bytes_per_s = rate_min_bytes_per_s
+
+    def wait_s(self) -> float:
+        """Return how long the caller may wait before it must call `note`."""
+        return min(self._left_s, self._stall_s / CHECKS_PER_STALL)
+
+    def note(self, waited_s: float, moved_bytes: int) -> None:
+        """Record a wait, and the bytes that the client has accepted. Raises: TooSlow if the allowance is used up."""
+        self._left_s = min(self._stall_s, self._left_s - waited_s + moved_bytes / self._rate_min_bytes_per_s)
+        if self._left_s <= 0:
+            raise TooSlow

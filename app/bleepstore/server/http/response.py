@@ -13,15 +13,19 @@ from time import time
 from types import TracebackType
 from typing import Any
 
+from bleepstore import runtime
 from bleepstore.domain import dates
+from bleepstore.domain.errors import IncompleteBody, InternalError, RequestTimeout, S3Error
 from bleepstore.domain.types import FileSpan
+from bleepstore.runtime.transfer_memory import SMALL_BYTES
 from bleepstore.s3.outcome import CachedResponse
 from bleepstore.s3.response import BlobResponse, SentBody
 from bleepstore.server.http.body import BodyReader, NoBody
 from bleepstore.server.http.error_responses import SERVER_NAME
 from bleepstore.server.http.limits import WireLimits
-from bleepstore.server.http.min_rate import MinTransferRate
+from bleepstore.server.http.min_rate import MinReadRate, TooSlow
 from bleepstore.server.http.parser import RequestHead
+from bleepstore.server.http.receiver import Disconnected
 from bleepstore.server.http.transport import Transport
 
 JOIN_MAX_BYTES = 1 << 16  # joining buffers up to this size is cheaper than another system call
@@ -67,7 +71,7 @@ class Response:
         self._request = head
         self._wire = wire
         self._limits = limits
-        self._pace: MinTransferRate | None = None
+        self._pace: MinReadRate | None = None
         self._status = ""
         self._headers: Sequence[tuple[str, str]] = ()
         self._prepared = b""  # the status line and headers, if they come from the response cache
@@ -110,16 +114,17 @@ class Response:
             self.keeps_alive = (
                 may_keep and self._request.keeps_alive and self._wire.can_be_finished(self._limits.rest_max_bytes)
             )
-        if isinstance(body, SentBody) and body.whole is not None:
-            self._send_whole(body, body.whole)
-            return self.keeps_alive
-        span: FileSpan | None = getattr(body, "span", None)  # any WSGI body may offer a span for sendfile
-        if self._is_bodiless():
-            self._begin(self._make_head(None, has_body=False))
-        elif span is not None:
-            self._send_span(span, body)
-        else:
-            self._send_chunks(body)
+        if not isinstance(body, SentBody):
+            self._send_foreign(body)
+            return self.keeps_alive and not self._left
+        try:
+            if body.whole is not None:
+                self._send_whole(body, body.whole)
+                return self.keeps_alive
+            self._send_streamed(body)
+        except BaseException as error:
+            body.fail(*_blame(error))
+            raise
         return self.keeps_alive and not self._left
 
     # -- the body ------------------------------------------------------------------------------------------------
@@ -133,8 +138,11 @@ class Response:
             return
         if len(whole) != body.length:
             _log.error("response.length_wrong", extra={"declared_bytes": body.length, "sent_bytes": len(whole)})
+            body.fail("server", InternalError())
             self.keeps_alive = False
             whole = whole[: body.length]
+        if len(whole) > SMALL_BYTES:
+            self._transport.size_queue(len(whole))
         head = self._prepared or self._make_own_head()
         body.begin(len(whole))
         if len(whole) <= COPY_MAX_BYTES:
@@ -143,34 +151,74 @@ class Response:
             self._begin_gathered(head, whole)
         body.sent = len(whole)
 
-    def _send_span(self, span: FileSpan, body: Any) -> None:
-        """Send the headers, and then a byte range of a file (`span`) as the body.
-
-        The attribute `body.sent` is kept up to date with the number of body bytes sent so far.
-        """
-        head = self._prepared or self._make_head(span.length)
-        declared = self._declared
-        release = None
-        if isinstance(body, SentBody):
-            body.begin(None)
-            release = body.release
-        self._begin(head, more=span.length > 0)
-        end = span.length if declared is None else min(span.length, declared)
-        stop = end if release is None else 0
-        while body.sent < end:
-            if release is not None and body.sent == stop:
-                stop = min(release(), end)
-            sent = self._transport.send_file_some(span.fd, span.offset + body.sent, stop - body.sent, self._paced())
-            if sent == 0:
-                break
-            body.sent += sent
-        self._left = (span.length if declared is None else declared) - body.sent
-        if self._left or span.length > end:
-            _log.error(
-                "response.length_wrong",
-                extra={"declared_bytes": declared, "span_bytes": span.length, "sent_bytes": body.sent},
-            )
+    def _send_streamed(self, body: SentBody) -> None:
+        """Send a body that comes in pieces. The headers wait for the first, whose failure can still be a response."""
+        if self._is_bodiless():
+            self._begin(self._make_head(None, has_body=False))
+            return
+        if body.length is None or body.length > SMALL_BYTES:
+            self._transport.size_queue(body.length)
+        piece = body.next_piece()
+        head = self._prepared or self._make_head(None)
+        body.begin(None)
+        token = runtime.IS_UNDER_WAY.set(True)
+        try:
+            if isinstance(piece, bytes) and len(piece) <= JOIN_MAX_BYTES:
+                self._begin(head + self._framed(piece))
+                body.sent = len(piece)
+                piece = body.next_piece()
+            else:
+                self._begin(head, more=piece is not None)
+            while piece is not None and self._send_piece(piece, body):
+                del piece  # or a download would hold one more chunk while it reads the next
+                piece = body.next_piece()
+        finally:
+            runtime.IS_UNDER_WAY.reset(token)
+        if piece is not None or self._declared not in (None, body.sent):
+            _log.error("response.length_wrong", extra={"declared_bytes": self._declared, "sent_bytes": body.sent})
+            body.fail("server", InternalError())
             self.keeps_alive = False
+        elif self._is_chunked:
+            self._send(b"0\r\n\r\n")
+
+    def _send_piece(self, piece: bytes | FileSpan, body: SentBody) -> bool:
+        if isinstance(piece, FileSpan):
+            return self._send_span(piece, body)
+        self._transport.send(self._framed(piece), self._paced())
+        body.sent += len(piece)
+        return True
+
+    def _send_foreign(self, body: Iterable[bytes]) -> None:
+        """Send a body that does not come from the S3 pipeline, and so has no entry in the request log."""
+        span: FileSpan | None = getattr(body, "span", None)  # any WSGI body may offer a span for sendfile
+        try:
+            if self._is_bodiless():
+                self._begin(self._make_head(None, has_body=False))
+            elif span is None:
+                self._send_chunks(body)
+            else:
+                self._begin(self._make_head(span.length), more=span.length > 0)
+                if not self._send_span(span, body) or self._left:
+                    _log.error("response.length_wrong", extra={"declared_bytes": self._declared})
+                    self.keeps_alive = False
+        except S3Error as error:  # the connection logs any other error
+            if self.is_begun:
+                _log.error("response.broken", extra={"code": error.code, "reason": error.message})
+            raise
+
+    def _send_span(self, span: FileSpan, body: Any) -> bool:
+        """Send a range of a file, and add it to `body.sent`. Return False if the file or the Content-Length ends first."""
+        at, end = span.offset, span.offset + (span.length if self._left is None else min(span.length, self._left))
+        if self._is_chunked:
+            self._send(b"%x\r\n" % span.length, more=True)
+        while at < end and (sent := self._transport.send_file_some(span.fd, at, end - at, self._paced())):
+            at += sent
+            body.sent += sent
+        if self._is_chunked:
+            self._send(b"\r\n")
+        if self._left is not None:
+            self._left -= at - span.offset
+        return at == span.offset + span.length
 
     def _send_chunks(self, body: Iterable[bytes]) -> None:
         chunks = iter(body)
@@ -188,7 +236,7 @@ class Response:
 
         If both are small, they are sent in one system call.
         """
-        head = b"" if self.is_begun else self._prepared or self._make_head(length)
+        head = b"" if self.is_begun else self._make_head(length)
         framed = self._framed(chunk) if chunk else b""
         if len(head) + len(framed) <= JOIN_MAX_BYTES:
             self._begin(head + framed)
@@ -323,10 +371,21 @@ class Response:
         if sent < len(data):
             self._transport.send(memoryview(data)[sent:], self._paced(), more=more)
 
-    def _paced(self) -> MinTransferRate:
+    def _paced(self) -> MinReadRate:
         if self._pace is None:
             self._pace = self._limits.send_pace()
         return self._pace
+
+
+def _blame(error: BaseException) -> tuple[str, S3Error | None]:
+    """Return who has broken a response, and the error for the logs. A client that has left needs none."""
+    if isinstance(error, Disconnected | IncompleteBody):
+        return "client", None
+    if isinstance(error, TooSlow):
+        return "client", RequestTimeout()
+    if isinstance(error, S3Error):  # such as AccessDenied for a later object of an archive
+        return "server" if error.status >= 500 else "client", error
+    return "server", InternalError()
 
 
 @lru_cache(maxsize=256)

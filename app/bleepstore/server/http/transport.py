@@ -11,13 +11,16 @@ from time import monotonic
 from gevent.socket import wait_write
 
 from bleepstore import runtime
-from bleepstore.server.http.min_rate import MinTransferRate
+from bleepstore.runtime.transfer_memory import SEND_QUEUES, Share
+from bleepstore.server.http.min_rate import MinReadRate
 from bleepstore.server.http.next_tick import NextTick
 from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, Disconnected, Receiver
 from bleepstore.util import syscalls
 
 SENDFILE_SLICE_BYTES = 1 << 20
 SOCKET_ROOM_BYTES = 1 << 14  # at least this much has been sent when a full socket becomes writable again
+LONG_QUEUE_BYTES = 4 << 20  # what Linux queues for one socket by default. A container's memory limit includes it.
+SHORT_QUEUE_BYTES = 32 << 10  # besides the bytes in flight
 _PROBE = (bytearray(1),)  # a buffer whose content is never used
 
 _NETWORK_ERRORS = frozenset({
@@ -29,13 +32,15 @@ _NETWORK_ERRORS = frozenset({
 class Transport(Receiver):
     """Sends and receives data on a client socket. Network failures are raised as `Disconnected`."""
 
-    __slots__ = ("_next_tick", "_slice_left", "_unyielded")
+    __slots__ = ("_is_limited", "_next_tick", "_queue", "_slice_left", "_unyielded")
 
     yield_after_bytes = 1 << 20  # a connection yields to the others after sending this many bytes
 
     def __init__(self, sock: socket.socket, next_tick: NextTick) -> None:
         super().__init__(sock)
         self._next_tick = next_tick
+        self._is_limited = False
+        self._queue: Share | None = None  # kept between responses, because the kernel may still be sending
         self._unyielded = 0
         self._slice_left = 0  # bytes left in the current file slice, which is known to be in the page cache
 
@@ -57,7 +62,7 @@ class Transport(Receiver):
         except OSError as error:
             raise Disconnected from error
 
-    def send(self, data: bytes | memoryview, pace: MinTransferRate, *, more: bool = False) -> None:
+    def send(self, data: bytes | memoryview, pace: MinReadRate, *, more: bool = False) -> None:
         """Send all of `data`.
 
         Set `more` if further data follows at once. The kernel may then wait for that data, to send both in one TCP
@@ -68,13 +73,22 @@ class Transport(Receiver):
         view = memoryview(data)
         while view:
             if sent := self.send_now(view, more=more):
-                pace.note(0.0, sent)
                 self._yield_if_due(sent)
                 view = view[sent:]
             else:
                 self._wait_writable(pace)
 
-    def send_file_some(self, fd: int, offset: int, count: int, pace: MinTransferRate) -> int:
+    def size_queue(self, length: int | None) -> None:
+        """Let the kernel queue much of a large response if there is memory for that, and otherwise little."""
+        queue = self._queue = self._queue or Share(0, SEND_QUEUES)
+        wanted_bytes = min(length or LONG_QUEUE_BYTES, LONG_QUEUE_BYTES)
+        if wanted_bytes > queue.size_bytes and SEND_QUEUES.has_room(wanted_bytes - queue.size_bytes):
+            queue.resize(wanted_bytes)
+        if (is_limited := wanted_bytes > queue.size_bytes) != self._is_limited:
+            self._is_limited = is_limited
+            syscalls.limit_unsent(self._sock, SHORT_QUEUE_BYTES if is_limited else 0)
+
+    def send_file_some(self, fd: int, offset: int, count: int, pace: MinReadRate) -> int:
         """Send up to `count` bytes of a file, starting at `offset`.
 
         Return the number of bytes sent, or 0 if the file ends before `offset`.
@@ -124,21 +138,20 @@ class Transport(Receiver):
         """Return the number of bytes sent. Raises: BlockingIOError if the socket is full."""
         return syscalls.sendfile(self._fd, fd, offset, count)
 
-    def _wait_writable(self, pace: MinTransferRate) -> None:
-        """Wait until the socket's send buffer has room again.
+    def _wait_writable(self, pace: MinReadRate) -> None:
+        """Wait until the socket's send buffer has room again, and report the client's progress to `pace`.
 
-        New room in the buffer shows that the client has received some data. The method reports that progress to `pace`,
-        which enforces the minimum transfer rate.
+        The kernel reports room only when a third of the buffer is free, which can be over a megabyte. The length of its
+        queue shows smaller steps.
         """
-        while True:
-            began = monotonic()
-            try:
+        queued_bytes, has_room = syscalls.queued_bytes(self._sock), False
+        while not has_room:
+            began, before_bytes = monotonic(), queued_bytes
+            with contextlib.suppress(TimeoutError):
                 wait_write(self._fd, timeout=pace.wait_s())
-            except TimeoutError:
-                pace.note(monotonic() - began, 0)
-                continue
-            pace.note(monotonic() - began, SOCKET_ROOM_BYTES)
-            return
+                has_room = True
+            queued_bytes = syscalls.queued_bytes(self._sock)
+            pace.note(monotonic() - began, max(before_bytes - queued_bytes, SOCKET_ROOM_BYTES if has_room else 0))
 
     def _yield_if_due(self, sent: int) -> None:
         """Yield to the worker's other connections after every `yield_after_bytes`.
@@ -169,6 +182,7 @@ class Transport(Receiver):
                 left -= len(received)
 
     def close(self) -> None:
+        self._queue = None
         with contextlib.suppress(OSError):
             self._sock.close()
 

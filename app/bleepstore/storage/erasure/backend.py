@@ -14,7 +14,7 @@ from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.erasure import codec, marker
 from bleepstore.storage.erasure.calls import Batch, DiskCalls, successes
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
-from bleepstore.storage.erasure.disk import DELETES_MAX, LAYOUT, READ_BLOCKS_MAX, REFERENCE, Disk
+from bleepstore.storage.erasure.disk import DELETES_MAX, LAYOUT, PIECE_MIN_BYTES, READ_BLOCKS_MAX, REFERENCE, Disk
 from bleepstore.storage.erasure.disks.local import LocalDisk
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
 from bleepstore.storage.erasure.node_watch import NodeWatch
@@ -52,6 +52,7 @@ class ErasureStorage(ObjectStorage):
         self.calls = DiskCalls(pool)
         self._nodes = NodeWatch(pool)
         self._buffers = Buffers()
+        self._code = COPY  # of the latest write, because the hub must not wait for the layout
         self._health = Health(ok=True)
         self._health_until_s = 0.0
 
@@ -99,8 +100,13 @@ class ErasureStorage(ObjectStorage):
 
     def create(self, size_hint: int | None = None) -> ErasureWriter:
         writer = ErasureWriter(self.calls, self._buffers, None, size_hint)
+        self._code = self.pool.layout.target
         self._nodes.extend()
         return writer
+
+    def writer_bytes(self) -> int:
+        """A writer keeps an incomplete stripe. In a cluster, it also collects a piece for each disk of another node."""
+        return self._code.data * BLOCK_BYTES + (self._code.width * PIECE_MIN_BYTES if self.pool.node else 0)
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> ErasureWriter:
         return ErasureWriter(self.calls, self._buffers, _checked(ref), size_hint)

@@ -15,6 +15,7 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import Code
 
+PIECE_MIN_BYTES: Final = 1 << 18  # smaller writes to another node's disk are collected into one request
 READ_BLOCKS_MAX: Final = 16
 PAGE_MAX: Final = 10_000  # entries returned by one call of `fragments` or `pending`
 DELETES_MAX: Final = 64  # blobs in one call of `delete_some`

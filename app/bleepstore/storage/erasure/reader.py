@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage.base import CHUNK_MAX_BYTES
+from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.storage.erasure import calls as limits, codec
 from bleepstore.storage.erasure.calls import Batch, DiskCalls, has_answered
 from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
@@ -137,7 +137,7 @@ class BlobReader(Iterator[bytes]):
         stripes, rest = divmod(self._end - first * stripe_bytes, stripe_bytes)
         if rest and (code.data == 1 or self._end == self.blob_bytes):
             stripes += 1  # every data position of the last stripe is needed too
-        return _Window(code, first, max(1, min(stripes, CHUNK_MAX_BYTES // stripe_bytes)))
+        return _Window(code, first, max(1, min(stripes, BUDGET.chunk_bytes() // stripe_bytes)))
 
     def _wanted(self, window: _Window) -> range:
         """Return the positions whose blocks contain the window's part of the range."""

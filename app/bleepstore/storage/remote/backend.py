@@ -136,7 +136,7 @@ class RemoteStorage(ObjectStorage):
             if start == end:
                 return b""
         body = RemoteBody(calls, lambda first, last: upstream.get(name, first, last), start, end)
-        return next(body, b"") if body.left_bytes <= CHUNK_MAX_BYTES else body
+        return b"".join(body) if body.left_bytes <= CHUNK_MAX_BYTES else body
 
     def delete(self, ref: BlobRef) -> None:
         with suppress(BlobMissing):

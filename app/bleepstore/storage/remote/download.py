@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 
 from bleepstore.domain.errors import InternalError
-from bleepstore.storage.base import CHUNK_MAX_BYTES
+from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.storage.remote.retry import Attempts, Calls, Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Download
 
@@ -69,7 +69,7 @@ class RemoteBody:
 
         Raises: InternalError if the response repeatedly ends early; ServiceUnavailable if the service is too slow.
         """
-        wanted = min(CHUNK_MAX_BYTES, self.left_bytes)
+        wanted = min(BUDGET.chunk_bytes(), self.left_bytes)
         if not wanted:
             self.close()
             raise StopIteration

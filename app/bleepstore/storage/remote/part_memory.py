@@ -1,6 +1,6 @@
 """Memory for upload parts that are waiting to be sent to a storage service.
 
-Each worker has a separate memory limit for each backend.
+Each worker has a separate memory limit for each backend. It is lower while the memory for transfers is tight.
 
 A writer that is waiting for its client marks itself idle. If another writer needs memory, the writer that has been idle
 longest spills its bytes to an unnamed temporary file. A paused client therefore cannot block other uploads, and no disk
@@ -16,6 +16,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from bleepstore.domain.errors import SlowDown
+from bleepstore.runtime.transfer_memory import BUDGET, Share
 
 # S3 requires parts of at least 5 MiB, and other services require multiples of 256 KiB. At this size, 10,000 parts hold
 # 78 GiB.
@@ -23,6 +24,7 @@ PART_BYTES = 8 << 20
 # A writer buffers this much before it concludes that the blob needs more than one part.
 CAPACITY_BYTES = PART_BYTES + (1 << 16)
 PARTS_MAX = 8
+TIGHT_PARTS_MAX = 2  # one part can be sent while another fills
 WAIT_MAX_S = 10.0
 FREE_MAX = 2  # maximum number of unused full-size buffers kept for reuse
 
@@ -50,13 +52,13 @@ class PartMemory:
         self._wait_max_s = wait_max_s
         self._monotonic = monotonic
         self._changed = threading.Condition()
-        self._used_bytes = 0
+        self._share = Share()
         self._idle: dict[int, IdleWriter] = {}  # keyed by `id`, longest idle first
         self._free: list[memoryview] = []
 
     @property
     def used_bytes(self) -> int:
-        return self._used_bytes
+        return self._share.size_bytes
 
     def take(self, size_bytes: int) -> memoryview:
         """Return a buffer with undefined content, waiting for memory if necessary. Raises: SlowDown.
@@ -72,7 +74,7 @@ class PartMemory:
                 left_s = deadline_s - self._monotonic()
                 if left_s <= 0:
                     raise SlowDown("The storage service accepts data too slowly. Please reduce your request rate.")
-                if not self._idle and self._used_bytes + size_bytes > self._limit_bytes:
+                if not self._idle and not self._has_room(size_bytes):
                     self._changed.wait(left_s)
 
     def take_at_once(self, size_bytes: int) -> memoryview | None:
@@ -120,10 +122,14 @@ class PartMemory:
 
     def _claim(self, size_bytes: int) -> bool:
         with self._changed:
-            has_room = self._used_bytes + size_bytes <= self._limit_bytes
+            has_room = self._has_room(size_bytes)
             if has_room:
-                self._used_bytes += size_bytes
+                self._share.resize(self.used_bytes + size_bytes)
             return has_room
+
+    def _has_room(self, size_bytes: int) -> bool:
+        total = self.used_bytes + size_bytes
+        return total <= self._limit_bytes and (total <= TIGHT_PARTS_MAX * CAPACITY_BYTES or not BUDGET.is_tight())
 
     def _make(self, size_bytes: int) -> memoryview:
         if size_bytes == CAPACITY_BYTES:
@@ -135,7 +141,7 @@ class PartMemory:
 
     def _return(self, size_bytes: int) -> None:
         with self._changed:
-            self._used_bytes -= size_bytes
+            self._share.resize(self.used_bytes - size_bytes)
             self._changed.notify_all()
 
 

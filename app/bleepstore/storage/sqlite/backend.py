@@ -23,6 +23,7 @@ import apsw
 from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import DamagedData, InternalError
 from bleepstore.domain.types import BlobRef, Body, Health
+from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.storage.base import BlobInfo, BlobMissing, ObjectStorage
 from bleepstore.storage.local import files as local_files
 from bleepstore.storage.local.backend import new_reference
@@ -119,6 +120,9 @@ class SqliteStorage(ObjectStorage):
     def create(self, size_hint: int | None = None) -> SqliteWriter:
         self.require_space(size_hint or 0)
         return SqliteWriter(self, new_reference())
+
+    def writer_bytes(self) -> int:
+        return CHUNK_BYTES
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> SqliteWriter:
         self.require_space(size_hint or 0)
@@ -305,7 +309,7 @@ class SqliteStorage(ObjectStorage):
 
     def _chunks(self, blob_id: int, start: int, end: int) -> Iterator[bytes]:
         while start < end:
-            stop = min(end, (start // CHUNK_BYTES + 1) * CHUNK_BYTES)
+            stop = min(end, start + BUDGET.chunk_bytes(), (start // CHUNK_BYTES + 1) * CHUNK_BYTES)
             yield self._bytes(blob_id, start, stop)
             start = stop
 

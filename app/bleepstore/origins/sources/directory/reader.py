@@ -14,7 +14,7 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable
 from bleepstore.origins.sources.directory.walk import has_token
-from bleepstore.storage.base import CHUNK_MAX_BYTES
+from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.util import syscalls
 
 AT_ONCE_BYTES: Final = 256 << 10  # the hub's chunks stay in the CPU's cache until they are sent
@@ -46,7 +46,7 @@ class FileReader(Iterator[bytes]):
         if not self._left:
             raise StopIteration
         try:
-            return self._checked(os.pread(self._file.fileno(), min(self._left, CHUNK_MAX_BYTES), self._offset))
+            return self._checked(os.pread(self._file.fileno(), min(self._left, BUDGET.chunk_bytes()), self._offset))
         except OSError as error:
             self._file.close()
             raise OriginUnavailable(f"a file cannot be read: {error.strerror}") from None
@@ -55,7 +55,8 @@ class FileReader(Iterator[bytes]):
         """Return the next chunk, b"" at the end, or None if reading might block. Raises: ObjectChanged."""
         if not self._left:
             return b""
-        chunk = _cached(self._file.fileno(), self._offset, min(self._left, AT_ONCE_BYTES)) if self._is_local else None
+        count = min(self._left, AT_ONCE_BYTES, BUDGET.chunk_bytes())
+        chunk = _cached(self._file.fileno(), self._offset, count) if self._is_local else None
         return None if chunk is None else self._checked(chunk)
 
     def close(self) -> None:

@@ -21,6 +21,7 @@ from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidReque
 from bleepstore.domain.names import check_key
 from bleepstore.domain.types import ListQuery, Lookup
 from bleepstore.runtime import paced
+from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.s3.access.authorize import require_source
 from bleepstore.s3.access.kms import DECRYPT, require_kms
 from bleepstore.s3.parsing.body import read_all, require_client
@@ -117,6 +118,7 @@ def _archive(request: S3Request, objects: Iterable[archives.Found], finder: _Fin
     if kind not in _TYPES:
         raise InvalidArgument.about(ARCHIVE, kind, f"{ARCHIVE} must be tar or zip.")
     writer = archives.Tar() if kind == "tar" else archives.Zip()
+    BUDGET.require_room(archives.BASE_BYTES)
     body = archives.write(request.store, objects, lambda key: next(finder.find([key]), None), writer)
     name = (request.query.get("prefix") or "").rstrip("/").rpartition("/")[2] or request.bucket.name
     disposition = f"attachment; filename*=UTF-8''{quote(name, safe='')}.{kind}"

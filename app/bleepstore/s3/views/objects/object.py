@@ -32,6 +32,7 @@ from bleepstore.s3.parsing.headers import (
     response_overrides,
 )
 from bleepstore.s3.request import S3Request, S3Response
+from bleepstore.s3.response import admitted
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import expiration_header, require_object, require_replacement
@@ -113,7 +114,7 @@ def get_object(request: S3Request) -> S3Response:
         data_key = key_of(request, version)
         selection = _select(request, version)
         body = content.open_content(request.store, version, selection.start, selection.length, data_key)
-    return S3Response(selection.status, selection.headers, body, selection.length)
+    return S3Response(selection.status, selection.headers, admitted(request, body), selection.length)
 
 
 @bp.delete(

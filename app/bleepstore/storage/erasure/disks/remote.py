@@ -10,6 +10,7 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import (
+    PIECE_MIN_BYTES,
     Disk,
     DiskState,
     DiskUnavailable,
@@ -28,7 +29,6 @@ from bleepstore.storage.peers.wire import DATA_MAX_BYTES, Chunk, Fields
 # These limits apply to a node that sends heartbeats while its disk hangs. A silent node fails much sooner.
 READ_MAX_S: Final = 15.0
 WORK_MAX_S: Final = 120.0  # for calls that may sync or list a directory
-PIECE_MIN_BYTES: Final = 1 << 18  # smaller writes are collected into one request
 
 DISK_ERRORS: Final = (FragmentMissing, FragmentDamaged)  # besides S3's errors and ValueError
 
