@@ -12,6 +12,7 @@ from tests.limits.conftest import Figure
 from tests.limits.cost import cost_s
 from tests.limits.laps import Laps
 from tests.server import conftest as apps
+from tests.server.certificates import self_signed
 from tests.server.conftest import AppServer, StartApp
 from tests.server.test_bodies import SILENT_BODIES, cut_anywhere, drip_bodies, drip_head, fall_silent
 from tests.server.test_framing import REFUSED, assert_refused
@@ -116,13 +117,17 @@ def test_slow_but_steady_download_is_not_disconnected(impatient: AppServer, tmp_
     read_slowly(impatient, tmp_path, pause_s=0.01)
 
 
-def test_a_reader_that_frees_little_of_a_full_socket_is_not_disconnected(impatient: AppServer, tmp_path: Path) -> None:
-    """At 400 kB/s, the socket stays full for several stall timeouts."""
-    with impatient.wire() as wire:
+@pytest.mark.parametrize("is_tls", [False, True])
+def test_a_reader_that_frees_little_of_a_full_socket_is_not_disconnected(
+    shared_app: StartApp, tmp_path: Path, is_tls: bool
+) -> None:
+    """At this rate, the socket stays full for several stall timeouts."""
+    certificate = str(self_signed(tmp_path)) if is_tls else ""
+    with shared_app(limits={"send_stall_ms": 1_000}, certificate=certificate).wire() as wire:
         wire.send(large_answer(LARGE_ANSWERS[0], tmp_path))
-        for _ in range(40):
-            wire.rest += wire.sock.recv(40_000)
-            time.sleep(0.1)
+        for _ in range(100):
+            wire.rest += wire.sock.recv(16_384)
+            time.sleep(0.04)
         assert len(wire.answer().body) == 50_000_000
 
 

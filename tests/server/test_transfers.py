@@ -6,6 +6,7 @@ import contextlib
 import io
 import json
 import os
+import re
 import signal
 import tarfile
 from collections.abc import Iterator
@@ -49,12 +50,12 @@ def filled(server: RunningServer, **options: Any) -> Any:
     return s3
 
 
-def begin(server: RunningServer, s3: Any, key: str, method: str = "GET", *headers: str) -> Wire:
+def begin(server: RunningServer, s3: Any, key: str, method: str = "GET", *headers: str, times: int = 1) -> Wire:
     """Send a request's head, and wait for the first bytes of a response."""
     url = s3.generate_presigned_url(f"{method.lower()}_object", {"Bucket": "films", "Key": key})
     wire = Wire(server.port, receive_buffer=65_536)
     request = get(url.removeprefix(server.endpoint), *headers, method=method)
-    wire.send(request.replace(b"localhost", f"{server.host}:{server.port}".encode()))
+    wire.send(request.replace(b"localhost", f"{server.host}:{server.port}".encode()) * times)
     wire.rest = wire.sock.recv(100)
     return wire
 
@@ -167,3 +168,14 @@ def test_broken_bodies_are_logged_and_counted(start_server: StartServer, tmp_pat
     for by, level in (("client", "info"), ("server", "error")):
         assert metric(server, f'broken_responses_total{{by="{by}"}}') == 2
         assert [line.split()[1] for line in server.log().splitlines() if f"broken_by={by}" in line] == [level] * 2
+
+
+@pytest.mark.ci
+def test_a_cached_response_that_the_client_abandons_is_counted(start_server: StartServer) -> None:
+    server = start_server()
+    s3, left = server.client(signature_version="s3v4"), 'broken_responses_total{by="client"}'
+    s3.create_bucket(Bucket="films")
+    s3.put_object(Bucket="films", Key="inline", Body=CONTENT[:60_000])
+    begin(server, s3, "inline", times=100).close()  # more responses than the sockets can hold
+    wait_until(lambda: re.search("key=inline status=200 .* broken_by=client", server.log()), "the log line")
+    assert metric(server, left) == 1

@@ -12,10 +12,12 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 
+from bleepstore.runtime.transfer_memory import BUDGET
+
 BUFFER_BYTES = 1 << 20
 FREE_MAX = 8  # maximum number of unused buffers kept for reuse
 KEEP_S = 2.0  # a buffer that has been unused for this long is released when another one is given back
-SCARCE_ABOVE = 24  # above this many buffers in use, idle writers release theirs
+SCARCE_ABOVE = 24  # buffers in use; above this, or if the memory for transfers is tight, idle writers release theirs
 
 
 class Buffers:
@@ -33,7 +35,7 @@ class Buffers:
 
     @property
     def are_scarce(self) -> bool:
-        return len(self._lent) > SCARCE_ABOVE
+        return len(self._lent) > SCARCE_ABOVE or BUDGET.is_tight()
 
     def take(self) -> memoryview:
         """Return a page-aligned buffer of BUFFER_BYTES. Its content is undefined."""

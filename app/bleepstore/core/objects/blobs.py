@@ -23,6 +23,7 @@ else:
 
 # Each copy of a range verifies a local blob up to this size. Doing so for larger blobs would take quadratic time.
 EVERY_COPY_MAX_BYTES: Final = 64 << 20
+STRIPES_BYTES: Final = 512 << 10  # about what waits to be decrypted when a blob is erasure-coded
 WAIT_POLL_S: Final = 0.02
 
 
@@ -31,7 +32,7 @@ class OpenBody(NamedTuple):
 
     If `is_slow` is true, each chunk is prefetched in the background while the previous chunk is being sent.
     The reader calls `on_damage` if the body raises DamagedData. It needs no thread for as long as `next_at_once`
-    returns a chunk instead of None.
+    returns a chunk instead of None. `extra_bytes` is the memory of a reader below the body, with chunks of its own.
     """
 
     body: Body
@@ -39,6 +40,7 @@ class OpenBody(NamedTuple):
     is_slow: bool = False
     on_damage: Callable[[DamagedData], object] = lambda _: None
     next_at_once: Callable[[], bytes | None] = lambda: None
+    extra_bytes: int = 0
 
 
 class StoredBlob:
@@ -106,7 +108,8 @@ class StoredBlob:
             threads = storage.threads_for(ref) if plain is None else storage.threads
             if plain is None or (plain is reader and length <= CHUNK_MAX_BYTES):
                 plain = threads.offload(reader.open, storage, ref)
-            return OpenBody(plain, threads, True, self._repair_or_report, reader.next_at_once)
+            extra_bytes = STRIPES_BYTES if storage.reads_ahead else 0
+            return OpenBody(plain, threads, True, self._repair_or_report, reader.next_at_once, extra_bytes)
         if not is_whole and (self._is_due_for_copied_range() if is_copy else self._may_resume_damage(start + length)):
             self.verify()
         body = None if storage.verifies_reads else storage.read_at_once(ref, start, length)

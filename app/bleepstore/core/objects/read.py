@@ -164,7 +164,7 @@ class Chunks:
             self._begin(next(self._rest))
 
     def _begin(self, opened: OpenBody) -> None:
-        self._body, self._threads, self._is_slow, self._on_damage, self._next_at_once = opened
+        self._body, self._threads, self._is_slow, self._on_damage, self._next_at_once, self._extra_bytes = opened
         body, self._offset = opened.body, 0
         self._span = body if isinstance(body, FileSpan) else body.span if isinstance(body, VerifyingReader) else None
         if isinstance(body, bytes):
@@ -174,7 +174,7 @@ class Chunks:
 
     def _hold(self, chunk_bytes: int) -> None:
         """Count two chunks: the one that is being sent, and the next one or the bytes that it was made from."""
-        self.share.resize(READER_BYTES + 2 * chunk_bytes)
+        self.share.resize(READER_BYTES + self._extra_bytes + 2 * chunk_bytes)
 
     def _piece(self) -> bytes | FileSpan:
         body, span, start = self._body, self._span, self._offset

@@ -111,9 +111,10 @@ class Batch(Generic[R]):
 
     def start(self, member: Member, work: Callable[[Disk], R], *, even_if_down: bool = False) -> None:
         calls, done = self._calls, self._done
+        pending = [work]  # the job lets go of its data, because a paused upload collects the result much later
 
         def job() -> None:
-            done.put((member, calls.attempt(member, work)))
+            done.put((member, calls.attempt(member, pending.pop())))
 
         self._running[member] = job
         if even_if_down or calls.pool.is_up(member):
