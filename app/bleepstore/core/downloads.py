@@ -27,7 +27,7 @@ class Downloads:
         self._holds = WeakValueDictionary[int, Hold]()
         self._numbers = count()
 
-    def hold(self, now_s: float, *, blob: BlobRef | None = None, upload_id: str | None = None) -> Hold:
+    def hold(self, now_s: float, blob: BlobRef | None, upload_id: str | None) -> Hold:
         hold = self._holds[next(self._numbers)] = Hold(now_s, blob, upload_id)
         return hold
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from bleepstore import runtime
 from bleepstore.core.bodies import close, close_iterator
+from bleepstore.core.downloads import Hold
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.integrity.readers import VerifyingReader, is_intact_at_once, is_quick
@@ -17,7 +18,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain import multipart
 from bleepstore.domain.encryption import Encryption
 from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
-from bleepstore.domain.types import BlobRef, Body, FileSpan, Manifest, Part, Version
+from bleepstore.domain.types import Body, Content, FileSpan, Manifest, Part, Version
 from bleepstore.runtime.transfer_memory import BUDGET, SMALL_BYTES, Share
 from bleepstore.util.lazy_import import LazyModule
 
@@ -60,11 +61,11 @@ def open_content(
         return store.origins().open(store, version, ref, start, length, is_copy)
     if content.blob is not None:
         opened = StoredBlob(store, version, content.blob, version).open(start, length, data_key, is_copy)
-        return _held(store, content.blob, _body_of(opened))
+        return _held(store, content, _body_of(opened))
     if content.manifest is None:
         raise InternalError
 
-    hold = store.downloads.hold(store.monotonic(), upload_id=content.manifest.upload_id)
+    hold = hold_of(store, content)
 
     def open_part(part: Part, skip_bytes: int, count: int) -> OpenBody:
         hold.blob = part.blob  # it becomes garbage by itself if the part moves to another backend
@@ -98,7 +99,14 @@ def open_at_once(store: Store, version: Version) -> Body | None:
         store.verified.add(ref)
     if body is None or isinstance(body, (FileSpan, bytes)):
         return body
-    return _held(store, ref, Chunks(OpenBody(body, storage.threads, storage.reads_ahead), iter(())))
+    return _held(store, version.content, Chunks(OpenBody(body, storage.threads, storage.reads_ahead), iter(())))
+
+
+def hold_of(store: Store, content: Content) -> Hold:
+    """Keep the content's blobs from the sweep for as long as the caller keeps the result (gc/holds.py)."""
+    return store.downloads.hold(
+        store.monotonic(), content.blob, None if content.manifest is None else content.manifest.upload_id
+    )
 
 
 def needed_bytes(body: Body) -> int | None:
@@ -135,7 +143,7 @@ class Chunks:
         self._ahead: Callable[[], bytes] | None = None  # waits for the prefetched chunk of a slow body
         self._rest = rest
         self._unyielded_bytes = 0
-        self.hold: object = None
+        self.hold: Hold | None = None
         self._begin(first)
 
     def __iter__(self) -> Iterator[bytes]:
@@ -252,9 +260,9 @@ def _decrypt_at_once(store: Store, version: Version, encryption: Encryption) -> 
     return _body_of(StoredBlob(store, version, ref, version).decrypted_later(reader)) if body is reader else body
 
 
-def _held(store: Store, ref: BlobRef, body: Body) -> Body:
+def _held(store: Store, content: Content, body: Body) -> Body:
     if isinstance(body, Chunks):
-        body.hold = store.downloads.hold(store.monotonic(), blob=ref)
+        body.hold = hold_of(store, content)
     return body
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from bleepstore.core.objects.read import Chunks, open_content
+from bleepstore.core.objects.read import Chunks, hold_of, open_content
 from bleepstore.domain.errors import BlobMissing
 from bleepstore.domain.types import Version
 from bleepstore.s3.parsing.body import read_all, require_client
@@ -43,13 +43,16 @@ def _run(request: S3Request, version: Version, document: bytes) -> S3Response:
 
     store = request.store
     open_range = partial(open_content, store, version, data_key=key_of(request, version))
+    hold = hold_of(store, version.content)  # a query reads the object in many ranges
     query = read_select(document)
     check_client = partial(require_client, request.payload)
     results = runner.run(store, query, version.size_bytes, open_range, check_client, _caller(request))
     events = select_events.stream(results, request.request_id, wants_progress=query.wants_progress)
     headers = [("Content-Type", "application/octet-stream"), ("X-Accel-Buffering", "no")]
     # The first step may still fail with an error response.
-    return S3Response(200, headers, Chunks(next(events), events))
+    body = Chunks(next(events), events)
+    body.hold = hold
+    return S3Response(200, headers, body)
 
 
 def _caller(request: S3Request) -> tuple[str, str] | None:
