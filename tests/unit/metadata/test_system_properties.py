@@ -42,7 +42,7 @@ WRITE = re.compile(
     r"\.put_note\b(?!`)|\bProperty(\[\S+\])?\(|\b_declare\(\"|INTO (main\.)?notes|(KEEP|PUT)_NOTE|layout\.NOTE"
 )
 ONLY_CONVERTED = {"restored", "origins/bucket/x", "orphans.x", "history/jobs", "history/job/x"}
-NEVER_KEPT = {"cold_tier", "tier_shipper", "backup", "restoring", "batch_epoch", "feed.lease.x"}
+NEVER_KEPT = {"schedule.safety_copy", "cold_tier", "tier_shipper", "backup", "restoring", "batch_epoch", "feed.lease.x"}
 
 
 def test_a_property_can_be_written_only_through_its_declaration() -> None:
