@@ -152,6 +152,10 @@ class Chunks:
     def __next__(self) -> bytes:
         return self._next(self._chunk)
 
+    @property
+    def reads_file(self) -> bool:
+        return self._span is not None
+
     def next_piece(self) -> bytes | FileSpan:
         """Like `next`, but return what is in a file as a span, for sendfile. Use this or iterate, not both.
 
@@ -261,7 +265,7 @@ def _decrypt_at_once(store: Store, version: Version, encryption: Encryption) -> 
 
 
 def _held(store: Store, content: Content, body: Body) -> Body:
-    if isinstance(body, Chunks):
+    if isinstance(body, Chunks) and not body.reads_file:  # an open file outlives its deletion
         body.hold = hold_of(store, content)
     return body
 
