@@ -16,7 +16,7 @@ import apsw
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE
 from bleepstore.metadata.sql.properties import KEEP_NOTE
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
-from bleepstore.metadata.sqlite import checksums, rewrite_checksums, wal_check
+from bleepstore.metadata.sqlite import checksums, damaged_log, rewrite_checksums, wal_check
 from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES, check_schema, schema_version
 from bleepstore.metadata.sqlite.failures import record_damage
 from bleepstore.metadata.sqlite.open_files import OWN_SUFFIXES, SQLITE_SUFFIXES
@@ -27,11 +27,17 @@ from bleepstore.util.durable_files import sync_directory
 Prepare = Callable[[apsw.Connection], object]
 
 
-def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS, prepare: Prepare | None = None) -> None:
+def migrate(
+    path: str,
+    migrations: Sequence[Sequence[str]] = MIGRATIONS,
+    prepare: Prepare | None = None,
+    *,
+    checks_log: bool = False,
+) -> None:
     """Create the database file if there is none, and migrate it to the newest schema.
 
     Each migration is one transaction, except that a new database gets them all in one. `prepare` runs after them, and
-    may create or drop further tables.
+    may create or drop further tables. Set `checks_log` if every commit was synced (damaged_log.py).
 
     Raises: SchemaMismatch if a newer release wrote the file, ForeignLog if the write-ahead log belongs to a different
     database file, apsw.Error.
@@ -50,7 +56,7 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS, prepare
             sqlite_files.unmark_damaged(path)
             os.close(file_modes.open_file(path, os.O_RDWR))
         try:
-            _migrate(path, migrations, state, prepare)
+            _migrate(path, migrations, state, prepare, damaged_log.acknowledged_frames(path) if checks_log else 0)
         except apsw.Error as error:
             record_damage(path, error)
             raise
@@ -58,10 +64,13 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS, prepare
         sync_directory(each)  # SQLite syncs only the files
 
 
-def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile, prepare: Prepare | None) -> None:
+def _migrate(
+    path: str, migrations: Sequence[Sequence[str]], state: StateFile, prepare: Prepare | None, frames: int
+) -> None:
     can_check = checksums.load()
     with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE)) as connection:
         connection.set_busy_timeout(5_000)
+        damaged_log.require_frames(path, connection, frames)
         connection.pragma("fullfsync", True)
         if schema_version(connection) == 0:
             # These settings take effect only before the first page is written, and the space for checksums must be

@@ -111,7 +111,7 @@ class SqliteStore(SqlStore):
 
         Raises: SchemaMismatch, ServiceUnavailable.
         """
-        create_or_migrate(self.path, ballast_of(self.path), self.prepare)
+        create_or_migrate(self.path, ballast_of(self.path), self.prepare, checks_log=self._synchronous == "full")
         end_leases(self.path)
 
     def settle(self, max_s: float) -> None:

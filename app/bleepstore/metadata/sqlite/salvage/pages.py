@@ -17,6 +17,7 @@ from typing import Final
 
 from bleepstore.metadata.sqlite.checksums import RESERVED_BYTES
 from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES
+from bleepstore.metadata.sqlite.damaged_log import FRAME_HEADER, LOG_HEADER, checksum
 from bleepstore.util import sqlite_files
 
 HEADER_BYTES: Final = 100  # of the file, at the start of page 1
@@ -27,8 +28,6 @@ _PAGE_SIZES: Final = frozenset(1 << bits for bits in range(9, 16))
 _LOCK_BYTE: Final = 1 << 30  # SQLite never uses the page at this offset
 _FREE, _CHILD = 2, 5  # kinds of page in the pointer map, which has the kind and the parent of every page
 _MAP_ENTRY: Final = struct.Struct(">BI")
-_LOG_HEADER: Final = struct.Struct(">IxxxxIxxxx8sII")  # magic, page size, salt, checksum
-_FRAME_HEADER: Final = struct.Struct(">II8sII")  # page, pages in the database if this is a commit, salt, checksum
 
 
 class Pages:
@@ -37,6 +36,7 @@ class Pages:
     def __init__(self, path: str, files: ExitStack) -> None:
         self._file = files.enter_context(open(path, "rb", buffering=0)).fileno()  # noqa: SIM115 - see `files`
         self._logged: dict[int, int] = {}  # the offset of each page's newest frame in the log
+        self.frames = 0  # in the log, up to its last valid commit
         self.is_log_cut = False  # the log has commits after a damaged frame
         start = _read(self._file, HEADER_BYTES, 0).ljust(HEADER_BYTES, b"\0")
         size_bytes = int.from_bytes(start[16:18])
@@ -98,25 +98,26 @@ class Pages:
 
     def _read_log(self) -> None:
         """Note the frames of the commits that SQLite would replay: those before the first invalid frame."""
-        header = _read(self._log, _LOG_HEADER.size, 0).ljust(_LOG_HEADER.size, b"\0")
-        magic, _, salt, *recorded = _LOG_HEADER.unpack(header)
+        header = _read(self._log, LOG_HEADER.size, 0).ljust(LOG_HEADER.size, b"\0")
+        magic, _, salt, *recorded = LOG_HEADER.unpack(header)
         order, uncommitted = ">" if magic & 1 else "<", {}
-        sums = _checksum(header[:24], order)
+        sums = checksum(header[:24], order)
         is_valid = sums == tuple(recorded)
         self.is_log_cut = not is_valid
-        frame_bytes = _FRAME_HEADER.size + self.page_bytes
+        frame_bytes = FRAME_HEADER.size + self.page_bytes
         for offset in range(len(header), os.fstat(self._log).st_size - frame_bytes + 1, frame_bytes):
             frame = _read(self._log, frame_bytes, offset).ljust(frame_bytes, b"\0")
-            number, count, frame_salt, *recorded = _FRAME_HEADER.unpack_from(frame)
+            number, count, frame_salt, *recorded = FRAME_HEADER.unpack_from(frame)
             if is_valid:
-                sums = _checksum(frame[:8] + frame[_FRAME_HEADER.size :], order, sums)
+                sums = checksum(frame[:8] + frame[FRAME_HEADER.size :], order, sums)
                 is_valid = frame_salt == salt and sums == tuple(recorded)
             if not is_valid:
                 self.is_log_cut |= frame_salt == salt and count > 0
                 continue
-            uncommitted[number] = offset + _FRAME_HEADER.size
+            uncommitted[number] = offset + FRAME_HEADER.size
             if count:
                 self._logged |= uncommitted
+                self.frames = offset // frame_bytes + 1
                 self.count, uncommitted = count, {}
 
     @property
@@ -164,12 +165,4 @@ def _read(fd: int, size_bytes: int, offset: int) -> bytes:
 
 
 def _has_checksum(page: bytes) -> bool:
-    return _checksum(page[:-RESERVED_BYTES], "<") == struct.unpack("<II", page[-RESERVED_BYTES:])
-
-
-def _checksum(data: bytes, order: str, sums: tuple[int, int] = (0, 0)) -> tuple[int, int]:
-    first, second = sums
-    for one, other in struct.iter_unpack(f"{order}II", data):
-        first = (first + one + second) & 0xFFFF_FFFF
-        second = (second + other + first) & 0xFFFF_FFFF
-    return first, second
+    return checksum(page[:-RESERVED_BYTES], "<") == struct.unpack("<II", page[-RESERVED_BYTES:])

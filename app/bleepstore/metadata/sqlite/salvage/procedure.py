@@ -32,6 +32,7 @@ from bleepstore.metadata.sql.properties import READ_NOTE
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.sqlite import checksums, snapshot, wal_check
 from bleepstore.metadata.sqlite.connections import check_schema, open_writer
+from bleepstore.metadata.sqlite.damaged_log import acknowledged_frames
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.rewrite_checksums import faults_of_structure
 from bleepstore.metadata.sqlite.salvage import repair
@@ -109,6 +110,8 @@ def accept(path: str) -> bool:
     """Accept the result of a salvage, and return whether there was one. Raises: ServiceUnavailable, apsw.Error."""
     with _alone(path) as state:
         _finish(os.path.realpath(path), state)
+        if sqlite_files.is_marked_damaged(path):
+            raise ServiceUnavailable(f"{path} is damaged. Run `bleepstore salvage` without --accept first.")
         wal_check.require_own_log(path, state)
         with closing(open_writer(path, "full")) as connection:
             connection.execute("DELETE FROM notes WHERE name = ?", (properties.SALVAGE.name,))
@@ -143,7 +146,7 @@ def _is_damaged(real: str, pages: Pages, is_intact: IsIntact) -> bool:
                     "Another program, such as sqlite3, has probably written to it, and a salvage would drop intact "
                     "rows. Copy the database, and run `bleepstore fsck --renew-checksums`."
                 )
-    if pages.unreadable or not pages.schema_version:
+    if pages.unreadable or not pages.schema_version or pages.frames < acknowledged_frames(real):
         return True
     with closing(_open_read_only(real)) as old, closing(apsw.Connection(":memory:")) as empty:
         if pages.schema_version < SCHEMA_VERSION:
