@@ -85,6 +85,17 @@ def test_the_oldest_of_too_many_old_workers_is_stopped(start_app: StartApp, open
 
 
 @pytest.mark.full
+def test_idle_old_workers_do_not_displace_a_busy_one(start_app: StartApp) -> None:
+    server = start_app(shutdown_timeout_s=SHUTDOWN_S, constants={"old_workers.SETTLE_S": 3_600})
+    with begin(server.wire(), "/take", 4) as upload:
+        for _ in range(3 * OLD_PER_WORKER_MAX):
+            reload(server, lambda: True)
+        assert server.get(f"/slow?seconds={SHUTDOWN_S + 1}").status == 200
+        upload.send(b"late")
+        assert upload.answer().status == 200
+
+
+@pytest.mark.full
 def test_sigterm_also_stops_old_workers(start_app: StartApp) -> None:
     server = start_app(shutdown_timeout_s=SHUTDOWN_S)
     with begin(server.wire(), "/take", 4) as upload:

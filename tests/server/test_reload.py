@@ -136,6 +136,21 @@ def test_reload_accepts_a_new_minio_env_file_but_rejects_its_removal(start: Star
 
 
 @pytest.mark.full
+def test_reload_rejects_a_file_that_has_lost_the_secret_key(start: Start) -> None:
+    class WithoutKeys(Configured):
+        def environment(self) -> dict[str, str]:
+            return {name: value for name, value in super().environment().items() if "_KEY" not in name}
+
+        def configure(self, *users: str, more: str = "") -> None:
+            self.file.write_text(f"auth: {{access_key: {self.access_key}, secret_key: {self.secret_key}}}")
+
+    server = start(kind=WithoutKeys)
+    server.file.write_text("")
+    assert "well-known default" in server.refuse_reload()
+    assert server.client().list_buckets()["Buckets"] == []
+
+
+@pytest.mark.full
 def test_upload_in_progress_completes_across_a_reload(start: Start) -> None:
     server = start("ann")
     client = server.client_of("ann")

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from logging import getLogger
+from time import monotonic
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.config.kinds import walk
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     from bleepstore.server.worker import BleepWorker
 
 OLD_PER_WORKER_MAX: Final = 3  # old workers for each configured worker
+SETTLE_S: Final = 10.0  # an old worker counts after this time, in which an idle one exits by itself
 
 # The prefixes of the settings that grant no access. A change of any other may have removed a key or a right.
 _HARMLESS: Final = (
@@ -38,33 +40,41 @@ class OldWorkers:
         self._server = server
         self._grants = _grants(server, config)
         self._workers: dict[int, BleepWorker] = {}  # by process id, oldest first
+        self._retired_s: dict[int, float] = {}
+        self._kept_max = 0
         for name in ("murder_workers", "reap_workers", "handle_usr1", "stop"):
             setattr(server, name, partial(self._call_with_all, getattr(server, name)))
+        server.murder_workers = partial(self._stop_surplus, server.murder_workers)  # Gunicorn calls it every second
 
     def retire_all(self, config: Config, *, has_other_cas: bool) -> None:
-        """Make the running workers old ones. Call this before the workers for `config` are forked.
-
-        Those that must not stay are left in Gunicorn's table, so that it stops them with SIGTERM.
-        """
+        """Make the running workers old ones. Call this before the workers for `config` are forked."""
         table, before, self._grants = self._server.WORKERS, self._grants, _grants(self._server, config)
         for worker in table.values():
             worker.retire()
         revoked = sorted(name for name, grant in before.items() if not _keeps(grant, self._grants[name]))
         revoked += ["the clients' CAs"] * has_other_cas
-        kept = 0 if revoked else OLD_PER_WORKER_MAX * max(len(table), self._server.num_workers)
+        self._retired_s = {pid: self._retired_s[pid] for pid in self._workers} | dict.fromkeys(table, monotonic())
+        self._kept_max = OLD_PER_WORKER_MAX * max(len(table), self._server.num_workers)
         self._workers |= table
         table.clear()
-        while len(self._workers) > kept:
-            oldest = next(iter(self._workers))
-            table[oldest] = self._workers.pop(oldest)
-        if table:
-            reason = f"changed: {', '.join(revoked)}" if revoked else f"there are more than {kept} old workers"
-            _log.info("reload.stopping_workers", extra={"workers": len(table), "reason": reason})
+        if revoked:
+            self._stop(list(self._workers), f"changed: {', '.join(revoked)}")
 
     def close_in_worker(self) -> None:
         """Close a new worker's copies of the heartbeat files, as Gunicorn does for the workers in its table."""
         for worker in self._workers.values():
             worker.tmp.close()
+
+    def _stop_surplus(self, murder_workers: Callable[[], None]) -> None:
+        murder_workers()
+        settled = [pid for pid in self._workers if monotonic() - self._retired_s[pid] >= SETTLE_S]
+        if surplus := settled[: -self._kept_max]:
+            self._stop(surplus, f"there are more than {self._kept_max} old workers")
+
+    def _stop(self, pids: list[int], reason: str) -> None:
+        """Put workers back into Gunicorn's table, so that it stops them with SIGTERM."""
+        self._server.WORKERS.update({pid: self._workers.pop(pid) for pid in pids})
+        _log.info("reload.stopping_workers", extra={"workers": len(pids), "reason": reason})
 
     def _call_with_all(self, method: Callable[..., object], *args: Any, **named: Any) -> None:
         table, old, self._workers = self._server.WORKERS, self._workers, {}

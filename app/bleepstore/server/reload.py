@@ -14,6 +14,7 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from bleepstore.bootstrap.worker_hooks import Lifecycle
+from bleepstore.config.auth import DEFAULT_SECRET_KEY
 from bleepstore.config.kinds import ConfigError, walk
 from bleepstore.config.minio import check_env_file_remains
 from bleepstore.util.frozen import frozen_dataclass
@@ -66,7 +67,7 @@ def reload(
 
     try:
         wanted = _with_former_key(in_force or at_startup, reloading.reread())
-        check_env_file_remains(in_force or at_startup, wanted)
+        _check_credentials_remain(in_force or at_startup, wanted)
         config = _with_data_of(at_startup, wanted)
         if config.server.workers == 0:
             raise ConfigError("server.workers: a change to 0 needs a restart")
@@ -103,12 +104,19 @@ def reread_or_keep(at_startup: Config, reread: Reread) -> Config:
 
     try:
         wanted = _with_former_key(at_startup, reread())
-        check_env_file_remains(at_startup, wanted)
+        _check_credentials_remain(at_startup, wanted)
         check_certificate(wanted)
     except (ConfigError, OSError) as error:
         _log_rejected(str(error))
         return at_startup
     return _with_data_of(at_startup, wanted)
+
+
+def _check_credentials_remain(in_force: Config, wanted: Config) -> None:
+    """Reject a configuration that has lost root's secret, as a file does that an editor has failed to save."""
+    check_env_file_remains(in_force, wanted)
+    if wanted.auth.secret_key == DEFAULT_SECRET_KEY != in_force.auth.secret_key:
+        raise ConfigError("auth.secret_key: a change to the well-known default needs a restart. Is the file complete?")
 
 
 def _log_rejected(reason: str) -> None:
