@@ -56,7 +56,7 @@ def follow(server: RunningServer, message: str) -> None:
     """Run the indented lines of a message in a shell, from another directory and without the server's settings."""
     lines = [line for line in message.splitlines() if line.startswith("    ")]
     environ = {"PATH": f"{Path(sys.executable).parent}:{os.defpath}", "PYTHONPATH": server.environment()["PYTHONPATH"]}
-    subprocess.run(["sh", "-ec", "\n".join(lines)], env=environ, cwd="/", check=True)
+    subprocess.run(["sh", "-c", "\n".join(lines)], env=environ, cwd="/", check=True)
 
 
 @pytest.mark.parametrize("loss", ["deleted", "deleted with its log", "emptied", "overwritten"])
@@ -77,6 +77,10 @@ def test_a_lost_database_comes_back_by_following_the_message(start_server: Start
     assert f"The newest safety copy is {before[-1].path}" in message
     assert database.exists() == (not loss.startswith("deleted"))
     follow(server, message)
+    remains = {path: path.read_bytes() for path in server.data_dir.glob(".replaced-*/*")}
+    with pytest.raises(subprocess.CalledProcessError):
+        follow(server, message)
+    assert remains == {path: path.read_bytes() for path in remains}
 
     server.environ = OFTEN | {"BLEEPSTORE_STORAGE_ORPHAN_GRACE_S": "1", "BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "0"}
     s3 = server.start().client()

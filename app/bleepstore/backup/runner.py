@@ -64,7 +64,7 @@ class ScheduleRunner(Background):
 
     def _run(self, record: Record) -> str:
         """Run the child to its end, and return what it reports. Raises: _Failed, OSError."""
-        child = runtime.offload(self._start, record)
+        child = runtime.offload(self._start, self._settings(record))
         try:
             output = self._follow(child)
             with suppress(subprocess.TimeoutExpired):
@@ -78,12 +78,12 @@ class ScheduleRunner(Background):
         _, has_error, error = "\n".join(["", *lines]).rpartition("\nbleepstore: ")
         raise _Failed(error if has_error else f"Its process ended with the status {child.returncode}.")
 
-    def _start(self, record: Record) -> subprocess.Popen[bytes]:
+    def _start(self, settings: bytes) -> subprocess.Popen[bytes]:
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
         child = start_module(CHILD, self._name, environ={**os.environ, "PYTHONIOENCODING": "utf-8"}, **pipes)
         assert child.stdin is not None
         with suppress(BrokenPipeError):
-            child.stdin.write(self._settings(record))
+            child.stdin.write(settings)
             child.stdin.flush()
         return child
 

@@ -35,10 +35,12 @@ from bleepstore.events.targets.base import TargetError
 from bleepstore.events.targets.factory import build_target
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataDenied, MetadataMissing, MetadataStore
+from bleepstore.metadata.sql.verify import REMEDY
 from bleepstore.metadata.sqlite.connections import SchemaOutdated
 from bleepstore.server import bind_errors, permission_errors, startup_log
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.recovery import backend_warnings
+from bleepstore.util.sqlite_files import is_marked_damaged
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -65,6 +67,7 @@ def check(invocation: Invocation) -> int:
         _warn_about_targets(config)
         _warn_about_cold_tier(config)
         _warn_about_origins(config)
+        _warn_about_backups(config)
     for problem in problems:
         print(f"bleepstore: the server would not start: {problem}", file=sys.stderr)
     if not problems:
@@ -104,6 +107,14 @@ def _warn_about_origins(config: Config) -> None:
             _warn(text)
 
 
+def _warn_about_backups(config: Config) -> None:
+    repository, scratch_dir = config.backup.repository, config.backup.scratch_dir
+    if repository.startswith("/") and not os.path.isdir(repository):
+        _warn(f"backup.repository: {repository} is not a directory. Is its disk mounted?")
+    if repository and scratch_dir and not os.path.isdir(scratch_dir):
+        _warn(f"backup.scratch_dir: {scratch_dir} is not a directory, so backups would fail")
+
+
 def _machine_problems(config: Config) -> Iterator[str]:
     if reason := permission_errors.write_problem(config):
         yield reason
@@ -130,6 +141,8 @@ def _data_problems(config: Config) -> Iterator[str]:
         # Opening the database as root could create files next to it that the server cannot access.
         _warn(f"the stored data was not checked: run this command as its owner, user {owner}")
         return
+    if path and is_marked_damaged(path):
+        _warn(f"{path} is damaged. {REMEDY}")
     try:
         check_database(config, _warn)
     except ConfigError as error:
@@ -197,6 +210,8 @@ def _check_store(config: Config, store: Store) -> None:
     metadata = store.metadata
     _check_server(metadata)
     require_finished(metadata)
+    if reason := store.why_root_only():
+        _warn(reason)
     check_origins(config, store, _warn)
     check_state_file(config, store)
     check_tiered(config, store)

@@ -112,6 +112,8 @@ def _adopt(config: Config, store: Store) -> bool:
     """Turn orphans (blobs that have no metadata) into objects. Return false if a disk may have more. Raises: S3Error."""
     from bleepstore.core.maintenance.lost_and_found import adopt_orphans
 
+    if store.why_root_only():
+        store.require_writable()
     # Only the main backend can be a pool of disks.
     missing = (
         _missing_disks(config, store) if config.storage.uses_pool and store.delete_gate.why_suspended(MAIN) else []

@@ -182,6 +182,10 @@ class Store:
         if reason := self.why_read_only():
             raise ServiceUnavailable(reason)
 
+    def awaits_review(self) -> bool:
+        """Return whether deletes are suspended because the metadata may have lost commits. Raises: S3Error."""
+        return any(map(self.delete_gate.why_suspended, self.storage.members()))
+
     def require_rebuilt(self, *, tolerates_outage: bool = False) -> None:
         """Keep a new store that waits for `tier rebuild` from passing for an empty one. Raises: S3Error.
 

@@ -112,8 +112,8 @@ def give_way(database: str, directory: str, missing_bytes: int) -> None:
 def restore_advice(database: str) -> str:
     """Return lines to append to an error, which say how to restore the newest copy. Return "" if there is none."""
     try:
-        newest = listed(database)[-1]
-    except (OSError, IndexError):
+        *older, newest = listed(database)
+    except (OSError, ValueError):
         return ""
     database = os.path.abspath(database)
     commands = [["bleepstore", "restore", "--metadata-only", "--metadata.sqlite.path", database, newest.path]]
@@ -122,7 +122,10 @@ def restore_advice(database: str) -> str:
         commands[:0] = [["mkdir", "-m", "700", aside], ["mv", *remains, aside]]
     return (
         f"\nThe newest safety copy is {newest.path}. It lacks all later changes, so prefer a backup that is newer. "
-        "To restore the copy, run:" + "".join(f"\n    {shlex.join(each)}" for each in commands)
+        + "".join(f"If it is damaged too, use {each.name} in its place. " for each in older[-1:])
+        # A second run must stop at mkdir, or mv would overwrite the remains.
+        + "To restore the copy, run:"
+        + " &&".join(f"\n    {shlex.join(each)}" for each in commands)
     )
 
 

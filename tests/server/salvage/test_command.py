@@ -37,7 +37,11 @@ def test_a_second_run_changes_nothing_and_names_the_first_report(sample, data_di
     database = sample.copy(data_dir)
     overwrite(database, sample.pages["versions leaf"][0])
     damaged = database.read_bytes()
+    run("fsck", status=1)
+    assert "is damaged" in run("config", "check", status=None)
+    assert "without --accept first" in run("salvage", "--accept", status=1)
     run("salvage")
+    assert "salvage --accept" in run("fsck", "--adopt", status=1)
     (folder,) = data_dir.glob("metadata.db.salvage-*")
     assert f"not yet accepted. Its report is {folder / 'report.txt'}" in run("salvage")
     assert (folder / "metadata.db").read_bytes() == damaged

@@ -11,12 +11,14 @@ import requests
 from botocore.exceptions import ClientError
 
 from tests.console.site import ROOT, Client, Site
+from tests.reliability.test_scheduled_backups import scheduled, snapshots, wait_for
 from tests.server.salvage.sample import PUBLIC, overwrite, pages_by_kind, read_all, report_in
 from tests.support import grpc_client
+from tests.support.commands import command
 from tests.support.data_files import blob_files
 from tests.support.ports import free_port
 from tests.support.servers import boto_client
-from tests.support.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S, wait_until
 
 PAGES, PAGES_PER_TEST = 200, 10
 AT_ONCE = ("--storage.garbage_grace_s=0", "--storage.orphan_grace_s=1", "--storage.orphan_keep_s=0")
@@ -160,3 +162,49 @@ def test_the_blobs_of_lost_rows_stay_until_they_are_adopted(sample, data_dir, ru
     assert blob_files(data_dir) == blobs
     whole = {body for (_, key, _), body in sample.held.items() if key.startswith("in/blob/")}
     assert whole <= set(read_all(server.client()).values())
+
+
+def test_a_damaged_log_stops_the_start_instead_of_dropping_acknowledged_writes(start_server):
+    server = start_server()
+    s3, log = server.client(), server.data_dir / "metadata.db-wal"
+    s3.create_bucket(Bucket="bucket")
+    for number in range(20):
+        s3.put_object(Bucket="bucket", Key=f"k{number:02}", Body=b"acknowledged")
+    server.kill9()
+    intact = log.read_bytes()
+    damaged = intact[: len(intact) // 2] + b"\xa5" * 500 + intact[len(intact) // 2 + 500 :]
+    log.write_bytes(damaged)
+    for _ in range(2):
+        assert server.start(wait=False).process.wait() != 0
+        assert log.read_bytes() == damaged
+    assert "acknowledged writes would be lost" in server.log()
+    assert "write-ahead log: it is damaged" in command(server, "salvage")[0]
+    command(server, "salvage", "--accept")
+    assert 0 < server.start().client().list_objects_v2(Bucket="bucket")["KeyCount"] < 20
+
+
+def test_a_torn_last_commit_does_not_stop_the_start(start_server):
+    server = start_server()
+    s3, log = server.client(), server.data_dir / "metadata.db-wal"
+    s3.create_bucket(Bucket="bucket")
+    for key in ("acknowledged", "torn"):
+        s3.put_object(Bucket="bucket", Key=key, Body=bytes(50_000))
+    server.kill9()
+    with open(log, "r+b") as file:
+        file.seek(-100, 2)
+        file.write(b"\xa5" * 50)
+    server.start().client().head_object(Bucket="bucket", Key="acknowledged")
+
+
+def test_scheduled_backups_keep_the_snapshots_from_before_a_salvage(sample, data_dir, run, start_server, tmp_path):
+    database, repository = sample.copy(data_dir), tmp_path / "backups"
+    run("backup", repository)
+    before = snapshots(repository)
+    overwrite(database, sample.pages["versions leaf"][0])
+    run("salvage")
+    run("salvage", "--accept")
+    server = start_server(data_dir=data_dir, environ=scheduled(repository, BLEEPSTORE_BACKUP_KEEP="1") | sample.environ)
+    wait_for(server, "backup.finished", 2)
+    assert set(before) < set(snapshots(repository))
+    run("fsck", "--adopt")
+    wait_until(lambda: before[0] not in snapshots(repository), "the pruning")

@@ -65,6 +65,9 @@ class LifecycleRunner(Background):
         """
         if now.is_ahead:
             return False
+        if self._store.awaits_review():  # a deleted rule may be back, or a bucket's versioning lost (I17)
+            self._batches = None
+            return False
         if self._batches is None or now.date_ms < self._date_ms - JUMP_MIN_MS:  # restart if the date went back
             self._batches, self._date_ms = self._round(), now.date_ms
         try:

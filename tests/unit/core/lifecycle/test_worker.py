@@ -8,6 +8,7 @@ from contextlib import closing
 from dataclasses import replace
 from json import JSONDecodeError
 from pathlib import Path
+from types import SimpleNamespace
 
 import apsw
 import pytest
@@ -85,6 +86,17 @@ def test_objects_expire_at_the_first_midnight_after_reaching_their_age(world: Wo
     run(world, runner)
     assert keys(world) == ["other"]
     assert runner.report.objects_expired == 2
+
+
+def test_no_rule_runs_while_deletes_are_suspended(world: World) -> None:
+    rules(world, expire())
+    world.put_inline("k", b"overdue")
+    world.later(3 * DAY_S)
+    suspended = replace(world.store, delete_gate=SimpleNamespace(why_suspended=lambda _: "it was salvaged"))
+    run(world, LifecycleRunner(suspended, "test"))
+    assert keys(world) == ["k"]
+    run(world)
+    assert keys(world) == []
 
 
 def test_an_error_in_one_bucket_is_raised_after_the_other_buckets_are_done(tmp_path, caplog):

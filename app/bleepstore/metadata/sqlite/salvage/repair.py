@@ -149,6 +149,7 @@ def repair_objects(new: apsw.Connection, trees: Mapping[str, Tree], is_intact: I
     for sequence, name, what, data, may_be_locked, blobs in new.execute(_LOST):
         line = f"{name or f'row {sequence} of versions'}: {what or 'a version'} is lost"
         line += ", with any lock on it" * may_be_locked + f"; its data is in the blobs {blobs}" * bool(blobs)
+        line += " (the parts of an upload, of which it may have used only some)" * (" " in (blobs or ""))
         if data:
             file_modes.make_directories(folder)
             with open(file_modes.open_file(os.path.join(folder, str(sequence)), os.O_WRONLY), "wb") as file:
