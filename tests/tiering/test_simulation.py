@@ -50,7 +50,7 @@ MUTANTS = {
         "safe = {",
         "[self._tier.hot.storage.delete(ref) for ref in refs if not self._tier.log.blobs([ref])]; safe = {",
     ),
-    "the sweep deletes an unshipped blob": (TwoTiers.delete, "found[0].is_shipped", "True"),
+    "the sweep deletes an unshipped blob": (TwoTiers.delete_many, "blob.is_shipped", "True"),
     "the log is trimmed past HWM": (
         CommitLog.swap,
         "SELECT :hwm FROM",

@@ -1,7 +1,8 @@
 """Deletes garbage (blobs that are no longer referenced) after a grace period. See invariant I4 in DESIGN.md.
 
-A batch takes one commit to condemn its blobs and one to forget them, so the sweep outpaces the writes that share those
-commits. If a storage backend is unavailable, or deletes on it are suspended, the collector skips it so that the other backends
+A batch of up to a thousand blobs takes only a few commits, so the sweep outpaces the writes that make garbage.
+
+If a storage backend is unavailable, or deletes on it are suspended, the collector skips it so that the other backends
 are not delayed. It tries that backend again after all other garbage is gone.
 """
 
@@ -74,7 +75,7 @@ class GarbageCollector:
 
         Return whether more may remain.
 
-        If the store has only one backend, a failed delete raises its error after the batch. If the store has several, the
+        If the store has only one backend, a failed delete raises its error after the batch. If it has several, the
         first error is saved. A later call to `run()` raises it, once the garbage on the working backends has been
         deleted.
         """
