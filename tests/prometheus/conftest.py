@@ -58,7 +58,8 @@ def running_scene(directory: Path) -> Iterator[Scene]:
         broker = stack.enter_context(RedisStreams.running(directory))
         queue = ("--queue.enabled", "true", "--queue.redis.url", broker.url)
         origin = ("--origin", f"attached={write_files(directory / 'origin', {'a.txt': b'a'})}")
-        embedded = RunningServer(directory / "embedded", (*guarded, *small, *queue, *origin), workers=2)
+        backup = ("--backup.repository", str(directory / "backups"))
+        embedded = RunningServer(directory / "embedded", (*guarded, *small, *queue, *origin, *backup), workers=2)
         upstream = RunningServer(directory / "upstream")
         for server in (embedded, upstream):
             stack.callback(server.kill9)

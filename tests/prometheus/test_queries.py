@@ -17,7 +17,7 @@ from tests.support.waiting import attempts, eventually
 VARIABLES = {
     "$__rate_interval": "20s", "$__interval": "5s", "$__range": "1m", "$job": JOB, "$instance": ".*", "$bucket": ".*",
 }  # fmt: skip
-COMPARISON = re.compile(r"\s*(==|>|<)\s*[\d.* ]+$")
+COMPARISON = re.compile(r"\s*(==|>|<)\s*\d[\w.*+ ]*$")
 PROGRESS = re.compile(r"(unless .*increase.*) > 0")
 
 
