@@ -29,18 +29,18 @@ def hurry() -> None:
     from bleepstore.core.gc.sweep import Sweeper
     from bleepstore.storage.erasure.backend import ErasureStorage
 
-    create, delete = Sweeper.__init__, ErasureStorage.delete
+    create, delete = Sweeper.__init__, ErasureStorage.delete_many
 
     def create_eager(self: Sweeper, *args: Any, **options: Any) -> None:
         create(self, *args, **options)
         next(step for step in self.steps if step.name == "orphans").every_s = ORPHANS_EVERY_S
 
-    def delete_and_log(self: ErasureStorage, ref: Any) -> None:
-        delete(self, ref)
-        os.write(2, f"{DELETED}\n".encode())
+    def delete_and_log(self: ErasureStorage, refs: Any) -> None:
+        delete(self, refs)
+        os.write(2, f"{DELETED}\n".encode() * len(refs))
 
     patch(Sweeper, __init__=create_eager)
-    patch(ErasureStorage, delete=delete_and_log)
+    patch(ErasureStorage, delete_many=delete_and_log)
     if STALLED_BUCKET in os.environ:
         _stall_commits(os.environ[STALLED_BUCKET])
 

@@ -97,6 +97,22 @@ class TestLocalDisk(DiskContract):
         disk.add_pending(REF)
         assert read_whole(disk, REF, COPY) == b"y"
 
+    def test_nothing_is_created_in_the_mount_point_of_a_disk_that_vanishes_during_the_check(
+        self, disks: Disks, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        disk, is_directory = disks.pool.local_disks()[0], os.path.isdir
+
+        def unmount_first(path: str) -> bool:
+            if path == f"{disk.path}/tmp":
+                os.rename(disk.path, disks.root / "unmounted")
+                os.mkdir(disk.path)
+            return is_directory(path)
+
+        with monkeypatch.context() as patch, pytest.raises(DiskUnavailable, match="Is it mounted"):
+            patch.setattr(os.path, "isdir", unmount_first)
+            disk.is_writable()
+        assert os.listdir(disk.path) == []
+
     def test_clean_up_removes_only_the_files_of_dead_processes(self, disks: Disks) -> None:
         disk = disks.pool.local_disks()[0]
         dead = Path(disk.path) / "tmp/1-0123456789abcdef"

@@ -19,7 +19,7 @@ import os
 import re
 import secrets
 import shlex
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
@@ -129,9 +129,13 @@ def locked(directory: str) -> Iterator[None]:
         os.close(fd)
 
 
-def make_top_level(root: str) -> None:
-    """Create the missing top-level directories. Raises: OSError."""
+def make_top_level(root: str, require: Callable[[], None] = lambda: None) -> None:
+    """Create the missing top-level directories, unless `require` raises. Raises: OSError.
+
+    `require` runs after the search, because the directories are also missing if the disk has just been unmounted.
+    """
     missing = [path for name in _TOP_LEVEL if not os.path.isdir(path := os.path.join(root, name))]
+    require()
     for path in missing:
         try:
             file_modes.make_directory(path)

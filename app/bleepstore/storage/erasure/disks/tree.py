@@ -105,8 +105,7 @@ class DiskFiles(LocalDirectories):
 
     def restore_top_level(self) -> None:
         """Recreate the top-level directories that a clean-up job or a copy has left out. Raises: OSError."""
-        self.require()
-        make_top_level(self.root)
+        make_top_level(self.root, self.require)
 
     def create_temporary(self) -> tuple[str, int]:
         """Like `create`, with a name of its own, because two threads may write the same fragment."""
