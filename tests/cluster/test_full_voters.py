@@ -93,7 +93,8 @@ def test_voters_with_room_shrink_a_database_that_is_mostly_empty(setup: str, tmp
     indirect=["voters"],
 )
 def test_another_program_takes_the_last_byte(voters: Voters, is_running: bool) -> None:
-    voters.succeed("put_object", Key="large", Body=bytes(80 * MIB))
+    # Each of a machine's disks gets half of the object. Its deletion must free clearly more than the reserve.
+    voters.succeed("put_object", Key="large", Body=bytes(2 * RESERVE_BYTES + 14 * MIB))
     if not is_running:
         voters.kill9()
     for disk in voters.disks:
