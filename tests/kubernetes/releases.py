@@ -6,7 +6,10 @@ import json
 import os
 import shlex
 import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -100,6 +103,23 @@ class Release:
 
     def exec(self, *command: str, pod: str = "", stdin: str = "") -> str:
         return self.kubectl("exec", "-i", pod or f"{self.kind}/{NAME}", "--", *command, stdin=stdin)
+
+    def claim(self, name: str) -> None:
+        spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}
+        self.kubectl("apply", "--filename=-", stdin=json.dumps(claim))
+
+    @contextmanager
+    def stopped(self) -> Iterator[Callable[..., str]]:
+        """Stop the server as the manual says, and yield a function that runs a command in a copy of its pod."""
+        copy = ("--copy-to=repair", "--container=bleepstore", "--profile=restricted")
+        self.kubectl("debug", POD, *copy, "--", "sleep", "infinity")
+        self.kubectl("scale", "statefulset", NAME, "--replicas=0")
+        self.wait(f"pod/{POD}", "delete")
+        self.wait("pod/repair", "condition=Ready")
+        yield partial(self.exec, pod="repair")
+        self.kubectl("delete", "pod", "repair", "--now")
+        self.kubectl("scale", "statefulset", NAME, "--replicas=1")
 
     def client(self, *arguments: str, pod: str = "") -> str:
         """Run a function of in_pod.py in a server's container."""

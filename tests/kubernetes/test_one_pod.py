@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import replace
 from pathlib import Path
 
@@ -24,6 +23,16 @@ IMMUTABLE = (
     "podManagementPolicy=OrderedReady",
     "service.clusterIP=None",
 )
+ZERO_AN_INDEX = """
+import apsw
+database = apsw.Connection("/data/metadata.db")
+size = database.pragma("page_size")
+page = database.execute("SELECT min(rootpage) FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'versions'").get
+database.close()
+with open("/data/metadata.db", "r+b") as file:
+    file.seek((page - 1) * size)
+    file.write(bytes(size))
+"""
 
 
 def test_a_new_release_survives_mistakes_and_reinstallation(release: Release) -> None:
@@ -87,19 +96,40 @@ def test_the_steps_of_the_manual_recover_from_a_lost_key(release: Release) -> No
     release.upgrade()
     release.until("bleepstore reset-identity-key", "logs", POD)
 
-    release.kubectl(
-        "debug", POD, "--copy-to=reset", "--container=bleepstore", "--profile=restricted", "--", "sleep", "3600"
-    )
-    release.kubectl("scale", "statefulset", NAME, "--replicas=0")
-    release.wait("pod/reset", "condition=Ready")
-    assert keys[0] in release.exec("bleepstore", "reset-identity-key", pod="reset")
-    release.kubectl("delete", "pod", "reset", "--now")
-    release.kubectl("scale", "statefulset", NAME, "--replicas=1")
+    with release.stopped() as run:
+        assert keys[0] in run("bleepstore", "reset-identity-key")
     release.assert_serves([])
 
     release.upgrade(
         "--set=extraEnv[0].name=BLEEPSTORE_AUTH_FORMER_IDENTITY_KEY,extraEnv[0].value=the-secret-that-gets-lost"
     )
+    release.assert_serves(keys)
+
+
+def test_the_steps_of_the_manual_restore_a_scheduled_backup_after_the_volume_is_lost(release: Release) -> None:
+    release.claim("backups")
+    release.upgrade()
+    keys = release.fill()
+    release.upgrade("--set=backup.existingClaim=backups")
+    release.until("backup.finished", "logs", POD)
+
+    release.kubectl("scale", "statefulset", NAME, "--replicas=0")
+    release.kubectl("delete", "pvc", f"data-{POD}")
+    release.kubectl("scale", "statefulset", NAME, "--replicas=1")
+    release.until("backup.failed", "logs", POD)  # the empty store must leave the repository alone
+    with release.stopped() as run:
+        run("sh", "-c", 'cd /data && mv -t "$(mktemp -d old.XXXX)" metadata.db* objects')
+        run("bleepstore", "restore", "/backup")
+    release.assert_serves(keys)
+
+
+def test_the_steps_of_the_manual_salvage_a_damaged_database(release: Release) -> None:
+    release.upgrade()
+    keys = release.fill()
+    with release.stopped() as run:
+        run("python", "-c", ZERO_AN_INDEX)
+        run("bleepstore", "salvage")
+        run("bleepstore", "salvage", "--accept")
     release.assert_serves(keys)
 
 
@@ -155,9 +185,7 @@ def test_four_workers_run_locust_and_select_within_the_default_memory_limit(rele
 
 def test_a_claim_is_served_as_an_origin_and_keeps_its_owner(release: Release) -> None:
     """A first release with another fsGroup fills the claim."""
-    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "photos"}, "spec": spec}
-    release.kubectl("apply", "--filename=-", stdin=json.dumps(claim))
+    release.claim("photos")
     release.upgrade(
         "--set=extraVolumes[0].name=photos,extraVolumes[0].persistentVolumeClaim.claimName=photos",
         "--set=extraVolumeMounts[0].name=photos,extraVolumeMounts[0].mountPath=/origins/nas",
