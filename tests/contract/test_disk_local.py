@@ -103,13 +103,13 @@ class TestLocalDisk(DiskContract):
         disk, is_directory = disks.pool.local_disks()[0], os.path.isdir
 
         def unmount_first(path: str) -> bool:
-            if path == f"{disk.path}/tmp":
+            if path == f"{disk.path}/tmp" and is_directory(path):
                 os.rename(disk.path, disks.root / "unmounted")
                 os.mkdir(disk.path)
             return is_directory(path)
 
-        with monkeypatch.context() as patch, pytest.raises(DiskUnavailable, match="Is it mounted"):
-            patch.setattr(os.path, "isdir", unmount_first)
+        monkeypatch.setattr(os.path, "isdir", unmount_first)
+        with pytest.raises(DiskUnavailable, match="Is it mounted"):
             disk.is_writable()
         assert os.listdir(disk.path) == []
 

@@ -85,7 +85,7 @@ def reads_need_no_leader() -> None:
 def deletes_stay_on_this_node() -> None:
     from bleepstore.storage.erasure.disks.remote import RemoteDisk
 
-    patch(RemoteDisk, delete=lambda *_: None)
+    patch(RemoteDisk, delete=lambda *_: None, delete_some=lambda _, refs: len(refs))
 
 
 def conversion_drops_old_versions() -> None:

@@ -64,8 +64,11 @@ def test_storm_detects_blobs_that_lack_a_copy_or_are_damaged(
 
 @pytest.mark.parametrize("fault", ["reads_are_cached", "commits_ignore_conditions"])
 def test_histories_that_are_not_linearizable_are_detected(tmp_path: Path, fault: str) -> None:
-    """C-10"""
-    with mutated(Cluster(tmp_path), fault).running() as cluster:
+    """C-10. The sweep stays away, because a stale row whose blob is gone would be an error, and end the run early."""
+    cluster = mutated(Cluster(tmp_path), fault)
+    for node in cluster.nodes:
+        node.environ = {**node.environ, "BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "3600"}
+    with cluster.running():
         assert kinds(Registers(cluster).run([], 500)) == {"not linearizable"}
 
 
