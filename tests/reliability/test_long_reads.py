@@ -1,11 +1,12 @@
 """R-28: a client that has started to read an object gets all of it, even if it is deleted or overwritten meanwhile.
 
-The second test proves that the check can fail, by truncating a blob file instead of removing it.
+The last test proves that the check can fail, by truncating a blob file instead of removing it.
 """
 
 from __future__ import annotations
 
 import hashlib
+import io
 import os
 import socket
 from collections.abc import Iterator
@@ -17,9 +18,10 @@ import pytest
 from tests.conftest import StartServer
 from tests.server.wire import Wire
 from tests.support.data_files import blob_files
+from tests.support.select import records, select
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, sign
-from tests.support.waiting import NEVER_S, eventually, let_pass
+from tests.support.waiting import LONG_PATIENCE_S, NEVER_S, eventually, let_pass, wait_until
 
 SIZE_BYTES = 12 << 20  # more than the socket buffers hold, so the server is still reading the file
 RECEIVE_BUFFER_BYTES = 64 << 10
@@ -47,6 +49,25 @@ def test_download_completes_after_its_object_is_deleted_or_overwritten(
         assert eventually(lambda: not blob_files(server.data_dir))
         _read_on(reads, seconds)
         assert [_digest(wire) for wire in reads] == list(reads.values())
+
+
+def test_a_download_and_a_query_keep_the_parts_that_they_have_yet_to_open(start_server: StartServer) -> None:
+    """R-28: the sweep deletes an object that was deleted after theirs, which shows that their grace period has ended."""
+    server = start_server(
+        "--storage.garbage_grace_s", "20", "--server.limits.body_stall_timeout_s", str(NEVER_S), workers=2
+    )
+    client, content = server.client(), b"".join(b"%01023d\n" % number for number in range(64 << 10))
+    client.create_bucket(Bucket="bucket")
+    client.put_object(Bucket="bucket", Key="witness", Body=bytes(SIZE_BYTES))
+    (witness,) = blob_files(server.data_dir)
+    for key in ("downloaded", "queried"):
+        client.upload_fileobj(io.BytesIO(content), "bucket", key)
+    download = client.get_object(Bucket="bucket", Key="downloaded")["Body"]
+    query = select(client, "bucket", Key="queried")
+    for key in ("downloaded", "queried", "witness"):
+        client.delete_object(Bucket="bucket", Key=key)
+    wait_until(lambda: not witness.exists(), "the sweep", LONG_PATIENCE_S)
+    assert (records(query) == content, download.read() == content) == (True, True)
 
 
 def test_blob_truncated_during_a_download_fails_the_check(start_server: StartServer) -> None:
