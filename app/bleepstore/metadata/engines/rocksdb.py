@@ -27,6 +27,7 @@ from rocksdict import AccessType, DBRecoveryMode, Options, Rdict, ReadOptions, W
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.group_commit import Commit, FileStore, GroupedKeyspace
+from bleepstore.metadata.engines.rocksdb_log import is_last_commit_torn
 from bleepstore.metadata.kv.grouping import GROUPED_METHODS, GroupingStore
 from bleepstore.metadata.kv.keyspace import Entry
 from bleepstore.metadata.threads import in_threads
@@ -40,7 +41,7 @@ COMPACT_DELETES_MIN: Final = 1_000
 TOKEN_BYTES: Final = 8
 WAIT_MAX_S: Final = 10.0  # how long a read waits for a sync, or a write for RocksDB's compaction to catch up
 STALL_PAUSE_S: Final = 0.001
-_NEWEST: Final = b"\xffnewest"
+_NEWEST: Final = b"\xffnewest"  # the first key of every write, by which rocksdb_log.py finds the commits
 
 
 class _Unsynced(NamedTuple):
@@ -66,13 +67,8 @@ class RocksKeyspace(GroupedKeyspace):
 
     def open(self) -> None:
         file_modes.make_directories(self._path)
-        options = Options(raw_mode=True)
-        options.create_if_missing(True)
-        # A crash can truncate the last commit, which was never acknowledged, so tolerate that. The default mode would
-        # also silently drop every commit after a damaged one.
-        options.set_wal_recovery_mode(DBRecoveryMode.tolerate_corrupted_tail_records())
         try:
-            self._database = Rdict(self._path, options=options, access_type=AccessType.read_write())
+            self._database = self._recover()
         except Exception as error:  # rocksdict raises plain exceptions with RocksDB's messages
             if "While lock file" in str(error) and os.strerror(errno.EAGAIN) in str(error):
                 raise MetadataUnavailable(
@@ -82,6 +78,19 @@ class RocksKeyspace(GroupedKeyspace):
         self._unsynced = None
         newest = self._database.get(_NEWEST)
         self.start(0 if newest is None else int.from_bytes(newest, "big"))
+
+    def _recover(self) -> Rdict:
+        """Open the database. Of the commits in its log, only an incomplete last one is dropped: nobody was told of it."""
+        options = Options(raw_mode=True)
+        options.create_if_missing(True)
+        options.set_wal_recovery_mode(DBRecoveryMode.tolerate_corrupted_tail_records())
+        try:
+            return Rdict(self._path, options=options, access_type=AccessType.read_write())
+        except Exception as error:
+            if "Corruption" not in str(error) or not is_last_commit_torn(self._path, _NEWEST):
+                raise
+        options.set_wal_recovery_mode(DBRecoveryMode.point_in_time())
+        return Rdict(self._path, options=options, access_type=AccessType.read_write())
 
     def close(self) -> None:
         self.stop()

@@ -56,6 +56,45 @@ def test_a_truncated_last_commit_is_dropped(crashed: Path) -> None:
         assert [key for key, _ in keyspace.scan(S, b"k", b"l", 1_000)] == KEYS[:-1]
 
 
+def crash_after(tmp_path: Path, *sizes_bytes: int) -> Path:
+    """Return the log of a killed process, which has committed one value of each size."""
+    with closing(opened(tmp_path / "running")) as keyspace:
+        for key, size_bytes in zip(KEYS, sizes_bytes, strict=False):
+            keyspace.commit(S, Batch({}, {key: b"x" * size_bytes}))
+        (log,) = shutil.copytree(tmp_path / "running", tmp_path / "crashed").glob("*.log")
+    return log
+
+
+def zero(log: Path, start: int, end: int) -> None:
+    data = log.read_bytes()
+    log.write_bytes(data[:start] + bytes(end - start) + data[end:])
+
+
+@pytest.mark.parametrize("page", [0, 1, 7, 8, 9, 16, 19])  # RocksDB's blocks have eight pages
+def test_a_last_commit_that_lost_a_page_in_a_power_cut_is_dropped(tmp_path: Path, page: int) -> None:
+    synced_bytes = crash_after(tmp_path / "before", 1_000).stat().st_size
+    log = crash_after(tmp_path, 1_000, 80_000)
+    zero(log, max(page * 4_096, synced_bytes), min((page + 1) * 4_096, log.stat().st_size))
+    for count in (1, 2):
+        with closing(opened(log.parent)) as keyspace:
+            assert [key for key, _ in keyspace.scan(S, b"k", b"l", 1_000)] == KEYS[:count]
+            keyspace.commit(S, Batch({}, {KEYS[count]: b"later"}))
+
+
+@pytest.mark.parametrize("page", [0, 1, 8, 17])
+def test_a_lost_page_before_the_last_commit_prevents_opening(tmp_path: Path, page: int) -> None:
+    log = crash_after(tmp_path, 80_000, 10)
+    zero(log, page * 4_096, (page + 1) * 4_096)
+    with pytest.raises(MetadataUnavailable):
+        opened(log.parent)
+
+
+def test_a_changed_byte_in_the_last_commit_prevents_opening(tmp_path: Path) -> None:
+    damage(log := crash_after(tmp_path, 1_000, 80_000))
+    with pytest.raises(MetadataUnavailable):
+        opened(log.parent)
+
+
 def test_a_damaged_log_prevents_opening_and_is_left_unchanged(crashed: Path) -> None:
     (log,) = crashed.glob("*.log")
     damage(log)
