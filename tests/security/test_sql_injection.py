@@ -23,6 +23,8 @@ NAMING_THE_SCHEMA = [
     *(f"bleepstore/metadata/sqlite/row_log.py: {name}" for name in ("triggers", "apply")),
     "bleepstore/metadata/sqlite/rqlite_format.py: _remove_additions",
     "bleepstore/metadata/sqlite/rqlite_format.py: _copy_rows",
+    *(f"bleepstore/metadata/sqlite/salvage/copy_rows.py: {name}" for name in ("copy", "_insert")),
+    "bleepstore/metadata/sqlite/salvage/procedure.py: _fill",
     "bleepstore/tiering/checkpoints.py: upload_checkpoint",
     *(f"bleepstore/tiering/log.py: {name}" for name in ("update", "swap", "commits", "mark", "forget", "add_strays")),
     *(f"bleepstore/tiering/raft/startup.py: {name}" for name in ("detach", "_begin")),
