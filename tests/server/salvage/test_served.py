@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from random import Random
 
-import grpc
 import pytest
 import requests
 from botocore.exceptions import ClientError
@@ -13,8 +12,8 @@ from botocore.exceptions import ClientError
 from tests.console.site import ROOT, Client, Site
 from tests.reliability.test_scheduled_backups import scheduled, snapshots, wait_for
 from tests.server.salvage.sample import PUBLIC, overwrite, pages_by_kind, read_all, report_in
-from tests.support import grpc_client
 from tests.support.commands import command
+from tests.support.components import require_python
 from tests.support.data_files import blob_files
 from tests.support.ports import free_port
 from tests.support.servers import boto_client
@@ -106,6 +105,9 @@ def test_damage_in_the_sqlite_backend_shows_too(start_server):
 
 
 def test_only_root_is_served_and_nothing_is_written_until_the_operator_accepts(sample, data_dir, run, start_server):
+    grpc = require_python("grpc", "grpcio")
+    from tests.support import grpc_client
+
     overwrite(sample.copy(data_dir), sample.pages["versions_listed leaf"][0])
     run("salvage")
     website, grpc_port = f"127.0.0.1:{free_port()}", free_port()
