@@ -24,7 +24,7 @@ from tests.support.webhooks import Receiver
 
 __all__ = ["start"]
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 
 SHUTDOWN_S = 3
 LONG_BYTES = 32 << 20  # more than the sockets' buffers hold

@@ -22,7 +22,7 @@ from tests.support.waiting import PATIENCE_S, wait_until
 PAGES, PAGES_PER_TEST = 200, 10
 AT_ONCE = ("--storage.garbage_grace_s=0", "--storage.orphan_grace_s=1", "--storage.orphan_keep_s=0")
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 
 
 def get(url, **options):
