@@ -15,6 +15,7 @@ wait for the sync. See the invariants I8 and I9 in app/DESIGN.md.
 from __future__ import annotations
 
 import errno
+import logging
 import os
 import shutil
 import time
@@ -27,7 +28,7 @@ from rocksdict import AccessType, DBRecoveryMode, Options, Rdict, ReadOptions, W
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.group_commit import Commit, FileStore, GroupedKeyspace
-from bleepstore.metadata.engines.rocksdb_log import is_last_commit_torn
+from bleepstore.metadata.engines.rocksdb_log import is_last_commit_torn, keep_logs
 from bleepstore.metadata.kv.grouping import GROUPED_METHODS, GroupingStore
 from bleepstore.metadata.kv.keyspace import Entry
 from bleepstore.metadata.threads import in_threads
@@ -42,6 +43,12 @@ TOKEN_BYTES: Final = 8
 WAIT_MAX_S: Final = 10.0  # how long a read waits for a sync, or a write for RocksDB's compaction to catch up
 STALL_PAUSE_S: Final = 0.001
 _NEWEST: Final = b"\xffnewest"  # the first key of every write, by which rocksdb_log.py finds the commits
+_TORN: Final = (
+    "The last commit in RocksDB's log lacks a page, and was dropped. After a power cut, no client had been told of it. "
+    "Otherwise the disk has lost acknowledged writes: check the disk, and compare with a backup"
+)
+
+_log = logging.getLogger("bleepstore.metadata")
 
 
 class _Unsynced(NamedTuple):
@@ -80,7 +87,7 @@ class RocksKeyspace(GroupedKeyspace):
         self.start(0 if newest is None else int.from_bytes(newest, "big"))
 
     def _recover(self) -> Rdict:
-        """Open the database. Of the commits in its log, only an incomplete last one is dropped: nobody was told of it."""
+        """Open the database. Of the commits in its log, only an incomplete last one is dropped."""
         options = Options(raw_mode=True)
         options.create_if_missing(True)
         options.set_wal_recovery_mode(DBRecoveryMode.tolerate_corrupted_tail_records())
@@ -89,6 +96,8 @@ class RocksKeyspace(GroupedKeyspace):
         except Exception as error:
             if "Corruption" not in str(error) or not is_last_commit_torn(self._path, _NEWEST):
                 raise
+        # A disk that zeroes a page of an acknowledged commit leaves the same log as a power cut, so keep the evidence.
+        _log.warning("rocksdb.commit_dropped", extra={"kept": keep_logs(self._path), "advice": _TORN})
         options.set_wal_recovery_mode(DBRecoveryMode.point_in_time())
         return Rdict(self._path, options=options, access_type=AccessType.read_write())
 

@@ -34,13 +34,18 @@ def opened(folder: Path) -> Keyspace:
     return keyspace
 
 
+def crash_after(tmp_path: Path, *sizes_bytes: int) -> Path:
+    """Return the log of a killed process, which has committed one value of each size."""
+    with closing(opened(tmp_path / "running")) as keyspace:
+        for key, size_bytes in zip(KEYS, sizes_bytes, strict=False):
+            keyspace.commit(S, Batch({}, {key: b"x" * size_bytes}))
+        (log,) = shutil.copytree(tmp_path / "running", tmp_path / "crashed").glob("*.log")
+    return log
+
+
 @pytest.fixture
 def crashed(tmp_path: Path) -> Path:
-    """Return the directory as a killed process would leave it, with all commits still in the log."""
-    with closing(opened(tmp_path / "running")) as keyspace:
-        for key in KEYS:
-            keyspace.commit(S, Batch({}, {key: os.urandom(1_000)}))
-        return shutil.copytree(tmp_path / "running", tmp_path / "crashed")
+    return crash_after(tmp_path, *[1_000] * len(KEYS)).parent
 
 
 def damage(path: Path) -> None:
@@ -56,29 +61,25 @@ def test_a_truncated_last_commit_is_dropped(crashed: Path) -> None:
         assert [key for key, _ in keyspace.scan(S, b"k", b"l", 1_000)] == KEYS[:-1]
 
 
-def crash_after(tmp_path: Path, *sizes_bytes: int) -> Path:
-    """Return the log of a killed process, which has committed one value of each size."""
-    with closing(opened(tmp_path / "running")) as keyspace:
-        for key, size_bytes in zip(KEYS, sizes_bytes, strict=False):
-            keyspace.commit(S, Batch({}, {key: b"x" * size_bytes}))
-        (log,) = shutil.copytree(tmp_path / "running", tmp_path / "crashed").glob("*.log")
-    return log
-
-
 def zero(log: Path, start: int, end: int) -> None:
     data = log.read_bytes()
     log.write_bytes(data[:start] + bytes(end - start) + data[end:])
 
 
 @pytest.mark.parametrize("page", [0, 1, 7, 8, 9, 16, 19])  # RocksDB's blocks have eight pages
-def test_a_last_commit_that_lost_a_page_in_a_power_cut_is_dropped(tmp_path: Path, page: int) -> None:
+def test_a_last_commit_that_lost_a_page_in_a_power_cut_is_dropped_with_a_warning_and_a_copy(
+    tmp_path: Path, page: int, caplog: pytest.LogCaptureFixture
+) -> None:
     synced_bytes = crash_after(tmp_path / "before", 1_000).stat().st_size
     log = crash_after(tmp_path, 1_000, 80_000)
     zero(log, max(page * 4_096, synced_bytes), min((page + 1) * 4_096, log.stat().st_size))
+    torn = log.read_bytes()
     for count in (1, 2):
         with closing(opened(log.parent)) as keyspace:
             assert [key for key, _ in keyspace.scan(S, b"k", b"l", 1_000)] == KEYS[:count]
             keyspace.commit(S, Batch({}, {KEYS[count]: b"later"}))
+    (warning,) = [vars(each) for each in caplog.records if each.msg == "rocksdb.commit_dropped"]
+    assert [Path(each).read_bytes() for each in warning["kept"]] == [torn]
 
 
 @pytest.mark.parametrize("page", [0, 1, 8, 17])
