@@ -11,17 +11,26 @@ import os
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import Any
 
 import pytest
 
+from bleepstore.cli.store import opened
+from bleepstore.config import load_config
+from bleepstore.core.clock.moment import Moment, Span
+from bleepstore.core.gc.delete_guard import DeleteGuard
+from bleepstore.core.gc.garbage import FAR_FUTURE_MS, GarbageCollector
+from bleepstore.core.gc.sweep import LEASE
+from bleepstore.core.gc.sweep_report import SweepReport
+from bleepstore.domain.types import GarbageKind
 from tests.conftest import StartServer
 from tests.server.wire import Wire
 from tests.support.data_files import blob_files
 from tests.support.select import records, select
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, sign
-from tests.support.waiting import LONG_PATIENCE_S, NEVER_S, eventually, let_pass, wait_until
+from tests.support.waiting import NEVER_S, eventually, let_pass, wait_until
 
 SIZE_BYTES = 12 << 20  # more than the socket buffers hold, so the server is still reading the file
 RECEIVE_BUFFER_BYTES = 64 << 10
@@ -52,10 +61,15 @@ def test_download_completes_after_its_object_is_deleted_or_overwritten(
 
 
 def test_a_download_and_a_query_keep_the_parts_that_they_have_yet_to_open(start_server: StartServer) -> None:
-    """R-28: the sweep deletes an object that was deleted after theirs, which shows that their grace period has ended."""
+    """R-28: the test itself sweeps, as of the moment when the grace period ends for an object deleted after theirs."""
     server = start_server(
-        "--storage.garbage_grace_s", "20", "--server.limits.body_stall_timeout_s", str(NEVER_S), workers=2
+        "--storage.garbage_grace_s", "1", "--server.limits.body_stall_timeout_s", str(NEVER_S), workers=2
     )
+    config = load_config({"data_dir": str(server.data_dir), "storage.garbage_grace_s": "1"}, server.environment())
+    server.terminate()
+    with opened(config) as store:
+        assert store.metadata.lease(LEASE, "test", FAR_FUTURE_MS, 1)
+    server.start()
     client, content = server.client(), b"".join(b"%01023d\n" % number for number in range(64 << 10))
     client.create_bucket(Bucket="bucket")
     client.put_object(Bucket="bucket", Key="witness", Body=bytes(SIZE_BYTES))
@@ -66,7 +80,13 @@ def test_a_download_and_a_query_keep_the_parts_that_they_have_yet_to_open(start_
     query = select(client, "bucket", Key="queried")
     for key in ("downloaded", "queried", "witness"):
         client.delete_object(Bucket="bucket", Key=key)
-    wait_until(lambda: not witness.exists(), "the sweep", LONG_PATIENCE_S)
+    with opened(config) as store:
+        oldest = partial(store.metadata.garbage, FAR_FUTURE_MS, 3)
+        (cut_off_ms,) = (row.created_ms + 1 for row in oldest() if row.kind is GarbageKind.BLOB)
+        wait_until(lambda: oldest()[1].created_ms > cut_off_ms, "both holds")
+        collector = GarbageCollector(store, DeleteGuard(store), SweepReport())
+        collector.run(Moment(1_000, cut_off_ms + 1_000, (Span(0, cut_off_ms, is_steady=True),)))
+    assert not witness.exists()
     assert (records(query) == content, download.read() == content) == (True, True)
 
 
