@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.config.cluster_checks import VOTERS
+from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
 from bleepstore.storage.erasure.layout import LAYOUT_FILE, Layout, UnreadableLayout
 from bleepstore.storage.peers import credentials

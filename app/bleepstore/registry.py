@@ -116,7 +116,7 @@ def object_storages(
 
 
 def _named(backend: Backend, config: Config) -> ObjectStorage:
-    from bleepstore.config.backend_checks import config_of
+    from bleepstore.config.checks.backends import config_of
 
     setting = f"storage.backends: {backend.name}"
     plugin = _load(setting, STORAGE_GROUP, OBJECT_STORAGES, backend.kind)

@@ -32,7 +32,7 @@ from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.status import ClusterStatus, cluster_status, take_snapshots
 from bleepstore.config import Config
 from bleepstore.config.addresses import bind
-from bleepstore.config.cluster_checks import UNUSED
+from bleepstore.config.checks.cluster import UNUSED
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error

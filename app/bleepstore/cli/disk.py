@@ -15,7 +15,7 @@ from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.store import opened
 from bleepstore.cluster.status import ClusterStatus, cluster_status
 from bleepstore.config import Config, ConfigError
-from bleepstore.config.cluster_checks import VOTERS
+from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing import disk_changes

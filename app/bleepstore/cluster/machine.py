@@ -18,7 +18,7 @@ from bleepstore.cluster.voters import rqlited, voter_reports
 from bleepstore.cluster.voters.joining import Joiner
 from bleepstore.cluster.voters.repair import CheckedProcess
 from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
-from bleepstore.config.cluster_checks import VOTERS
+from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.kinds import host_and_port
 from bleepstore.metadata.rqlite_http import RaftMember
 from bleepstore.runtime.may_hang import run_all

@@ -23,7 +23,7 @@ from bleepstore.cluster.nodes import DOWN, LAG_MAX_ENTRIES, Nodes, ask_nodes, rq
 from bleepstore.cluster.state import Refusal, raft_id
 from bleepstore.cluster.url_node import join_advice
 from bleepstore.cluster.voters import build, voter_reports
-from bleepstore.config.cluster_checks import VOTERS
+from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.locations import describe_locations
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.core.ownership.check import OwnershipCheck, StorageLocation, advice_for

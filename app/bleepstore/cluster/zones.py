@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from bleepstore.cluster import record_format
 from bleepstore.cluster.state import Refusal
-from bleepstore.config.cluster_checks import VOTERS_MAX
+from bleepstore.config.checks.cluster import VOTERS_MAX
 from bleepstore.storage.erasure.layout import Layout, Node, in_turns
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from bleepstore.config.backends import Backend
 from bleepstore.config.buckets import DefaultBucket
-from bleepstore.config.checks import MASK
+from bleepstore.config.checks.general import MASK
 from bleepstore.config.file_paths import absolute
 from bleepstore.config.keys import MasterKey
 from bleepstore.config.kinds import walk, without_logins

@@ -7,13 +7,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from bleepstore.config import minio, origins
-from bleepstore.config.checks import check
+from bleepstore.config.checks.general import check
+from bleepstore.config.checks.new_store import check_new
 from bleepstore.config.data_paths import default_path_sources, with_data_paths
 from bleepstore.config.expansion import expand
 from bleepstore.config.file_paths import read_pipes, with_file_paths
 from bleepstore.config.kinds import ConfigError, Given, errors_in, fill
 from bleepstore.config.model import Config, all_settings
-from bleepstore.config.new_store import check_new
 from bleepstore.config.paths import SearchDirs
 from bleepstore.config.sources import ORIGIN_FLAGS, config_file, data_dir, gather, resolve
 from bleepstore.config.users import read_users
@@ -76,11 +76,11 @@ def load_with_sources(
         more = implied(config, given)
         config, given = fill(config, resolve(all_settings(), more)), given | more
     if config.is_cluster or config.storage.backend == "erasure" or config.storage.erasure.disks:
-        from bleepstore.config import cluster_checks
+        from bleepstore.config.checks import cluster
 
-        config = cluster_checks.completed(config, given, search_dirs)
+        config = cluster.completed(config, given, search_dirs)
     if config.storage.origins or ORIGIN_FLAGS in (overrides or {}):
-        from bleepstore.config import origin_checks
+        from bleepstore.config.checks import origins as origin_checks
 
         found = origin_checks.merged(config.storage.origins, given, overrides or {}, search_dirs)
         config = fill(config, {origins.SETTING: found})
@@ -110,7 +110,7 @@ def is_in_origin(directory: str, overrides: Mapping[str, str], path: str | None)
     written = gather(all_settings(), overrides, environ, file, {})
     if origins.SETTING not in written and ORIGIN_FLAGS not in overrides:
         return False
-    from bleepstore.config.origin_checks import merged
+    from bleepstore.config.checks.origins import merged
     from bleepstore.util.mounts import contains
 
     written = {name: entry for name, entry in written.items() if name == origins.SETTING}

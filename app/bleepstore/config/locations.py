@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Final
 from urllib.parse import urlsplit
 
-from bleepstore.config.backend_checks import config_of
+from bleepstore.config.checks.backends import config_of
 from bleepstore.config.model import Config, Metadata, Storage
 from bleepstore.config.origins import Origin
 from bleepstore.config.paths import METADATA_PATHS, STORAGE_PATHS

@@ -292,7 +292,7 @@ class Config:
     sources: Mapping[str, str] = field(default_factory=dict, compare=False)
     # Not a setting. The MinIO variables that are set but have no effect. The server logs their names at startup.
     ignored_variables: tuple[str, ...] = field(default=(), compare=False)
-    has_unused_cluster: bool = field(default=False, compare=False)  # not a setting; see cluster_checks.py
+    has_unused_cluster: bool = field(default=False, compare=False)  # not a setting; see checks/cluster.py
     client: ClientCertificate = NO_CERTIFICATE
     backup: Backup = Backup()  # last, because the order of the fields is a public interface
 

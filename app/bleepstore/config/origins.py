@@ -43,7 +43,7 @@ class Origin:
 
 
 class Origins:
-    """Parses a mapping or a JSON string. `origin_checks.py` then makes the paths absolute."""
+    """Parses a mapping or a JSON string. `checks/origins.py` then makes the paths absolute."""
 
     def parse(self, value: object) -> tuple[Origin, ...]:
         entries = named_entries(value, "origins", ORIGINS_MAX, '{"nas": {"backend": "directory", "path": "…"}}')

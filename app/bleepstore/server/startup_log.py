@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from logging import getLogger
 from typing import TYPE_CHECKING
 
-from bleepstore.config.backend_checks import config_of
+from bleepstore.config.checks.backends import config_of
+from bleepstore.config.checks.new_store import composed, decomposed
 from bleepstore.config.locations import describe_locations, origin_location
-from bleepstore.config.new_store import composed, decomposed
 from bleepstore.config.variables import names_in
 from bleepstore.server import open_files
 from bleepstore.server.listeners import listeners, names_of
@@ -42,7 +42,7 @@ def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
         reason = "root's secret key contains ${…} as text; variables are replaced in the configuration file only"
         yield "config.secret_not_expanded", {"reason": reason}
     if config.has_unused_cluster:
-        from bleepstore.config.cluster_checks import UNUSED
+        from bleepstore.config.checks.cluster import UNUSED
 
         yield "config.cluster_unused", {"reason": UNUSED}
     if audit_file := config.observability.audit_file:

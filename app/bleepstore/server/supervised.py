@@ -18,7 +18,7 @@ from bleepstore.cluster.node import ClusterNode
 from bleepstore.cluster.state import RAFT_DIRECTORY, Refusal
 from bleepstore.cluster.supervisor import EXIT_USAGE, Supervisor
 from bleepstore.cluster.voters import joining, rqlited, voter_space
-from bleepstore.config.cluster_checks import VOTERS
+from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging

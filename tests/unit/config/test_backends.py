@@ -10,7 +10,7 @@ import yaml
 
 from bleepstore.cli import main
 from bleepstore.config import Config, ConfigError, load_config
-from bleepstore.config.backend_checks import config_of
+from bleepstore.config.checks.backends import config_of
 from bleepstore.registry import object_storage, object_storages
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.multi import MultiBackend

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.config import ConfigError, load_config
-from bleepstore.config.new_store import composed, decomposed
+from bleepstore.config.checks.new_store import composed, decomposed
 from bleepstore.domain.names import canonical_id
 
 

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from bleepstore.config import Config, ConfigError, load_config, load_with_sources
-from bleepstore.config.backend_checks import config_of
+from bleepstore.config.checks.backends import config_of
 from tests import ROOT
 
 EVERY_PATH = """

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.cli.distributed.urls import Endpoint
-from bleepstore.config.cluster_checks import WILDCARDS
+from bleepstore.config.checks.cluster import WILDCARDS
 from bleepstore.config.kinds import ConfigError
 
 if TYPE_CHECKING:

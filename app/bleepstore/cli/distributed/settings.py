@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.cli.distributed import own_node, urls
 from bleepstore.cluster import derived_secret, state
-from bleepstore.config.cluster_checks import DISKS, WILDCARDS
+from bleepstore.config.checks.cluster import DISKS, WILDCARDS
 from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port, walk
 from bleepstore.config.minio import NODE_DIRECTORY, NODE_RECORD
 from bleepstore.config.minio_data import check_minio_data

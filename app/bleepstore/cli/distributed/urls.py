@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from bleepstore.config.addresses import hostname
-from bleepstore.config.cluster_checks import DISKS_MAX, VOTERS, expand_ranges
+from bleepstore.config.checks.cluster import DISKS_MAX, VOTERS, expand_ranges
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.model import PORT_MAX
 from bleepstore.managed_rqlite import joined

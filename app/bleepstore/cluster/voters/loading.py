@@ -26,7 +26,7 @@ from bleepstore.cluster import hello
 from bleepstore.cluster.voters import voter_space
 from bleepstore.cluster.voters.joining import ALONE, JOINING
 from bleepstore.cluster.zones import voters_of
-from bleepstore.config.cluster_checks import VOTERS_MAX
+from bleepstore.config.checks.cluster import VOTERS_MAX
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import EditNotes, MetadataStore, MetadataUnavailable

@@ -76,7 +76,7 @@ def databases_of(config: Config) -> dict[str, str]:
 
 
 def _storages_of(config: Config) -> dict[str, Storage]:
-    from bleepstore.config.backend_checks import config_of
+    from bleepstore.config.checks.backends import config_of
 
     further = {f"storage.{each.name}": config_of(config, each).storage for each in config.storage.backends}
     return {"storage": config.storage} | further

@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 
 from bleepstore import runtime
 from bleepstore.config import Config
-from bleepstore.config.origin_checks import data_paths
+from bleepstore.config.checks.origins import data_paths
 from bleepstore.config.origins import Origin
 from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.errors import SlowDown

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from bleepstore.config.backend_checks import config_of
+from bleepstore.config.checks.backends import config_of
 from bleepstore.config.kinds import ConfigError, Given
 from bleepstore.config.paths import unquoted
 from bleepstore.config.sources import SHARED_CREDENTIALS

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import fields
 
-from bleepstore.config import backend_checks, backup
+from bleepstore.config import backup
 from bleepstore.config.addresses import domains_in, is_loopback
+from bleepstore.config.checks import backends
 from bleepstore.config.kinds import ConfigError, Given, host_and_port, source_of, walk
 from bleepstore.config.model import Config
 from bleepstore.config.paths import METADATA_PATHS
@@ -31,7 +32,7 @@ def check(config: Config, given: Mapping[str, Given]) -> None:
             f"{source_of(given, 'cluster.read_consistency')}: applies only to metadata.engine: raft; "
             f"{config.metadata.engine} always shows every acknowledged write"
         )
-    backend_checks.check(config, source_of(given, "storage.backends"))
+    backends.check(config, source_of(given, "storage.backends"))
     _check_encryption(config, given)
     _check_backup(config, given)
     _check_tls(config, given)

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from bleepstore.config.backend_checks import storages_of
+from bleepstore.config.checks.backends import storages_of
 from bleepstore.config.kinds import ConfigError, Given, errors_in, fill, source_of, walk
 from bleepstore.config.locations import origin_location
 from bleepstore.config.model import Config, Storage
