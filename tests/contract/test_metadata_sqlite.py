@@ -20,8 +20,6 @@ from tests.contract.metadata_contract import DurableMetadataContract
 from tests.contract.suites import MANY_ROWS, is_cheap, is_first_order, is_in
 from tests.unit.conftest import still_writer_clock  # noqa: F401 - a fixture
 
-pytest.importorskip("bleepstore.metadata.sqlite.store")
-
 
 class TestSqlite(DurableMetadataContract):
     @staticmethod
