@@ -108,6 +108,12 @@ def metric(server: Server, name: str, *labels: tuple[str, str]) -> float:
         return samples(response.read().decode(), f"bleepstore_{name}").get(labels, 0.0)
 
 
+def background_events(directory: Path) -> list[str]:
+    """Return what the servers have logged apart from requests, oldest first. It tells why the sweep lagged."""
+    lines = (f"{line} ({log.stem})" for log in directory.glob("*log") for line in log.read_text().splitlines())
+    return sorted(line for line in lines if " request.finished " not in line)
+
+
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m loadtests.storage.sweep", description=__doc__.partition("\n")[0])
     parser.add_argument("--setups", default="sqlite,slow,multipart,postgres,disks,nodes")
@@ -122,6 +128,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             prepare(servers)
             results, waited_s = overwrite(servers, setup == "multipart", options.clients, options.duration)
             deleted_per_s = deleted(servers) / options.duration
+            if waited_s > WAIT_MAX_S:
+                print(*background_events(Path(directory)), sep="\n", file=sys.stderr)
         per_s, error = sum(each.ops_per_s for each in results), max(each.first_error for each in results)
         print(f"| {setup} | {per_s:,.0f} | {deleted_per_s:,.0f} | {waited_s:.0f} s |{error}", flush=True)
         is_good &= not error and waited_s <= WAIT_MAX_S
