@@ -20,6 +20,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
+from bleepstore.core.ownership.monitor import ALLOWED_TTL_S
 from loadtests.support import peers
 from loadtests.support.interrupts import end_in_order
 from loadtests.support.measure import Job, Result, Work, measure
@@ -28,7 +29,7 @@ from loadtests.support.peers import Server
 from tests.reliability.counting import samples
 from tests.support import engines
 from tests.support.servers import OWN, with_own_place
-from tests.support.waiting import LONG_PATIENCE_S, attempts
+from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
 FLAGS = ("--storage.garbage_grace_s", "1", "--storage.inline_max_bytes", "0")
 BUCKET = "sweep"
@@ -70,11 +71,17 @@ def running(setup: str, directory: Path) -> Iterator[list[Server]]:
 def prepare(servers: Sequence[Server]) -> None:
     """Create the bucket, and wait until the sweep deletes. In a new cluster, that takes a few minutes."""
     head = servers[0].signer.head
-    requests = [head("PUT", f"/{BUCKET}", 0), *[head("PUT", f"/{BUCKET}/first", len(BODY)) + BODY] * 2]
+    put = head("PUT", f"/{BUCKET}/first", len(BODY)) + BODY
+    overwrite_and_wait(servers, [head("PUT", f"/{BUCKET}", 0), put, put])
+    if len(servers) > 1:
+        time.sleep(ALLOWED_TTL_S)  # the first node may have remembered a permission from before the others started
+        overwrite_and_wait(servers, [put])
+
+
+def overwrite_and_wait(servers: Sequence[Server], requests: list[bytes]) -> None:
+    before = deleted(servers)
     measure(servers[0].target, Job("PUT", requests, b"", repeats=False), 1, 1, LONG_PATIENCE_S)
-    for _ in attempts(LONG_PATIENCE_S, pause_s=1):
-        if deleted(servers):
-            return
+    wait_until(lambda: deleted(servers) > before, "the first delete", LONG_PATIENCE_S)
 
 
 def deleted(servers: Sequence[Server]) -> float:
