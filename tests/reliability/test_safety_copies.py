@@ -75,6 +75,9 @@ def test_a_lost_database_comes_back_by_following_the_message(start_server: Start
 
     message = refusal(server)
     assert f"The newest safety copy is {before[-1].path}" in message
+    if loss != "overwritten":
+        for words in (("fsck",), ("export", "-"), ("reset-identity-key",)):
+            assert before[-1].path in command(server, *words, status=2)[1], words
     assert database.exists() == (not loss.startswith("deleted"))
     follow(server, message)
     remains = {path: path.read_bytes() for path in server.data_dir.glob(".replaced-*/*")}

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import Final
 
+from bleepstore.bootstrap.lost_database import require_database
 from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import OK, Invocation
@@ -33,6 +34,7 @@ _FOUND: Final = (
 
 def reset(invocation: Invocation) -> int:
     config, is_dry = invocation.config, invocation.options.dry_run
+    require_database(config)
     if config.metadata.path and not os.path.exists(config.metadata.path):
         raise ConfigError(f"{config.metadata.path} does not exist; specify the data directory with --data-dir")
     store = build_store(config)

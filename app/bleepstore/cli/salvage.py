@@ -2,25 +2,28 @@
 
 from __future__ import annotations
 
+import heapq
 import logging
 import os
+import re
 import secrets
 import sys
 from collections.abc import Mapping
 from functools import partial
-from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 import apsw
 
+from bleepstore import runtime
 from bleepstore.backup.restore import restored_notes
+from bleepstore.bootstrap.lost_database import require_database
 from bleepstore.bootstrap.store_factory import DEFAULT_REGION
 from bleepstore.cli.exclusive import exclusive_use
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.integrity.expected import is_intact
-from bleepstore.core.ownership.marker import OwnershipRecord, dump, load
+from bleepstore.core.ownership.marker import OwnershipRecord, ServerRun, dump, load
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
 from bleepstore.metadata.sqlite.failures import record_damage
@@ -28,12 +31,15 @@ from bleepstore.metadata.sqlite.salvage import procedure
 from bleepstore.metadata.system_property import Transfer
 from bleepstore.server.locks import DataLocked
 from bleepstore.storage.base import MAIN
+from bleepstore.util.sqlite_files import has_log
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
 LINES_SHOWN: Final = 20
 
+# The report's lines about losses that can expose something. They are shown first.
+_MAY_EXPOSE: Final = re.compile(r"(bucket|system property|write-ahead) |.*(is current again|: it is lost)$")
 _SUSPENSION: Final = "the metadata was salvaged, and may have lost the rows of some blobs"
 _HELD: Final = (
     "salvage: the store is read-only and serves only root. Read the report and check the store. Then stop the server, "
@@ -81,6 +87,8 @@ def _database_of(config: Config) -> str:
         if engine == "raft":
             advice = "Voters check and repair their copies by themselves: see `bleepstore cluster status`"
         raise ConfigError(f"metadata.engine: salvage reads only the engine sqlite, not {engine}. {advice}")
+    if not (os.path.exists(path) and has_log(path)):  # the log of an emptied file may still have rows
+        require_database(config)
     if not os.path.isfile(path):
         raise ConfigError(f"metadata.sqlite.path: {path} does not exist; specify the data directory with --data-dir")
     return path
@@ -91,11 +99,13 @@ def _salvage(config: Config, path: str) -> None:
     if report is None:
         print(f"salvage: {path} is not damaged. Nothing was changed")
         if (report := procedure.unaccepted_report(path)) is not None:
-            print(f"salvage: an earlier salvage is not yet accepted. Its report is {report}\n{_HELD}")
+            where = report if os.path.exists(report) else "beside the database that was salvaged, and in no backup"
+            print(f"salvage: an earlier salvage is not yet accepted. Its report is {where}\n{_HELD}")
         return
     with open(report, encoding="utf-8") as lines:
-        shown = list(islice(lines, LINES_SHOWN))
-        more = sum(1 for _ in lines)
+        shown = heapq.nsmallest(LINES_SHOWN, lines, key=lambda line: not _MAY_EXPOSE.match(line))
+        lines.seek(0)
+        more = sum(1 for _ in lines) - len(shown)
     print("".join(shown) + f"… and {more} more\n" * bool(more), end="")
     print(f"salvage: the report is {report}" if shown else "salvage: no row is lost")
     print(f"salvage: the damaged database is kept in {os.path.dirname(report)}\n{_HELD}")
@@ -113,4 +123,7 @@ def _notes(config: Config, notes: Mapping[str, str]) -> dict[str, str]:
     for name in {*configured, *filter(properties.OWNERSHIP.covers, notes)}:
         record = load(OwnershipRecord, notes[name]) if name in notes else OwnershipRecord(secrets.token_hex(16), "")
         edited[name] = dump(record._replace(unsettled=_SUSPENSION, token=secrets.token_hex(6)))
+    if run := edited.get(properties.SESSION.name):
+        # No upload is running, so `fsck --adopt` must not take the last run's orphans for unfinished ones.
+        edited[properties.SESSION.name] = dump(load(ServerRun, run)._replace(since_ms=runtime.now_ms()))
     return edited

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from typing import TYPE_CHECKING, TypeAlias
 
+from bleepstore.bootstrap.lost_database import require_database
 from bleepstore.bootstrap.store_factory import build_store, check_tiered, root
 from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import Invocation
@@ -91,6 +92,7 @@ def _renew_checksums(config: Config) -> bool:
     """Rewrite the checksums of all database pages, and return whether that succeeded. Raises: ConfigError."""
     import apsw
 
+    from bleepstore.metadata.sqlite.damaged_log import require_intact
     from bleepstore.metadata.sqlite.rewrite_checksums import renew_checksums_on_request
     from bleepstore.server.locks import DataLock, DataLocked
 
@@ -101,6 +103,8 @@ def _renew_checksums(config: Config) -> bool:
         )
     try:
         with DataLock(config.data_dir).exclusive(wait_ms=0):
+            if config.metadata.sqlite.synchronous == "full":
+                require_intact(path)
             renew_checksums_on_request(path)
     except (DataLocked, S3Error, apsw.Error) as error:
         print_error(error)
@@ -249,6 +253,7 @@ def opened(config: Config) -> Iterator[Store]:
             "metadata.engine: memory keeps its data inside the server process, where no command can read it"
         )
     path = config.metadata.path
+    require_database(config)
     if path and not os.path.exists(path):
         if any(os.path.isdir(os.path.join(disk, "raft")) for disk in config.storage.erasure.disks):
             raise ConfigError(f"metadata.engine: {path} does not exist, and the disks hold metadata; set it to raft")

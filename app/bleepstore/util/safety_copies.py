@@ -122,7 +122,7 @@ def restore_advice(database: str) -> str:
         commands[:0] = [["mkdir", "-m", "700", aside], ["mv", *remains, aside]]
     return (
         f"\nThe newest safety copy is {newest.path}. It lacks all later changes, so prefer a backup that is newer. "
-        + "".join(f"If it is damaged too, use {each.name} in its place. " for each in older[-1:])
+        + "".join(f"If it is damaged too, repeat only the last command, with {each.name}. " for each in older[-1:])
         # A second run must stop at mkdir, or mv would overwrite the remains.
         + "To restore the copy, run:"
         + " &&".join(f"\n    {shlex.join(each)}" for each in commands)

@@ -133,7 +133,7 @@ def test_a_lost_delete_marker_is_named_with_the_version_that_it_hid(sample, data
     with closing(open_writer(str(database), "normal")) as connection:
         connection.execute("UPDATE versions SET attributes = json_array(hex(zeroblob(3000))) WHERE is_marker")
     overwrite(database, *(n for (n,) in query(database, "SELECT pageno FROM dbstat WHERE name = 'versions' AND path LIKE '%+%'")))  # fmt: skip
-    run("salvage")
+    assert run("salvage").splitlines()[0].endswith("is current again"), "what may be exposed comes first"
     assert "versioned/in/blob/deleted: the delete marker is lost" in report_in(data_dir)
     assert "versioned/in/blob/deleted: the older version " in report_in(data_dir)
 

@@ -16,6 +16,7 @@ from bleepstore.cli.exclusive import exclusive_use
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.config import Config, ConfigError
+from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite import snapshot
 from bleepstore.metadata.system_property import Transfer
 from bleepstore.util import safety_copies
@@ -81,7 +82,10 @@ def _load(copy: str, database: str) -> None:
         if not os.fstat(file.fileno()).st_size:  # SQLite would take it for a new database
             raise BackupError(f"{copy} is empty.")
         chunks = iter(partial(file.read, CHUNK_BYTES), b"")
-        snapshot.restore(database, chunks, partial(restored_notes, Transfer.METADATA_RESTORE))
+        try:
+            snapshot.restore(database, chunks, partial(restored_notes, Transfer.METADATA_RESTORE))
+        except ServiceUnavailable as error:
+            raise BackupError(f"{copy}: {error.message}") from error
 
 
 def _database(config: Config) -> str:

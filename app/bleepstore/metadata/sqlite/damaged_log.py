@@ -8,12 +8,15 @@ from __future__ import annotations
 
 import os
 import struct
+from contextlib import closing
 from itertools import islice
 from typing import Final
 
 import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.sqlite import checksums
+from bleepstore.metadata.sqlite.connections import OPEN_WAIT_MS
 from bleepstore.util import sqlite_files
 
 LOG_HEADER: Final = struct.Struct(">IxxxxIxxxx8sII")  # magic, page size, salt, checksum
@@ -46,15 +49,24 @@ def acknowledged_frames(path: str) -> int:
         return before if sums == last_sums else 0
 
 
-def require_frames(path: str, connection: apsw.Connection, count: int) -> None:
-    """Refuse a log in which SQLite finds fewer frames, and keep the connection from deleting it."""
-    if count and connection.execute("PRAGMA wal_checkpoint(NOOP)").get[1] < count:
+def require_intact(path: str) -> None:
+    """Refuse a log in which SQLite finds too few frames. The first process to open the database must call this.
+
+    Closing any ordinary connection would delete the log. Raises: ServiceUnavailable, apsw.Error.
+    """
+    if not (count := acknowledged_frames(path)):
+        return
+    checksums.load()
+    with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)) as connection:
         connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
-        sqlite_files.mark_damaged(path, "its write-ahead log has a damaged frame")
-        raise ServiceUnavailable(
-            f"The write-ahead log of {path} is damaged, so acknowledged writes would be lost. Nothing was changed. "
-            "Restore a backup, or go on without those writes by running `bleepstore salvage`."
-        )
+        connection.set_busy_timeout(OPEN_WAIT_MS)
+        if connection.execute("PRAGMA wal_checkpoint(NOOP)").get[1] >= count:
+            return
+    sqlite_files.mark_damaged(path, "its write-ahead log has a damaged frame")
+    raise ServiceUnavailable(
+        f"The write-ahead log of {path} is damaged, so acknowledged writes would be lost. Nothing was changed. "
+        "Restore a backup, or go on without those writes by running `bleepstore salvage`."
+    )
 
 
 def checksum(data: bytes, order: str, sums: tuple[int, int] = (0, 0)) -> tuple[int, int]:

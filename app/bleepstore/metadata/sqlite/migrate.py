@@ -56,7 +56,9 @@ def migrate(
             sqlite_files.unmark_damaged(path)
             os.close(file_modes.open_file(path, os.O_RDWR))
         try:
-            _migrate(path, migrations, state, prepare, damaged_log.acknowledged_frames(path) if checks_log else 0)
+            if checks_log:
+                damaged_log.require_intact(path)
+            _migrate(path, migrations, state, prepare)
         except apsw.Error as error:
             record_damage(path, error)
             raise
@@ -64,13 +66,10 @@ def migrate(
         sync_directory(each)  # SQLite syncs only the files
 
 
-def _migrate(
-    path: str, migrations: Sequence[Sequence[str]], state: StateFile, prepare: Prepare | None, frames: int
-) -> None:
+def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile, prepare: Prepare | None) -> None:
     can_check = checksums.load()
     with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE)) as connection:
         connection.set_busy_timeout(5_000)
-        damaged_log.require_frames(path, connection, frames)
         connection.pragma("fullfsync", True)
         if schema_version(connection) == 0:
             # These settings take effect only before the first page is written, and the space for checksums must be

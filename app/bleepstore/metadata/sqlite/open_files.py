@@ -61,7 +61,7 @@ class OpenFiles:
         self._database = real
         self._directories = sorted({os.path.dirname(os.path.abspath(path)), os.path.dirname(real)})
         self.state = StateFile(path)
-        self._is_first = False
+        self.is_first = False  # whether `enter` found no other process
         self._watch: FileWatch  # set by `record_files`
         self._content: tuple[int, int] | None = None  # time and size of the database file when it was last checked
 
@@ -81,7 +81,7 @@ class OpenFiles:
             if self._clock_s() > until_s:
                 raise ServiceUnavailable(f"Another process is opening {self._path} and does not finish.")
             runtime.sleep(ENTER_NAP_S)
-        self._is_first = True
+        self.is_first = True
         wal_check.require_own_log(self._path, self.state)
 
     def record_files(self) -> None:
@@ -92,11 +92,11 @@ class OpenFiles:
         The first process to open the database saves the inodes in the state file. Later processes read them from there,
         so all processes expect the same files.
         """
-        recorded = None if self._is_first else self.state.read(StateRecord.FILES)
+        recorded = None if self.is_first else self.state.read(StateRecord.FILES)
         expected = recorded or {suffix: identity_or_missing(name) for suffix, name in self._names.items()}
         opened = {name: expected.get(suffix) for suffix, name in self._names.items()}
         self._watch = FileWatch(self._database, opened, self._directories, self._clock_s)
-        if self._is_first:
+        if self.is_first:
             self.state.write(StateRecord.FILES, expected)
             fcntl.flock(self.state.fd, fcntl.LOCK_SH)
 

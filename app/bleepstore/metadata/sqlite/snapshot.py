@@ -313,7 +313,7 @@ def _prepare_restored(path: str, edit_notes: EditNotes) -> None:
     with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)) as connection:
         found = problems(lambda sql, named: connection.execute(sql, named).fetchall())
         if found:
-            raise ServiceUnavailable(f"The metadata in the backup is damaged: {found[0].partition(REMEDY)[0]}")
+            raise ServiceUnavailable(f"This copy cannot be restored. {found[0].partition(REMEDY)[0].strip()}")
         notes = {str(name): str(body) for name, body in connection.execute("SELECT name, body FROM notes").fetchall()}
         with connection:
             connection.execute("DELETE FROM leases")

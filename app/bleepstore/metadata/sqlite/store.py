@@ -19,6 +19,7 @@ from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import GenerationCounters
 from bleepstore.metadata.sql.mutation import Mutation, Params, Read, Step
 from bleepstore.metadata.sql.store import SqlStore
+from bleepstore.metadata.sqlite import damaged_log
 from bleepstore.metadata.sqlite.cache import PointCache
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
 from bleepstore.metadata.sqlite.checkpoint_thread import CheckpointThread
@@ -124,6 +125,8 @@ class SqliteStore(SqlStore):
     def open(self) -> None:
         files = _enter(self.path)
         try:
+            if files.is_first and self._synchronous == "full":
+                damaged_log.require_intact(self.path)
             self._open(files)
             files.record_files()
         except BaseException as error:

@@ -32,7 +32,7 @@ from bleepstore.metadata.sql.properties import READ_NOTE
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.sqlite import checksums, snapshot, wal_check
 from bleepstore.metadata.sqlite.connections import check_schema, open_writer
-from bleepstore.metadata.sqlite.damaged_log import acknowledged_frames
+from bleepstore.metadata.sqlite.damaged_log import acknowledged_frames, require_intact
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.rewrite_checksums import faults_of_structure
 from bleepstore.metadata.sqlite.salvage import repair
@@ -113,6 +113,7 @@ def accept(path: str) -> bool:
         if sqlite_files.is_marked_damaged(path):
             raise ServiceUnavailable(f"{path} is damaged. Run `bleepstore salvage` without --accept first.")
         wal_check.require_own_log(path, state)
+        require_intact(path)
         with closing(open_writer(path, "full")) as connection:
             connection.execute("DELETE FROM notes WHERE name = ?", (properties.SALVAGE.name,))
             return bool(connection.changes())
