@@ -265,8 +265,9 @@ def test_backup_and_restore_failures_name_the_problem(start_server: StartServer,
     away = Place(("--endpoint-url", f"http://{nowhere.ADDRESS}", "s3://bucket"), KEYS)
     assert "s3://bucket: " in command.run("backup", away, "--list", status=1)
     no_bucket = Place(("--endpoint-url", server.endpoint, "s3://no-such-bucket"), KEYS)
-    assert "NoSuchBucket" in command.run("backup", no_bucket, status=1)
+    assert "NoSuchBucket: check the repository's bucket" in command.run("backup", no_bucket, status=1)
     assert "where the store keeps its data" in command.run("backup", Place((str(server.data_dir),)), status=2)
+    assert "would be lost with the store" in command.run("backup", Place((str(server.data_dir / BACKUPS),)))
     s3.put_object(Bucket=BUCKET, Key="lost", Body=os.urandom(100_000))
     (newest,) = sorted(server.data_dir.glob("objects/blobs/*/*/*"), key=lambda each: each.stat().st_mtime_ns)[1:]
     newest.unlink()

@@ -164,6 +164,7 @@ class Restore:
         self._marker = RestoreMarker(metadata, marker_path, manifest.id)
         self._reader = SnapshotReader(repository, manifest, progress)
         self.report = self._reader.report
+        self.is_unaccepted_salvage = False
 
     def run(self, *, has_objects: bool = True, skips_damaged: bool = False, load: Load | None = None) -> None:
         """Restore the blobs (if `has_objects`) and then the metadata. Raises: BackupError, S3Error."""
@@ -183,9 +184,19 @@ class Restore:
             self._marker.require_absent()
         self._reader.restore_metadata(
             load or self._metadata.restore,
-            partial(restored_notes, Transfer.FULL_RESTORE if has_objects else Transfer.METADATA_RESTORE),
+            partial(self._notes, Transfer.FULL_RESTORE if has_objects else Transfer.METADATA_RESTORE),
         )
         self._marker.remove()
+
+    def _notes(self, transfer: Transfer, notes: Mapping[str, str]) -> dict[str, str]:
+        self.is_unaccepted_salvage = bool(notes.get(properties.SALVAGE.name))
+        if self.is_unaccepted_salvage and self._metadata.name != "sqlite":
+            raise BackupError(
+                f"The snapshot {self._manifest.id} is of a salvage that was not accepted, so it may lack policies and "
+                "delete markers. Restore it with the engine sqlite, which serves only root until you accept it, and back "
+                "that store up again. Or choose another snapshot with --snapshot."
+            )
+        return restored_notes(transfer, notes)
 
     def _check(self, *, has_objects: bool) -> None:
         manifest, backends = self._manifest, self._storage.members()

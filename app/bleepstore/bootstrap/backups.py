@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bleepstore.backup import schedule
@@ -22,9 +21,7 @@ def run_backups(config: Config, store: Store, holder: str) -> None:
     import pickle  # servers that make only safety copies do without its memory
 
     def settings(record: schedule.Record) -> bytes:
-        # The snapshots from before a salvage or a rollback have what the store has lost.
-        backup = replace(config.backup, keep=0) if store.awaits_review() else config.backup
-        return pickle.dumps((replace(config, backup=backup), bool(record.succeeded_ms)))
+        return pickle.dumps((config, bool(record.succeeded_ms)))
 
     ScheduleRunner(store, holder, schedule.of_backups(config), settings).run_forever()
 

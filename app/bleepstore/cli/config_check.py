@@ -111,6 +111,11 @@ def _warn_about_backups(config: Config) -> None:
     repository, scratch_dir = config.backup.repository, config.backup.scratch_dir
     if repository.startswith("/") and not os.path.isdir(repository):
         _warn(f"backup.repository: {repository} is not a directory. Is its disk mounted?")
+    if repository:
+        from bleepstore.cli.backup.repo_factory import shared_disk_warning
+
+        if warning := shared_disk_warning(repository, config):
+            _warn(f"backup.repository: {warning}")
     if repository and scratch_dir and not os.path.isdir(scratch_dir):
         _warn(f"backup.scratch_dir: {scratch_dir} is not a directory, so backups would fail")
 

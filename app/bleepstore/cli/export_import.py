@@ -35,6 +35,11 @@ ABANDONED = (
     "them, even if another store needs them. To keep them, run `bleepstore fsck --adopt`."
 )
 
+_UNACCEPTED = (
+    "this store's salvage is not accepted, and the file does not record that. A store that imports it serves everyone "
+    "at once, although it may lack policies and delete markers."
+)
+
 
 def export(invocation: Invocation) -> int:
     options, config = invocation.options, invocation.config
@@ -61,12 +66,14 @@ def export(invocation: Invocation) -> int:
                 export_target.write_stream(exporter.lines(), options.file)
             else:
                 export_target.write_file(exporter.lines(), scratch, path)
-            omitted = _undelivered(store)
+            omitted, is_salvage = _undelivered(store), store.why_root_only()
             has_targets = store.metadata.keeps_notes and properties.TARGETS.text(store.metadata)
         except (OSError, S3Error) as error:
             return print_error(error)
         display.end()
     print(f"export: {exporter.versions} versions are in {options.file}", file=sys.stderr)
+    if is_salvage:
+        print(f"export: warning: {_UNACCEPTED}", file=sys.stderr)
     if exporter.uncopied.objects:
         print(f"export: the file refers to {exporter.uncopied}", file=sys.stderr)
     for name in exporter.late_forks:

@@ -41,8 +41,11 @@ def preview(invocation: Invocation) -> int:
                 print(f"{short_date(verdict.due_ms)}  {_action_label(verdict)}  {shown}  ({why})")
                 is_due = action.is_due(store.date_ms())
                 now, later = now + is_due, later + (not is_due)
+            is_paused = store.awaits_review()
         except S3Error as error:
             return print_error(error, options.bucket)
+    if is_paused:
+        print("preview: all rules pause while deletes are suspended, until `bleepstore fsck --adopt`", file=sys.stderr)
     print(f"preview: {now} due now, {later} later", file=sys.stderr)
     return OK
 

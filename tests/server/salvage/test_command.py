@@ -16,9 +16,12 @@ from bleepstore.metadata.sqlite.connections import open_writer
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.server.locks import DataLock
 from tests.server.salvage.sample import overwrite, query, report_in
+from tests.support import engines
 from tests.support.cases import for_each
+from tests.support.commands import command
 from tests.support.components import require
 from tests.support.disks import mount_tmpfs, unmount
+from tests.support.servers import RunningServer, with_own_place
 
 
 def files_in(data_dir):
@@ -94,15 +97,28 @@ def test_a_restore_removes_the_marker_and_a_backup_of_an_unaccepted_salvage_is_u
     database = sample.copy(data_dir)
     overwrite(database, sample.pages["versions leaf"][0])
     run("salvage")
-    run("backup", tmp_path / "backup")
+    assert "salvage that is not accepted" in run("backup", tmp_path / "backup")
+    assert "salvage is not accepted" in run("export", tmp_path / "export")
     assert "read-only" in run("backup", tmp_path / "backup", status=1), "it must not displace the earlier snapshots"
     overwrite(database, *query(database, "SELECT rootpage FROM sqlite_schema WHERE name = 'versions'")[0])
     run("fsck", status=1)
     assert (data_dir / "metadata.db.damage").exists()
     database.unlink()
-    run("restore", "--metadata-only", tmp_path / "backup")
+    assert "salvage that is not accepted" in run("restore", "--metadata-only", tmp_path / "backup")
     assert not (data_dir / "metadata.db.damage").exists()
     assert "not yet accepted" in run("salvage")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("engine", ["postgres", "raft"])
+def test_an_engine_that_cannot_hold_a_salvage_back_refuses_it(sample, data_dir, run, tmp_path, engine):
+    overwrite(sample.copy(data_dir), sample.pages["versions leaf"][0])
+    run("salvage")
+    run("backup", tmp_path / "backup")
+    with engines.running(engine, tmp_path) as chosen:
+        restored = RunningServer(tmp_path / "restored", environ=with_own_place(chosen, "store"))
+        for _ in range(2):
+            assert "a salvage that was not accepted" in command(restored, "restore", tmp_path / "backup", status=1)[1]
 
 
 @pytest.mark.full
@@ -140,7 +156,7 @@ def test_a_kill_at_any_step_loses_nothing_and_the_next_run_finishes(sample, data
         shutil.rmtree(data_dir, ignore_errors=True)
         database = shutil.copytree(tmp_path / "killed", data_dir) / running.name
         inject = ["-o", "/dev/null", "-e", f"trace=/^{call}", "-e", f"inject=/^{call}:signal=SIGKILL:when={number}"]
-        command = [
+        words = [
             require("strace"),
             *inject,
             sys.executable,
@@ -151,7 +167,7 @@ def test_a_kill_at_any_step_loses_nothing_and_the_next_run_finishes(sample, data
             "--data-dir",
             data_dir,
         ]
-        if subprocess.run(command, env=sample.server.environment(), capture_output=True, check=False).returncode == 0:
+        if subprocess.run(words, env=sample.server.environment(), capture_output=True, check=False).returncode == 0:
             break
         if database.read_bytes() != damaged["metadata.db"] and (data_dir / "metadata.db-wal").exists():
             with pytest.raises(ServiceUnavailable, match="belongs to the previous file"):

@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 from tests.console.site import ROOT, Client, Site
 from tests.reliability.test_scheduled_backups import scheduled, snapshots, wait_for
 from tests.server.salvage.sample import PUBLIC, overwrite, pages_by_kind, read_all, report_in
-from tests.support.commands import command
+from tests.support.commands import administered, command
 from tests.support.components import require_python
 from tests.support.data_files import blob_files
 from tests.support.ports import free_port
@@ -70,11 +70,12 @@ def test_damage_shows_on_all_workers_and_after_a_restart_until_a_clean_check(
     (number,) = sample.pages[kind][:1]
     intact = database.read_bytes()[(number - 1) * 4_096 :][:4_096]
     overwrite(database, number, with_garbage=with_garbage)
-    server = start_server(data_dir=data_dir, environ=sample.environ, workers=2)
+    server = start_server(data_dir=data_dir, environ=administered() | sample.environ, workers=2)
     with pytest.raises(ClientError, match="`bleepstore salvage`"):
         server.client().put_object(Bucket=PUBLIC, Key="a")
     assert all(shows_damage(server) for _ in range(5))
     assert "damaged" in Site(server).client().get("/overview").text
+    assert re.search(r"^database +damaged \(metadata", command(server, "admin", "status")[0], re.MULTILINE)
     assert server.log().count("database.damaged") == 1
     server.kill9()
     assert shows_damage(server.start())
@@ -166,23 +167,34 @@ def test_the_blobs_of_lost_rows_stay_until_they_are_adopted(sample, data_dir, ru
     assert whole <= set(read_all(server.client()).values())
 
 
-def test_a_damaged_log_stops_the_start_instead_of_dropping_acknowledged_writes(start_server):
-    server = start_server()
+def test_a_damaged_log_stops_servers_and_commands_instead_of_dropping_acknowledged_writes(start_server, run, tmp_path):
+    server = start_server(data_dir=tmp_path / "data")
     s3, log = server.client(), server.data_dir / "metadata.db-wal"
     s3.create_bucket(Bucket="bucket")
     for number in range(20):
-        s3.put_object(Bucket="bucket", Key=f"k{number:02}", Body=b"acknowledged")
+        s3.put_object(Bucket="bucket", Key=f"k{number:02}", Body=b"%02d" % number * 100_000)
     server.kill9()
     intact = log.read_bytes()
     damaged = intact[: len(intact) // 2] + b"\xa5" * 500 + intact[len(intact) // 2 + 500 :]
     log.write_bytes(damaged)
+    for words in (
+        ("fsck",), ("fsck", "--renew-checksums"), ("scrub",), ("sweep",), ("config", "check"), ("salvage", "--accept"),
+        ("backup", tmp_path / "backup"), ("export", tmp_path / "export"), ("reset-identity-key",),
+    ):  # fmt: skip
+        (server.data_dir / "metadata.db.damage").unlink(missing_ok=True)
+        assert "acknowledged writes would be lost" in run(*words, status=None), words
+        assert log.read_bytes() == damaged
+    assert "the server would not start" in run("config", "check", status=1)
     for _ in range(2):
         assert server.start(wait=False).process.wait() != 0
         assert log.read_bytes() == damaged
     assert "acknowledged writes would be lost" in server.log()
     assert "write-ahead log: it is damaged" in command(server, "salvage")[0]
     command(server, "salvage", "--accept")
-    assert 0 < server.start().client().list_objects_v2(Bucket="bucket")["KeyCount"] < 20
+    command(server, "fsck", "--adopt")  # without a start in between
+    s3 = server.start().client()
+    kept, adopted = (s3.list_objects_v2(Bucket=name)["KeyCount"] for name in ("bucket", "lost-and-found"))
+    assert (0 < kept < 20, kept + adopted) == (True, 20)
 
 
 def test_a_torn_last_commit_does_not_stop_the_start(start_server):
@@ -198,15 +210,19 @@ def test_a_torn_last_commit_does_not_stop_the_start(start_server):
     server.start().client().head_object(Bucket="bucket", Key="acknowledged")
 
 
-def test_scheduled_backups_keep_the_snapshots_from_before_a_salvage(sample, data_dir, run, start_server, tmp_path):
+def test_backups_keep_the_snapshots_from_before_a_salvage(sample, data_dir, run, start_server, tmp_path):
     database, repository = sample.copy(data_dir), tmp_path / "backups"
     run("backup", repository)
     before = snapshots(repository)
     overwrite(database, sample.pages["versions leaf"][0])
     run("salvage")
     run("salvage", "--accept")
+    assert "no old snapshot was removed" in run("backup", repository, "--keep", "1")
     server = start_server(data_dir=data_dir, environ=scheduled(repository, BLEEPSTORE_BACKUP_KEEP="1") | sample.environ)
     wait_for(server, "backup.finished", 2)
     assert set(before) < set(snapshots(repository))
+    rule = {"Status": "Enabled", "Filter": {}, "Expiration": {"Days": 1}}
+    server.client().put_bucket_lifecycle_configuration(Bucket=PUBLIC, LifecycleConfiguration={"Rules": [rule]})
+    assert "all rules pause" in run("lifecycle", "preview", PUBLIC)
     run("fsck", "--adopt")
     wait_until(lambda: before[0] not in snapshots(repository), "the pruning")

@@ -31,6 +31,7 @@ from bleepstore.cli.admin.replication import add_replication
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.cli.terminal import printable, printable_lines
 from bleepstore.config.display import Shown
+from bleepstore.util.sqlite_files import DAMAGED
 
 _BUCKET_COLUMNS: Final = ("name", "owner", "objects", "size_bytes", "max_bytes", "versioning", "created")
 
@@ -119,6 +120,8 @@ def _status(client: AdminClient, options: Options) -> None:
         advice = " (`bleepstore scrub` and the log event object.damaged name them)" if integrity["damaged"] else ""
         general["scrub"] = f"{integrity['last_scrub'] or 'never'}{running}"
         general["damaged"] = f"{integrity['damaged']}{advice}"
+    if damaged := [name for name, part in found["parts"].items() if DAMAGED in (part.get("detail") or "")]:
+        general["database"] = f"damaged ({', '.join(damaged)}; see docs/integrity.md)"
     if backup := found.get("backup"):
         problem = backup["error"] or ("overdue" if backup["is_overdue"] else "")
         general["backup"] = f"{backup['last_success'] or 'never'}{problem and f' ({problem})'}"

@@ -27,6 +27,7 @@ from bleepstore.cli.backup.repo_factory import (
     reject_own_bucket,
     require_room,
     scratch,
+    shared_disk_warning,
 )
 from bleepstore.cli.exclusive import exclusive_use
 from bleepstore.cli.failures import print_error
@@ -46,6 +47,10 @@ from bleepstore.util.sizes import decimal_size
 
 NICE = 10  # lowers the CPU priority, so that a server on this machine takes precedence
 RESTORE_STATE_FILE = "restore.json"  # see backup/restore_marker.py
+_NOT_PRUNED = (
+    "no old snapshot was removed, because deletes are suspended until `bleepstore fsck --adopt`. The old snapshots may "
+    "have what the store has lost"
+)
 
 
 def backup(invocation: Invocation) -> int:
@@ -103,7 +108,12 @@ def back_up(
                 f"new to {target.location}"
             )
             _warn_of_origins("backup", manifest)
-            if options.keep and not manifest.damaged:
+            _warn_of_salvage("backup", bool(store.why_root_only()))
+            if warning := shared_disk_warning(options.repository, config):
+                print(f"backup: warning: {warning}", file=sys.stderr)
+            if options.keep and store.awaits_review():
+                print(f"backup: {_NOT_PRUNED}")
+            elif options.keep and not manifest.damaged:
                 run.report.begin("removing old snapshots")
                 pruned = prune(
                     target,
@@ -226,6 +236,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
     where = "in the cluster" if config.is_cluster else "on the disks" if config.manages_rqlite else where
     print(f"restore: {_described(manifest)} is {where}")
     _warn_of_origins("restore", manifest)
+    _warn_of_salvage("restore", run.is_unaccepted_salvage)
     return 1 if run.report.problems or manifest.damaged else 0
 
 
@@ -324,3 +335,12 @@ def _removed(pruned: Pruned) -> str:
 def _show(problems: list[str]) -> None:
     for problem in problems:
         print(problem if problem.isprintable() else ascii(problem), file=sys.stderr)
+
+
+def _warn_of_salvage(command: str, is_unaccepted: bool) -> None:
+    if is_unaccepted:
+        print(
+            f"{command}: warning: the snapshot is of a salvage that is not accepted. A store that is restored from it "
+            "is read-only and serves only root, until `bleepstore salvage --accept`.",
+            file=sys.stderr,
+        )

@@ -130,9 +130,21 @@ def reject_own_bucket(target: Repository, metadata: MetadataStore) -> None:
 
 def reject_data_directory(repository: str, config: Config) -> None:
     """Reject a backup repository that is the store's own data or objects directory. Raises: ConfigError."""
-    own = {config.data_dir, config.storage.local.root_dir if config.storage.uses_root_dir else None} - {None}
-    disks = config.storage.erasure.disks
-    if any(os.path.realpath(repository) == os.path.realpath(str(each)) for each in (*own, *disks)):
+    if os.path.realpath(repository) in _own_directories(config):
         raise ConfigError(
             f"{repository} is where the store keeps its data: choose another directory, preferably on another disk"
         )
+
+
+def shared_disk_warning(repository: str, config: Config) -> str:
+    """Return a warning if the repository is below one of the store's directories, on the same file system."""
+    real = os.path.realpath(repository)
+    for own in _own_directories(config) if os.path.isdir(repository) else ():
+        if real.startswith(own + os.sep) and os.stat(real).st_dev == os.stat(own).st_dev:
+            return f"{repository} is inside {own}, so the backups would be lost with the store. Choose another disk"
+    return ""
+
+
+def _own_directories(config: Config) -> list[str]:
+    root_dir = config.storage.local.root_dir if config.storage.uses_root_dir else None
+    return [os.path.realpath(each) for each in (config.data_dir, root_dir, *config.storage.erasure.disks) if each]

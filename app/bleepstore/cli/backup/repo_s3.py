@@ -22,6 +22,7 @@ from bleepstore.storage.remote.writer import RemoteWriter
 
 PAGES_MAX: Final = 1_000_000
 ABANDONED_AFTER_S: Final = 86_400
+_ADVICE: Final = "check the repository's bucket, its endpoint URL, and the region and credentials in the AWS_ variables"
 
 
 class S3Repository(Repository):
@@ -125,4 +126,5 @@ class _Calls(Calls):
         if trouble.kind is Kind.MISSING:
             raise BlobMissing(str(trouble))
         error_type = _TransientError if trouble.kind in (Kind.AWAY, Kind.THROTTLED) else ServiceUnavailable
-        raise error_type(str(trouble))
+        # The backend's advice names its own settings, which do not apply to a repository.
+        raise error_type(f"{trouble.code}: {_ADVICE}" if "storage.aws." in trouble.advice else str(trouble))
