@@ -52,6 +52,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if arguments[:1] in (["serve"], ["server"]):
         for name in DEFERRED_SHUTIL_IMPORTS:
             import_later(name)
+        # argparse looks for translations of its messages, which loads `locale` and its tables of 0.5 MB.
+        vars(argparse).update(_=str)
     gc.set_threshold(YOUNG_OBJECTS_AT_START)
     if arguments[:1] == ["gateway"]:
         from bleepstore.cli.gateway import advice
