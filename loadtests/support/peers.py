@@ -174,11 +174,15 @@ def minio(
     trusted = str(setups.certificate(directory / "certs")[0]) if setup.tls else None
     command = [program, "server", "--address", f"127.0.0.1:{port}", "--certs-dir", str(directory / "certs")]
     command += map(str, data)
+
+    def is_ready() -> bool:
+        try:
+            return requests.get(f"{setup.scheme}://127.0.0.1:{port}/minio/health/cluster", verify=trusted).ok
+        except requests.ConnectionError:  # it opens and closes the port once, to see whether it is free
+            return False
+
     with _process(command, directory, environ, port) as pid:
-        health = f"{setup.scheme}://127.0.0.1:{port}/minio/health/cluster"
-        wait_until(
-            lambda: requests.get(health, verify=trusted).ok, "MinIO, which listens before it has read its drives"
-        )
+        wait_until(is_ready, "MinIO, which listens before it has read its drives")
         server = _local("minio", f"MinIO {_go_version(program)}", port, pid, ACCESS_KEY, secret_key, setup=setup)
         yield server.as_user(*setups.minio_user(port, (ACCESS_KEY, secret_key), trusted)) if setup.policy else server
 
