@@ -145,6 +145,7 @@ def test_a_full_disk_changes_nothing(sample, data_dir, run):
 
 
 @pytest.mark.full
+@pytest.mark.timeout(1_800)  # dozens of salvages in a row
 @pytest.mark.parametrize("call", ["fsync", "unlink", "rename", "link"])
 def test_a_kill_at_any_step_loses_nothing_and_the_next_run_finishes(sample, data_dir, run, tmp_path, call):
     running = sample.copy(tmp_path / "running")
