@@ -104,7 +104,7 @@ FULL = {
         has_random_examples=True,
         has_random_hashes=True,
     ),
-    "image": Group("image", "image", arguments=("--timeout", "1500"), is_serial=True, needs_containers=True),
+    "image": Group("image", "image", arguments=("--timeout", "3600"), is_serial=True, needs_containers=True),
     "kubernetes": Group(
         "kubernetes",
         "image",

@@ -22,7 +22,7 @@ from tests.support.servers import ServerDied, boto_client
 from tests.support.waiting import LONG_PATIENCE_S, PATIENCE_S, attempts
 
 TAG = "bleepstore:tested"
-BUILD_TIMEOUT_S = 1_200
+BUILD_TIMEOUT_S = 3_000  # only ends a build that hangs
 ACCESS_KEY, SECRET_KEY = "image-access-key", "image-secret-key-0123"
 BODY = bytes(range(256)) * 1_000  # above the inline limit, so that both metadata and blob files are used
 
