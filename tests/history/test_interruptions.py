@@ -7,13 +7,13 @@ from functools import partial
 
 import pytest
 
-from bleepstore.core.buckets.fork_rules import fork_of
+from bleepstore.core.durable_jobs.rounds import Superseded
 from bleepstore.core.retirement import Retirement
+from bleepstore.domain.config.forks import fork_of
 from bleepstore.domain.errors import NoSuchBucket, ServiceUnavailable
 from bleepstore.domain.types import Versioning
 from bleepstore.history import commands
 from bleepstore.history.jobs import Kind, State
-from bleepstore.history.rounds import Superseded
 from bleepstore.metadata.base import OutcomeUnknown
 from tests.history.workbench import BadDay, Meanwhile, Object, opened
 from tests.support.faulty import Countdown, Crash, faulty

@@ -5,10 +5,11 @@ from contextlib import suppress
 
 import pytest
 
+from bleepstore.core.durable_jobs.rounds import Refused, Superseded
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.history import commands
-from bleepstore.history.jobs import Kind, Refused, State
-from bleepstore.history.rounds import Round, Superseded
+from bleepstore.history.jobs import Kind, State
+from bleepstore.history.rounds import HistoryRound
 from tests.history.workbench import BadDay, Meanwhile, Object, outcomes
 from tests.support.faulty import Countdown, Crash
 
@@ -37,7 +38,7 @@ def test_a_new_round_of_a_fork_rejects_the_rows_of_the_old_one(bench):
 
     def overtake():
         bench.delete("blob", [row for row in bench.rows() if row.key == "blob"][-1].version_id)
-        Round(bench.rows_only, day.job.id).step()
+        HistoryRound(bench.rows_only, day.job.id).step()
 
     with pytest.raises(Superseded):
         bench.finish(day.job, bench.through(Meanwhile(1, overtake), {"publish_each"}))

@@ -7,9 +7,10 @@ import pytest
 
 from bleepstore import runtime
 from bleepstore.core import tasks
+from bleepstore.core.durable_jobs import runner
 from bleepstore.core.leases import HeartbeatLease
 from bleepstore.domain.errors import OperationAborted
-from bleepstore.history import jobs, rounds, runner
+from bleepstore.history import jobs, rounds, task
 from bleepstore.history.jobs import Example, Kind, Outcome, Progress
 from bleepstore.metadata import properties
 from tests.history.workbench import Meanwhile
@@ -53,7 +54,7 @@ def test_a_job_starts_without_waiting_for_the_next_poll(bench, monkeypatch):
     monkeypatch.setattr(runtime, "spawn", lambda *call: started.append(partial(*call)))
     monkeypatch.setattr(runner, "LEASE_EVERY_S", 0)
     bench.create()
-    runner._poll(bench.rows_only, set())
+    runner.Runner(bench.rows_only, task.KIND).poll()
     for _ in range(2):
         job = bench.submit(Kind.FORK)
         while started:

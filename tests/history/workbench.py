@@ -17,7 +17,7 @@ from bleepstore.core.objects import annotations, multipart, read, write
 from bleepstore.core.store import Limits, Store
 from bleepstore.domain.payload import BytesPayload
 from bleepstore.domain.types import Versioning
-from bleepstore.history import batches, commands, jobs, runner
+from bleepstore.history import batches, commands, jobs, task
 from bleepstore.history.callers import Caller
 from bleepstore.history.jobs import Kind, Order, Outcome, State
 from bleepstore.metadata.base import MetadataStore
@@ -136,7 +136,7 @@ class Workbench:
         return commands.submit(request, Order(kind, **{"bucket": self.bucket} | fields))
 
     def finish(self, job, store=None):
-        runner.run(store or self.rows_only, job.id)
+        task.HistoryJob(store or self.rows_only, job.id).work()
         assert job.id not in jobs.running_ids(self.store)
         return jobs.read(self.store, job.id)
 

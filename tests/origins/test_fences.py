@@ -6,14 +6,15 @@ from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.config import load_config
 from bleepstore.core import iterate
 from bleepstore.core.buckets.crud import BucketSpec
+from bleepstore.core.durable_jobs.rounds import Superseded
 from bleepstore.core.objects.write import delete_object
 from bleepstore.domain.errors import PreconditionFailed
 from bleepstore.origins import actions, commands, fill, status
 from bleepstore.origins.access import origins_of
-from bleepstore.origins.rounds import Round, Superseded
+from bleepstore.origins.rounds import OriginRound
 from bleepstore.origins.rows import Rows
-from bleepstore.origins.runner import BucketRunner
 from bleepstore.origins.status import Action, Request
+from bleepstore.origins.task import OriginJob
 from tests.support.origins import with_origins, write_files
 
 
@@ -35,7 +36,7 @@ def store(request, tmp_path):
 def run(store, action):
     bucket = store.metadata.bucket("photos")
     commands.submit(store, bucket, Request(action))
-    BucketRunner(store, bucket).step()
+    OriginJob(store, bucket).step()
     assert status.read(store, bucket)[1:3] == (None, "")
 
 
@@ -45,7 +46,7 @@ def keys(store):
 
 def test_a_scanner_that_wakes_after_the_take_over_brings_no_key_back(store, tmp_path):
     write_files(tmp_path / "origin", {"deleted": b"deleted"})
-    asleep = Round(store, store.metadata.bucket("photos"))
+    asleep = OriginRound(store, store.metadata.bucket("photos"))
     found = origins_of(store).source(store, "nas").describe("deleted")
     batch = [Rows(store, asleep.confirm(), asleep.attachment).publication(found, None)]
 
@@ -70,7 +71,7 @@ def test_a_copy_that_ends_after_its_object_was_deleted_leaves_nothing(store):
 
 
 def test_a_retired_worker_leaves_its_round_to_another(store):
-    round_ = Round(store, store.metadata.bucket("photos"))
+    round_ = OriginRound(store, store.metadata.bucket("photos"))
     store.retirement.begin()
     with pytest.raises(Superseded):
         actions.scan(round_, Request(Action.SCAN))

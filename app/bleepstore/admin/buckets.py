@@ -15,9 +15,10 @@ from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.fields import Fields
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud as buckets, quotas
-from bleepstore.domain.config.names import FORK, READ_ONLY
+from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, BucketQuery, BucketUsage
 
 bp = flask.Blueprint("buckets", __name__)
@@ -111,7 +112,7 @@ def _described(bucket: Bucket, usage: dict[str, BucketUsage]) -> dict[str, Any]:
 
 
 def _as_fork(bucket: Bucket) -> dict[str, str]:
-    fork = lookup.fork_rules.fork_of(bucket) if FORK in bucket.documents else None
+    fork = rules_of(bucket).fork
     if fork is None:
         return {}
     state = "unfinished" if not fork.is_finished else "frozen" if READ_ONLY in bucket.documents else "writable"

@@ -171,7 +171,7 @@ def _tasks(
         "feed": lambda _: LazyModule("bleepstore.bootstrap.consumers").run(config, store, metrics),
         "reports": lambda holder: LazyModule("bleepstore.bootstrap.reports").run(store, holder, metrics),
         "origins": lambda _: LazyModule("bleepstore.bootstrap.origins").run(config, store, metrics),
-        "history": lambda _: LazyModule("bleepstore.history.runner").run_forever(store),
+        "history": lambda _: LazyModule("bleepstore.history.task").run_forever(store),
         "batch": lambda _: LazyModule("bleepstore.bootstrap.batch_jobs").run(config, store, metrics, record),
     }
 

@@ -7,8 +7,9 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from bleepstore.core.store import Store
-from bleepstore.domain.config.names import FORK, ORIGIN, READ_ONLY
-from bleepstore.domain.errors import BucketReadOnly, ServiceUnavailable
+from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.errors import BucketReadOnly
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import LOOK_UPS_MAX
@@ -16,9 +17,8 @@ from bleepstore.metadata.features.consistency import NEEDS_CURRENT
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.core.buckets import fork_rules, origin_rules
+    from bleepstore.core.buckets import origin_rules
 else:
-    fork_rules = LazyModule("bleepstore.core.buckets.fork_rules")
     origin_rules = LazyModule("bleepstore.core.buckets.origin_rules")
 
 
@@ -55,10 +55,7 @@ def store_id(store: Store) -> str | None:
 
 def require_indexed(found: Bucket) -> None:
     """Call this before listing a bucket, or reporting a key as missing. Raises: ServiceUnavailable."""
-    if ORIGIN in found.documents:
-        origin_rules.require_indexed(found)
-    elif FORK in found.documents:
-        fork_rules.require_finished(found, ServiceUnavailable)
+    rules_of(found).require_complete()
 
 
 def require_writable(found: Bucket) -> None:
@@ -71,7 +68,6 @@ __all__ = [
     "NEEDS_CURRENT",
     "bucket",
     "current_versions",
-    "fork_rules",
     "origin_rules",
     "require_indexed",
     "require_writable",

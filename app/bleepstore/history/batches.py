@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core.buckets import object_lock
+from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.feed.describe import op_id, replication_state
 from bleepstore.core.lifecycle.transitions import schedule_restore_rechecks
 from bleepstore.core.store import Store
@@ -21,7 +22,7 @@ from bleepstore.domain.names import IDENTIFIER_LENGTH, VERSION_TIME_DIGITS, new_
 from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.types import Bucket, Guard, NewVersion, Page, Removal, Version, VersionQuery
 from bleepstore.history import timeline
-from bleepstore.history.jobs import EXAMPLES_MAX, Example, Job, Outcome, Progress, Refused
+from bleepstore.history.jobs import EXAMPLES_MAX, Example, Job, Outcome, Progress
 from bleepstore.history.likeness import Likeness, is_same_object, read_each
 from bleepstore.history.rights import Rights
 from bleepstore.history.timeline import Cut, KeyHistory

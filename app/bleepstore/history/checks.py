@@ -6,26 +6,25 @@ from collections.abc import Iterator
 
 from bleepstore.core import lookup
 from bleepstore.core.buckets import object_lock
+from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.store import Store
 from bleepstore.domain import quotas
 from bleepstore.domain.config.lifecycle import Rule, due_after
 from bleepstore.domain.config.names import LIFECYCLE
-from bleepstore.domain.config.origins import State, attachment_of
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.object_lock import lock_for_new_object
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Versioning
 from bleepstore.history.batches import Batch
-from bleepstore.history.jobs import Kind, Order, Outcome, Progress, Refused
+from bleepstore.history.jobs import Kind, Order, Outcome, Progress
 from bleepstore.util.sizes import binary_size
 
 
 def require_suitable(order: Order, source: Bucket) -> None:
-    """Check the bucket's settings, which can change at any time. Raises: Refused, BucketReadOnly."""
+    """Check the bucket's settings, which can change at any time. Raises: InvalidBucketState, BucketReadOnly."""
     name = source.name
-    if (attachment := attachment_of(source)) and attachment.state is not State.DETACHED:
-        raise Refused(f"The bucket {name} needs its origin. Run `bleepstore admin origin detach {name}` first.")
-    lookup.fork_rules.require_finished(source)
+    rules_of(source).require_history_allowed()
     if order.kind is Kind.REWIND:
         lookup.require_writable(source)
     if order.at_ms is not None and source.versioning is Versioning.UNVERSIONED:

@@ -6,16 +6,18 @@ import secrets
 import time
 from contextlib import suppress
 
-from bleepstore.core.buckets.fork_rules import Fork, fork_of, require_finished
+from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.store import Store
+from bleepstore.domain.config.forks import Fork, fork_of
 from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import ConditionalRequestConflict, InvalidArgument, S3NotImplemented
 from bleepstore.domain.names import check_bucket_name, check_key
+from bleepstore.domain.special_buckets.fork_rules import ForkRules
 from bleepstore.domain.types import Bucket
 from bleepstore.history import checks, fork, jobs, rights
 from bleepstore.history.callers import Caller
-from bleepstore.history.jobs import Job, Kind, Order, Refused, State
+from bleepstore.history.jobs import Job, Kind, Order, State
 from bleepstore.history.rounds import batch_for
 from bleepstore.metadata.base import attempts_at
 from bleepstore.s3.request import S3Request
@@ -53,7 +55,7 @@ def thaw(store: Store, name: str) -> None:
     for _ in attempts_at("the bucket"):
         bucket = store.metadata.bucket(name)
         _require_fork(bucket)
-        require_finished(bucket)
+        ForkRules(bucket).require_finished()
         with suppress(ConditionalRequestConflict):
             fork.thaw(store, bucket)
             return

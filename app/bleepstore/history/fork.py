@@ -9,18 +9,19 @@ from typing import Final
 
 from bleepstore.core import iterate, placement
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket
-from bleepstore.core.buckets.fork_rules import Fork, fork_of
+from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.feed.describe import removal_op_id
 from bleepstore.core.store import Store
 from bleepstore.domain import encryption
 from bleepstore.domain.config import public_access
+from bleepstore.domain.config.forks import Fork, fork_of
 from bleepstore.domain.config.names import FORK, READ_ONLY
 from bleepstore.domain.errors import AccessDenied, BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import NULL_VERSION, Bucket, Guard, ListQuery, Removal, Version, Versioning
 from bleepstore.history.batches import PAGE_ROWS, Batch, Step, commit_removals
-from bleepstore.history.jobs import Job, Outcome, Refused
+from bleepstore.history.jobs import Job, Outcome
 from bleepstore.history.rights import private_policy
 from bleepstore.history.timeline import Cut, KeyHistory
 from bleepstore.runtime import paced

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from bleepstore.core import tasks
 from bleepstore.core.store import Store
-from bleepstore.domain.errors import InvalidBucketState, OperationAborted
+from bleepstore.domain.errors import OperationAborted
 from bleepstore.history.callers import Caller
 from bleepstore.metadata import properties
 from bleepstore.metadata.system_property import Property
@@ -58,10 +58,6 @@ class Outcome(enum.StrEnum):
 
 
 COUNTS: Final = ("keys", *Outcome, "late_replicas", "narrowed_acls", "size_bytes", "inline_bytes")
-
-
-class Refused(InvalidBucketState):
-    """The job cannot go on, and trying again would not help."""
 
 
 class Order(NamedTuple):

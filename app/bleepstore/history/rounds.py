@@ -11,9 +11,10 @@ from typing import Any, Final
 from bleepstore import runtime
 from bleepstore.auth.authz.resource import without_policy
 from bleepstore.core.buckets.crud import delete_bucket
-from bleepstore.core.buckets.fork_rules import Fork, fork_of
+from bleepstore.core.durable_jobs.rounds import Refused, Round, Superseded
 from bleepstore.core.feed.describe import REQUEST
 from bleepstore.core.store import Store
+from bleepstore.domain.config.forks import Fork, fork_of
 from bleepstore.domain.errors import (
     BucketNotEmpty,
     ConditionalRequestConflict,
@@ -25,7 +26,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.types import Bucket, Page
 from bleepstore.history import checks, fork, jobs
 from bleepstore.history.batches import Batch, Outdated, Step
-from bleepstore.history.jobs import Job, Kind, Outcome, Progress, Refused, State, log
+from bleepstore.history.jobs import Job, Kind, Outcome, Progress, State, log
 from bleepstore.history.rewind import RewindBatch
 from bleepstore.history.timeline import KeyHistory
 from bleepstore.metadata.base import OutcomeUnknown
@@ -34,10 +35,6 @@ from bleepstore.s3.request import S3Request
 ATTEMPTS_MAX: Final = 50  # at one batch whose keys keep changing
 ERROR_MAX_CHARS: Final = 2_000
 _SKIPPED: Final = (Outcome.DENIED, Outcome.CONCURRENT)
-
-
-class Superseded(Exception):
-    """Another round has begun."""
 
 
 def batch_for(job: Job, request: S3Request, own: Bucket | None = None) -> Batch:
@@ -52,12 +49,16 @@ def batch_for(job: Job, request: S3Request, own: Bucket | None = None) -> Batch:
     return fork.ForkBatch(job, request, source, target)
 
 
-class Round:
+class HistoryRound(Round[Job]):
     def __init__(self, store: Store, job_id: str) -> None:
-        self.job = jobs.change(store, job_id, lambda old: old._replace(round=old.round + 1))
-        self._store = store
+        self._id = job_id
+        super().__init__(store, lambda old: old._replace(round=old.round + 1))
         self._is_fenced = False
         self._ahead: Page[KeyHistory] | None = None  # the keys that follow the cursor
+
+    @property
+    def job(self) -> Job:
+        return self.stored
 
     def step(self) -> None:
         """Process one batch, or end the job. Raises: Superseded; S3Error if a later attempt may succeed."""
@@ -81,7 +82,7 @@ class Round:
             if document.is_finished:
                 return self._conclude(own)
         self._confirm()
-        request = self.job.caller.request(self._store, self.job.id)
+        request = self.job.caller.request(self.store, self.job.id)
         batch = batch_for(self.job, request, own)
         page = ahead or batch.page_after(self.job.progress.after)
         if page.is_truncated:
@@ -92,7 +93,7 @@ class Round:
         self._record(progress=progress, warnings=jobs.abridged(checks.warnings(batch, progress)))
         if own is None:
             return self._conclude(None)
-        return fork.amend(self._store, own, document._replace(is_finished=True))
+        return fork.amend(self.store, own, document._replace(is_finished=True))
 
     def _continue(self, request: S3Request, batch: Batch, page: Page[KeyHistory]) -> None:
         """Process a page while the database reads the next one."""
@@ -134,7 +135,7 @@ class Round:
 
     def _own_bucket(self) -> tuple[Bucket, Fork]:
         """Return the job's fork. The first call creates it if necessary, and fences the earlier rounds."""
-        store, job = self._store, self.job
+        store, job = self.store, self.job
         if not self._is_fenced:
             if not job.progress.after:
                 self._confirm()
@@ -146,25 +147,24 @@ class Round:
 
     def _conclude(self, own: Bucket | None) -> None:
         if own is not None and not self.job.order.is_read_only:
-            fork.thaw(self._store, own)
-        if self._store.tiered is not None:
-            self._store.tiered.acknowledge()
+            fork.thaw(self.store, own)
+        self.await_cold_tier()
         self._end(State.DONE)
 
     def _discard(self) -> None:
-        bucket = _bucket_of(self._store, self.job)
+        bucket = _bucket_of(self.store, self.job)
         self._confirm()
-        self.job.caller.request(self._store, self.job.id)  # raises if the caller's rights have been revoked
+        self.job.caller.request(self.store, self.job.id)  # raises if the caller's rights have been revoked
         if bucket is None:
             self._conclude(None)
         elif (document := fork_of(bucket)) is None or document.is_finished:
             raise Refused(f"The fork {bucket.name} has finished in the meantime.")
         elif document.job_id != self.job.id:
-            fork.amend(self._store, bucket, document._replace(job_id=self.job.id))  # its own job must not finish it now
-        elif count := fork.remove_page(self._store, bucket):
+            fork.amend(self.store, bucket, document._replace(job_id=self.job.id))  # its own job must not finish it now
+        elif count := fork.remove_page(self.store, bucket):
             self._record(progress=self.job.progress.advanced("", Counter(keys=count, deleted=count)))
         else:
-            delete_bucket(self._store, bucket.name)
+            delete_bucket(self.store, bucket.name)
 
     def _confirm(self) -> None:
         """Call this after reading a fork. A later round raises its number first, and then the fork's generation."""
@@ -174,7 +174,7 @@ class Round:
 
     def _end(self, state: State, error: str = "", **changes: Any) -> None:
         caller = self.job.caller._replace(token=None, epoch=())
-        self._record(state=state, error=error, caller=caller, ended_ms=self._store.now_ms(), **changes)
+        self._record(state=state, error=error, caller=caller, ended_ms=self.store.now_ms(), **changes)
         order, counts = self.job.order, self.job.progress.counts
         fields = {"job": self.job.id, "kind": order.kind.value, "bucket": order.bucket, "dry_run": order.is_dry_run}
         if error:
@@ -183,17 +183,18 @@ class Round:
             log.info("history.done", extra=fields | dict(counts))
 
     def _record(self, **changes: Any) -> None:
-        self._store.require_writable()
         if "progress" in changes:
             changes.setdefault("error", "")
-        found = jobs.change(self._store, self.job.id, partial(_changed, self.job.round, changes))
-        if found.round != self.job.round:
+        number = self.job.round
+        self.record(lambda old: old._replace(**changes))
+        if self.job.round != number:  # a later round has ended the job, so the edit was not tried
             raise Superseded
-        self.job = found
 
+    def _change(self, edit: Callable[[Job], Job]) -> Job:
+        return jobs.change(self.store, self._id, edit)
 
-def _changed(round_: int, changes: dict[str, Any], job: Job) -> Job:
-    return job._replace(**changes) if job.round == round_ else job
+    def _waits_for_cold_tier(self, reason: str) -> None:
+        self._record(error=reason[:ERROR_MAX_CHARS])
 
 
 def _repeating(attempt: Callable[[], None]) -> None:

@@ -7,6 +7,7 @@ from typing import Final
 
 from bleepstore.core import bodies, iterate
 from bleepstore.core.buckets.crud import delete_bucket
+from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.config.origins import Fingerprint, State, origin_and_token
 from bleepstore.domain.errors import PreconditionFailed, S3Error
@@ -14,7 +15,7 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import NULL_VERSION, ListQuery
 from bleepstore.origins import fill
 from bleepstore.origins.access import origins_of
-from bleepstore.origins.rounds import Refused, Round
+from bleepstore.origins.rounds import OriginRound
 from bleepstore.origins.rows import Rows, is_ahead
 from bleepstore.origins.scan import Scan, including
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Source, Unreadable
@@ -23,7 +24,7 @@ from bleepstore.origins.status import Action, Depth, Problem, Request, ScanResul
 COPY_PASSES_MAX: Final = 3  # a row that changes during its copy needs another
 
 
-def scan(round_: Round, request: Request) -> None:
+def scan(round_: OriginRound, request: Request) -> None:
     """Scan the origin or, after the take-over, only count what is left to copy."""
     round_.record(lambda old: old._replace(has_started=True))
     if round_.attachment.is_scanned and request.depth is not Depth.NONE:
@@ -40,7 +41,7 @@ def scan(round_: Round, request: Request) -> None:
     round_.record(lambda old: old._replace(unreadable=tuple(each for each in old.unreadable if each not in solved)))
 
 
-def take_over(round_: Round, request: Request) -> None:
+def take_over(round_: OriginRound, request: Request) -> None:
     if round_.attachment.is_scanned:
         if round_.status.is_suspended(round_.attachment) and request.depth is not Depth.NONE:
             raise Refused(
@@ -64,7 +65,7 @@ def take_over(round_: Round, request: Request) -> None:
     round_.store.metadata.put_document(round_.confirm().name, READ_ONLY, None, new_op_id())
 
 
-def detach(round_: Round, request: Request) -> None:
+def detach(round_: OriginRound, request: Request) -> None:
     if round_.attachment.state is State.DETACHED:
         return
     round_.record(lambda old: old._replace(copy_after="", unreadable=()))
@@ -81,10 +82,11 @@ def detach(round_: Round, request: Request) -> None:
         )
     if not request.accepts_skipped:
         _check_late_writes(round_)
+    round_.await_cold_tier()
     round_.amend(lambda old: old._replace(state=State.DETACHED))
 
 
-def discard(round_: Round, request: Request) -> None:
+def discard(round_: OriginRound, request: Request) -> None:
     """Delete a bucket that has not been taken over."""
     store, query, done = round_.store, ListQuery(round_.bucket.name), 0
     if not round_.attachment.is_scanned:
@@ -109,11 +111,11 @@ def discard(round_: Round, request: Request) -> None:
 ACTIONS: Final = {Action.SCAN: scan, Action.TAKE_OVER: take_over, Action.DETACH: detach, Action.DISCARD: discard}
 
 
-def _source(round_: Round) -> Source:
+def _source(round_: OriginRound) -> Source:
     return origins_of(round_.store).source(round_.store, round_.attachment.origin)
 
 
-def _check_location(round_: Round, request: Request) -> None:
+def _check_location(round_: OriginRound, request: Request) -> None:
     known, name = round_.attachment, round_.bucket.name
     location = origins_of(round_.store).location(known.origin)
     if location == known.location:
@@ -136,7 +138,7 @@ def _check_complete(result: ScanResult) -> None:
         raise Refused("The origin is empty. Is it mounted? To take over nothing, add --accept-skipped.")
 
 
-def _check_late_writes(round_: Round) -> None:
+def _check_late_writes(round_: OriginRound) -> None:
     """Refuse to detach if a client has gone on writing to the origin, which is likely to be deleted next (I18)."""
     known, now_ms = round_.attachment.taken_over, round_.store.now_ms()
     if known is None:
@@ -166,7 +168,7 @@ def _check_late_writes(round_: Round) -> None:
         )
 
 
-def _is_solved(round_: Round, problem: Problem) -> bool:
+def _is_solved(round_: OriginRound, problem: Problem) -> bool:
     row = round_.store.metadata.look_up(round_.bucket.name, problem.key, NULL_VERSION).version
     if row is None or not row.content.origin_ref:
         return True

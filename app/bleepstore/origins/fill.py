@@ -19,7 +19,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.errors import DamagedData, EntityTooLarge, InvalidBucketState, S3Error, SlowDown
 from bleepstore.domain.types import NULL_VERSION, Bucket, Version, VersionQuery
 from bleepstore.origins import status
-from bleepstore.origins.rounds import Round
+from bleepstore.origins.rounds import OriginRound
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Unreadable
 from bleepstore.runtime.back_off import retry
 
@@ -65,7 +65,7 @@ def require_unencrypted(store: Store, bucket: Bucket, subject: str = "an object"
 class CopyPass:
     """Copies a bucket's objects from the stored cursor on. One that fails does not hold up those after it."""
 
-    def __init__(self, round_: Round) -> None:
+    def __init__(self, round_: OriginRound) -> None:
         self._round, self._store = round_, round_.store
         self._done, self._total = 0, round_.status.uncopied or 0
         self._failure: OriginUnavailable | None = None
@@ -110,7 +110,7 @@ def log_failure(version: Version, error: S3Error) -> None:
     status.log.warning("origin.not_copied", extra=fields)
 
 
-def count_uncopied(round_: Round) -> int:
+def count_uncopied(round_: OriginRound) -> int:
     """Count and record the objects whose bytes only the origin has."""
     count = size_bytes = 0
     for version in _uncopied(round_, ""):
@@ -131,7 +131,7 @@ def _advanced(key: str, sizes: list[int], old: status.Status) -> status.Status:
     return old._replace(copy_after=key, uncopied=max(left, 0), uncopied_bytes=max(left_bytes, 0))
 
 
-def _uncopied(round_: Round, after: str) -> Iterator[Version]:
+def _uncopied(round_: OriginRound, after: str) -> Iterator[Version]:
     """Yield the versions that refer to the origin. They are null versions, and never move to another key (I19)."""
     metadata = round_.store.metadata
     while True:

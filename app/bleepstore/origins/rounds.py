@@ -6,10 +6,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, Final, Literal
 
+from bleepstore.core.durable_jobs.rounds import Round, Superseded
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.config.origins import Attachment, attachment_of
-from bleepstore.domain.errors import ConditionalRequestConflict, InvalidBucketState
+from bleepstore.domain.errors import ConditionalRequestConflict
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.base import attempts_at
@@ -19,26 +20,20 @@ from bleepstore.origins.status import Status
 PROGRESS_EVERY_S: Final = 0.5
 
 
-class Superseded(Exception):
-    """Another round has begun, the bucket has been replaced, or this worker has retired."""
-
-
-class Refused(InvalidBucketState):
-    """Going on could lose data, so the operator has to decide."""
-
-
-class Round:
+class OriginRound(Round[Status]):
     """Every method raises Superseded or NoSuchBucket once the round must stop."""
 
     attachment: Attachment
 
     def __init__(self, store: Store, bucket: Bucket) -> None:
-        self.store, self.bucket = store, bucket
-        self.status = status.change(
-            store, bucket, lambda old: old._replace(round=old.round + 1, activity="starting", done=0, total=0)
-        )
+        self.bucket = bucket
+        super().__init__(store, lambda old: old._replace(round=old.round + 1, activity="starting", done=0, total=0))
         self._reported_s = store.monotonic()
         self.confirm()
+
+    @property
+    def status(self) -> Status:
+        return self.stored
 
     def confirm(self) -> Bucket:
         """Return the bucket as it is now, to guard the round's next commits with.
@@ -53,10 +48,6 @@ class Round:
         self._if_current(status.read(self.store, bucket))
         self.bucket, self.attachment = bucket, attachment
         return bucket
-
-    def record(self, edit: Callable[[Status], Status]) -> None:
-        self.store.require_writable()
-        self.status = status.change(self.store, self.bucket, lambda old: edit(self._if_current(old)))
 
     def progress(self, activity: str, done: int, total: int = 0) -> None:
         if self.store.monotonic() - self._reported_s >= PROGRESS_EVERY_S:
@@ -83,7 +74,8 @@ class Round:
                 self.attachment = amended
                 return
 
-    def _if_current(self, found: Status) -> Status:
-        if found.round != self.status.round or self.store.retirement.has_begun:
-            raise Superseded
-        return found
+    def _change(self, edit: Callable[[Status], Status]) -> Status:
+        return status.change(self.store, self.bucket, edit)
+
+    def _waits_for_cold_tier(self, reason: str) -> None:
+        self.record(lambda old: old._replace(activity="waiting for the cold tier", done=0, total=0))

@@ -15,13 +15,14 @@ from zlib import crc32
 
 from bleepstore import runtime
 from bleepstore.core import iterate
+from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.domain.config.origins import Fingerprint, State
 from bleepstore.domain.errors import PreconditionFailed, S3Error
 from bleepstore.domain.names import KEY_MAX_BYTES, check_key
 from bleepstore.domain.types import Content, ListQuery, NewVersion, Version
 from bleepstore.metadata.base import BlobCondemned, attempts_at
 from bleepstore.origins.listing import SortedListing
-from bleepstore.origins.rounds import Refused, Round
+from bleepstore.origins.rounds import OriginRound
 from bleepstore.origins.rows import Rows, has_content, is_ahead
 from bleepstore.origins.sources.base import Description, Entry, Source, Unreadable
 from bleepstore.origins.status import EXAMPLES_MAX, Depth, Problem, Request, ScanResult, log, log_skipped
@@ -38,7 +39,7 @@ class Pair(NamedTuple):
 
 
 class Scan:
-    def __init__(self, round_: Round, source: Source, request: Request, scratch_dir: str | None) -> None:
+    def __init__(self, round_: OriginRound, source: Source, request: Request, scratch_dir: str | None) -> None:
         self._round, self._source, self._request = round_, source, request
         self._store = round_.store
         self._listing = SortedListing(scratch_dir)

@@ -9,9 +9,10 @@ from itertools import islice
 from typing import Final
 from urllib.parse import urlsplit
 
-from bleepstore.core.buckets.origin_rules import attached_buckets, has_origins_date
+from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import REPLICA, Bucket, VersionQuery
 from bleepstore.replication.destination import Found
 from bleepstore.s3_client.errors import Rejected
@@ -45,7 +46,7 @@ def _has_originals(store: Store, bucket: Bucket, prefix: str, head: Head) -> boo
     """Recognise the origin under another address (I12). A copy has another time, or is marked as a replica."""
     with suppress(NoSuchBucket, Rejected):  # the target's key may only be allowed to write
         rows = store.metadata.list_versions(VersionQuery(bucket.name)).entries
-        for row in islice((each for each in rows if has_origins_date(bucket, each)), WITNESSES_MAX):
+        for row in islice((each for each in rows if rules_of(bucket).has_origins_date(each)), WITNESSES_MAX):
             found, wanted = head(prefix + row.key), (row.size_bytes, row.modified_ms // 1_000)
             if found and found.status != REPLICA and (found.size_bytes, found.modified_s) == wanted:
                 return True

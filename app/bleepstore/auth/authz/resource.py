@@ -29,9 +29,9 @@ from bleepstore.auth.authz.requirements import (
 )
 from bleepstore.domain import acl
 from bleepstore.domain.acl import Acl
-from bleepstore.domain.config.names import FORK
 from bleepstore.domain.config.public_access import DOCUMENT as BLOCK_DOCUMENT, block_of
 from bleepstore.domain.principals import Principal
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.util.lazy_import import LazyModule
 
@@ -348,7 +348,7 @@ def _is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
     """
     if action not in OWNER_ONLY:
         return False
-    is_exempt = principal.member is None if FORK in bucket.documents else principal.is_account
+    is_exempt = principal.member is None if rules_of(bucket).policy_binds_owner else principal.is_account
     return is_exempt or principal.id != bucket.owner_id
 
 

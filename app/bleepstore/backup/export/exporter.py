@@ -15,14 +15,14 @@ from typing import Any, Final
 
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.iterate import bucket_names, parts_of, uploads_of
-from bleepstore.core.lookup import fork_rules
 from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.domain.annotations import Annotation
-from bleepstore.domain.config.names import FORK, REMOTE_TARGETS
+from bleepstore.domain.config.names import REMOTE_TARGETS
 from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.quotas import NO_LIMITS, Limits
 from bleepstore.domain.serialize import to_plain
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
@@ -223,7 +223,7 @@ class Exporter:
 
 
 def _is_finished_fork(bucket: Bucket) -> bool:
-    return FORK in bucket.documents and (found := fork_rules.fork_of(bucket)) is not None and found.is_finished
+    return (found := rules_of(bucket).fork) is not None and found.is_finished
 
 
 def _text(line: Line) -> str:

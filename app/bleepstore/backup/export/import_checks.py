@@ -18,7 +18,7 @@ from bleepstore.backup.export.file_reader import (
 )
 from bleepstore.core import iterate
 from bleepstore.core.clock import store_clock
-from bleepstore.domain.config.names import ORIGIN
+from bleepstore.domain.config.origins import attachment_of
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX, MetadataStore
@@ -53,7 +53,7 @@ def require_unlocked(metadata: MetadataStore, buckets: Collection[str]) -> None:
 
 def require_no_lost_copies(metadata: MetadataStore, file: CheckedFile, buckets: Collection[str]) -> None:
     """Raise ImportRefused if a reference to an origin would replace a copy, which may be the last one (I17)."""
-    attached = {name for name in buckets if ORIGIN in metadata.bucket(name).documents}
+    attached = {name for name in buckets if attachment_of(metadata.bucket(name))}
     for _, line in file.numbered() if attached else ():
         record = parse(line)
         if isinstance(record, VersionLine) and (row := record.version).bucket in attached and row.content.origin_ref:

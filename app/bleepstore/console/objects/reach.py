@@ -20,20 +20,21 @@ from bleepstore.console.context import may, might
 from bleepstore.console.objects.address import Address
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud, object_lock
-from bleepstore.domain.config.names import FORK, READ_ONLY
-from bleepstore.domain.config.origins import State, attachment_of
+from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.origins import State
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.policy.model import Statement
 from bleepstore.domain.policy.patterns import Pattern
 from bleepstore.domain.principals import ANONYMOUS
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Versioning
 from bleepstore.runtime import paced
 from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.request import S3Request
 
 if TYPE_CHECKING:
-    from bleepstore.core.buckets.fork_rules import Fork
+    from bleepstore.domain.config.forks import Fork
 
 BUCKETS_MAX: Final = 1_000  # that are examined for the start page
 FOLDERS_MAX: Final = 100  # in each bucket
@@ -78,7 +79,7 @@ def in_folder(bucket: str, prefix: str) -> Reach:
         lists = _may(request, "s3:ListBucket", found, prefix)
         paths = set(_named_paths(request, found))
         named = _folders(request, found, paths)
-        is_read_only, fork = READ_ONLY in found.documents, _fork(found)
+        is_read_only, fork = READ_ONLY in found.documents, rules_of(found).fork
         is_private_fork = fork is not None and block_of(found.documents).blocks_public_policy
         return Reach(
             writes=not is_read_only and _may_below(request, "s3:PutObject", found, prefix, paths),
@@ -133,7 +134,9 @@ def marks_of(names: Iterable[str]) -> dict[str, Marks]:
             with suppress(NoSuchBucket):
                 bucket = lookup.bucket(request.store, name)
                 is_open = _is_open(bucket) and _may(request, "s3:GetBucketPolicyStatus", bucket)
-                found[name] = Marks(is_open, READ_ONLY in bucket.documents, _origin_state(bucket), _fork(bucket))
+                found[name] = Marks(
+                    is_open, READ_ONLY in bucket.documents, _origin_state(bucket), rules_of(bucket).fork
+                )
         return found
 
     return gateway.run("ConsolePermissions", "", "/", view)
@@ -154,12 +157,8 @@ def everywhere() -> list[tuple[str, str]]:
 
 
 def _origin_state(bucket: Bucket) -> State | None:
-    attachment = attachment_of(bucket)
-    return None if attachment is None or attachment.state is State.DETACHED else attachment.state
-
-
-def _fork(bucket: Bucket) -> Fork | None:
-    return lookup.fork_rules.fork_of(bucket) if FORK in bucket.documents else None
+    attachment = rules_of(bucket).attachment
+    return None if attachment is None else attachment.state
 
 
 def _is_open(bucket: Bucket) -> bool:

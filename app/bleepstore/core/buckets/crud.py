@@ -21,11 +21,10 @@ from bleepstore.auth.authz import resource as access
 from bleepstore.core import placement
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.feed.describe import op_id
-from bleepstore.core.lookup import fork_rules, origin_rules
 from bleepstore.core.store import KnownUsers, Store
-from bleepstore.domain import acl as acls
+from bleepstore.domain import acl as acls, special_buckets
 from bleepstore.domain.acl import Acl, GranteeType
-from bleepstore.domain.config.names import FORK, ORIGIN, READ_ONLY, REPLICATION
+from bleepstore.domain.config.names import READ_ONLY, REPLICATION
 from bleepstore.domain.errors import (
     AccessControlListNotSupported,
     AccessDenied,
@@ -184,7 +183,7 @@ def delete_bucket(store: Store, name: str) -> None:
 def make_ordinary(metadata: MetadataStore, name: str) -> None:
     """End a bucket's scans or fork, and then let its objects be deleted. Use this only to destroy the whole bucket."""
     documents = metadata.bucket(name).documents
-    for kind in (ORIGIN, FORK, READ_ONLY):
+    for kind in (*special_buckets.DOCUMENTS, READ_ONLY):
         if kind in documents:
             metadata.put_document(name, kind, None, new_op_id())
 
@@ -195,10 +194,7 @@ def list_buckets(store: Store, query: BucketQuery) -> Page[Bucket]:
 
 def put_versioning(store: Store, bucket: Bucket, versioning: Versioning) -> None:
     """Set the versioning state. Raises: NoSuchBucket, InvalidBucketState (Object Lock and replication need it)."""
-    if ORIGIN in bucket.documents:
-        origin_rules.require_taken_over(bucket, "versioning")
-    elif FORK in bucket.documents:
-        fork_rules.require_finished(bucket)
+    special_buckets.rules_of(bucket).require_versioning_allowed()
     if DOCUMENT in bucket.documents and versioning is not Versioning.ENABLED:
         raise InvalidBucketState(
             "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed."

@@ -5,10 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from bleepstore.core.feed.describe import update_op_id
-from bleepstore.core.lookup import origin_rules
 from bleepstore.core.store import Store
 from bleepstore.domain import object_lock
-from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.errors import (
     ConditionalRequestConflict,
     InternalError,
@@ -20,6 +18,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.object_lock import DOCUMENT, Configuration, Lock, LockChange
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Version, VersionChange, Versioning
 
 CHANGE_ATTEMPTS_MAX = 10
@@ -56,8 +55,7 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
     NoSuchBucket.
     """
     require_engine(store)
-    if ORIGIN in bucket.documents:
-        origin_rules.require_lockable(bucket)
+    rules_of(bucket).require_locks_allowed()
     if new.retention is not None:
         object_lock.check_retention(new.retention)
     if bucket.versioning is not Versioning.ENABLED:

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from bleepstore.core.lookup import origin_rules
 from bleepstore.core.store import Store
 from bleepstore.domain import encryption
-from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.encryption import DOCUMENT, SSE_KMS, SSE_S3, Configuration, Encryption, EncryptionSpec
 from bleepstore.domain.errors import AccessDenied, InternalError, S3NotImplemented
 from bleepstore.domain.names import new_op_id
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket
 
 CONFIGURATIONS_MAX = 64  # parsed configurations to cache, by their text
@@ -46,8 +45,8 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
         raise S3NotImplemented(
             "This server has no master keys, so it cannot encrypt objects. The operator can set encryption.keys."
         )
-    if ORIGIN in bucket.documents and store.keys.has(new.kind):
-        origin_rules.require_no_plain_copies(bucket)
+    if store.keys.has(new.kind):
+        rules_of(bucket).require_encryption_allowed()
     store.metadata.put_document(bucket.name, DOCUMENT, encryption.dump_configuration(new), new_op_id())
 
 

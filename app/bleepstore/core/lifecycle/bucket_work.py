@@ -17,7 +17,6 @@ from bleepstore.core import iterate
 from bleepstore.core.feed.describe import op_id, removal_op_id
 from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS, Scan
 from bleepstore.core.lifecycle.rules import Evaluation, LifecycleReport, evaluate, versions_of, written_here_ms
-from bleepstore.core.lookup import origin_rules
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import (
     DOCUMENT,
@@ -28,7 +27,7 @@ from bleepstore.domain.config.lifecycle import (
     due_verdict,
     upload_abort,
 )
-from bleepstore.domain.config.names import LIFECYCLE, ORIGIN, REPLICATION
+from bleepstore.domain.config.names import LIFECYCLE, REPLICATION
 from bleepstore.domain.errors import (
     NoSuchUpload,
     ObjectLocked,
@@ -37,6 +36,7 @@ from bleepstore.domain.errors import (
     SlowDown,
 )
 from bleepstore.domain.names import new_version_id
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Premise, Removal, Removed, Version, Versioning
 from bleepstore.metadata import properties
 from bleepstore.metadata.features.lifecycle import Reminder
@@ -160,7 +160,7 @@ class BucketWork:
                             yield cursor
                 elif version.modified_ms > self._store.now_ms() + DISORDER_MAX_MS:
                     future.append(Reminder(due_ms, version.key))  # written while the clock was ahead
-                elif ORIGIN in self._bucket.documents and origin_rules.has_origins_date(self._bucket, version):
+                elif rules_of(self._bucket).has_origins_date(version):
                     if version.key.startswith(self._prefixes):
                         future.append(Reminder(due_ms, version.key))  # older rows may follow it
                 else:

@@ -8,13 +8,12 @@ from itertools import groupby
 from typing import NamedTuple
 
 from bleepstore.core import iterate
-from bleepstore.core.lookup import fork_rules, origin_rules
 from bleepstore.core.store import Store
 from bleepstore.domain.config import lifecycle
 from bleepstore.domain.config.lifecycle import DOCUMENT, Configuration, Verdict, VersionPosition
-from bleepstore.domain.config.names import FORK, ORIGIN
 from bleepstore.domain.errors import InternalError, InvalidStorageClass, NoSuchLifecycleConfiguration, S3NotImplemented
 from bleepstore.domain.names import new_op_id
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import REPLICA, Bucket, Tags, Upload, Version
 from bleepstore.metadata.base import MetadataStore
 
@@ -37,10 +36,7 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
     """
     if not store.metadata.ages:
         raise S3NotImplemented(f"The metadata engine {store.metadata.name} does not support lifecycle rules.")
-    if ORIGIN in bucket.documents:
-        origin_rules.require_taken_over(bucket, "lifecycle rules")
-    elif FORK in bucket.documents:
-        fork_rules.require_thawed(bucket, "give it lifecycle rules")
+    rules_of(bucket).require_lifecycle_allowed()
     lifecycle.check(new)
     for rule in new.rules:
         for move in (*rule.transitions, *rule.noncurrent_transitions):

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from bleepstore.core.buckets import crud as buckets
 from bleepstore.core.buckets.crud import BucketSpec
-from bleepstore.core.lookup import fork_rules, origin_rules
-from bleepstore.domain.config.names import FORK, ORIGIN
 from bleepstore.domain.errors import BucketAlreadyOwnedByYou, BucketNotEmpty, InvalidArgument
 from bleepstore.domain.names import shown
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.s3 import xml
 from bleepstore.s3.access.authorize import authorise, require_for_new_bucket
 from bleepstore.s3.parsing.body import read_all
@@ -55,10 +54,7 @@ def create_bucket(request: S3Request) -> S3Response:
 
 @bp.delete("/<bucket>", action="s3:DeleteBucket")
 def delete_bucket(request: S3Request) -> S3Response:
-    if ORIGIN in request.bucket.documents:
-        origin_rules.require_deletable(request.bucket)
-    elif FORK in request.bucket.documents:
-        fork_rules.require_thawed(request.bucket, "delete it")
+    rules_of(request.bucket).require_deletable()
     try:
         buckets.delete_bucket(request.store, request.bucket.name)
     except BucketNotEmpty as error:

@@ -1,0 +1,29 @@
+"""The hook through which other features learn what is different in a bucket that has an origin, or is a fork.
+
+Ask `rules_of(bucket)` instead of looking for these buckets' documents. A server without them imports only `base.py`.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.domain.config.names import FORK, ORIGIN
+from bleepstore.domain.special_buckets.base import BucketRules
+from bleepstore.domain.types import Bucket
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.domain.special_buckets import fork_rules, origin_rules
+else:
+    fork_rules = LazyModule("bleepstore.domain.special_buckets.fork_rules")
+    origin_rules = LazyModule("bleepstore.domain.special_buckets.origin_rules")
+
+DOCUMENTS: Final = (ORIGIN, FORK)
+
+_ORDINARY: Final = BucketRules()
+
+
+def rules_of(bucket: Bucket) -> BucketRules:
+    if ORIGIN in bucket.documents:
+        return origin_rules.rules_for(bucket)
+    return fork_rules.ForkRules(bucket) if FORK in bucket.documents else _ORDINARY
