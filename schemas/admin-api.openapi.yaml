@@ -1236,7 +1236,8 @@ paths:
               type: object
               additionalProperties: false
               properties:
-                accept_skipped: {type: boolean, description: Ignore writes to the origin since the take-over.}
+                accept_deletions: {type: boolean, description: Delete the copies of excluded objects.}
+                accept_skipped: {type: boolean, description: Do not check for writes to the origin since the take-over.}
       responses:
         '202':
           description: Requested.
@@ -2330,7 +2331,8 @@ components:
       type: object
       additionalProperties: false
       required: [bucket, origin, location, state, copy, scan_every_s, suspended, pending, refusal, activity, done, total, last_scan,
-        objects, added, changed, removed, skipped, skipped_examples, uncopied, uncopied_bytes, unreadable, scan_error, copy_error]
+        objects, added, changed, removed, skipped, skipped_examples, uncopied, uncopied_bytes, unreadable, scan_error, copy_error,
+        warnings]
       properties:
         bucket: {type: string}
         origin: {type: string}
@@ -2356,6 +2358,7 @@ components:
         unreadable: {$ref: '#/components/schemas/OriginProblems', description: Uncopied objects that the origin does not deliver.}
         scan_error: {type: [string, 'null'], description: Why scans fail or do not run.}
         copy_error: {type: [string, 'null']}
+        warnings: {type: array, items: {type: string}, description: 'For example, that the bucket is public and has hidden files.'}
     OriginProblems:
       type: array
       maxItems: 10

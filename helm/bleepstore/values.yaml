@@ -89,7 +89,7 @@ storage:
     existingSecret: "" # a Secret with a connection string
     connectionStringKey: connection-string
 
-origins: {} # existing data to serve, by name. Each has volume and an optional path, or aws, gcp or azure as in `storage`; and optionally attachAs, anonymous and verifyEtags
+origins: {} # existing data to serve, by name. Each has volume and an optional path, or aws, gcp or azure as in `storage`; and optionally attachAs, anonymous, verifyEtags, tags, exclude and includeBackups
 
 # Applies only in cluster mode. config.storage.erasure chooses the code, which is three copies by default.
 cluster:

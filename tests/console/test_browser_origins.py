@@ -71,6 +71,18 @@ def test_page_follows_a_failing_first_scan_and_discards_the_bucket(site, new_tab
     assert site.s3.list_buckets()["Buckets"] == []
 
 
+def test_the_file_list_says_that_scans_fail(site, new_tab, tmp_path):
+    photos, user = Attached(site.server, "photos").attach("nas"), site.client(site.user(allow("s3:*", "*")))
+    assert "out of date" not in user.get(at("photos")).text
+    (tmp_path / "nas").rename(tmp_path / "gone")
+    assert photos.refusal("scan")
+
+    new_tab(site.url).log_in(ROOT, at("photos")).see("The page Origin says why")
+    folder = user.get(at("photos")).text
+    assert "out of date" in folder
+    assert str(tmp_path) not in folder
+
+
 def test_pages_offer_only_what_the_visitor_may_do(site, new_tab):
     Attached(site.server, "photos").attach("nas")
     watcher = site.user(allow("admin:GetBucketOrigin", "*"))

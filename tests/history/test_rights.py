@@ -309,6 +309,16 @@ def test_a_new_root_secret_ends_the_job(tmp_path):
 
 
 @pytest.mark.ci
+@pytest.mark.full
+def test_a_deny_on_a_fork_holds_against_a_thaw(scene):
+    root, user = scene.bad_day().root, scene.root.user(ALL)
+    JobsOf(user).run("fork", scene.bucket, target=scene.fork, read_only=True)
+    path = f"buckets/{scene.fork}/thaw"
+
+    assert root.user(ALL).admin("POST", path).status == 403  # the fork's own policy denies strangers everything
+    assert user.admin("POST", path).status == 200
+
+
 def test_only_its_caller_and_root_see_cancel_and_discard_a_job(scene):
     root, user = scene.bad_day().root, scene.root.user(ALL)
     others = [root.user(ALL), root.key(user.name, ALL), root.key("root", ALL)]

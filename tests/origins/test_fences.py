@@ -1,12 +1,14 @@
 """The interleavings of a scan with other work, forced one step at a time on a real store without a server."""
 
+from dataclasses import replace
+
 import pytest
 
 from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.config import load_config
 from bleepstore.core import iterate
 from bleepstore.core.buckets.crud import BucketSpec
-from bleepstore.core.durable_jobs.rounds import Superseded
+from bleepstore.core.durable_jobs.rounds import Refused, Superseded
 from bleepstore.core.objects.write import delete_object
 from bleepstore.domain.errors import PreconditionFailed
 from bleepstore.origins import actions, commands, fill, status
@@ -47,8 +49,8 @@ def keys(store):
 def test_a_scanner_that_wakes_after_the_take_over_brings_no_key_back(store, tmp_path):
     write_files(tmp_path / "origin", {"deleted": b"deleted"})
     asleep = OriginRound(store, store.metadata.bucket("photos"))
-    found = origins_of(store).source(store, "nas").describe("deleted")
-    batch = [Rows(store, asleep.confirm(), asleep.attachment).publication(found, None)]
+    source = origins_of(store).source(store, "nas")
+    batch = [Rows(store, asleep.confirm(), asleep.attachment).publication(source.describe("deleted"), None, source)]
 
     run(store, Action.TAKE_OVER)
     assert keys(store) == ["deleted", "kept"]
@@ -68,6 +70,16 @@ def test_a_copy_that_ends_after_its_object_was_deleted_leaves_nothing(store):
     fill.copy_in(store, version)
 
     assert (keys(store), list(store.storage.scan(2**62))) == ([], [])
+
+
+def test_a_doubtful_scan_adds_nothing_while_an_older_node_could_follow_it(store, tmp_path):
+    (tmp_path / "origin/kept").rename(tmp_path / "origin/renamed")
+    mixed = replace(store, do_nodes_observe_findings=lambda: False)
+
+    for each, expected in ((mixed, ["kept"]), (store, ["kept", "renamed"])):
+        with pytest.raises(Refused, match="--accept-deletions"):
+            actions.scan(OriginRound(each, store.metadata.bucket("photos")), Request(Action.SCAN))
+        assert keys(store) == expected
 
 
 def test_a_retired_worker_leaves_its_round_to_another(store):

@@ -1,7 +1,6 @@
 """A directory from attach to detach, and the ordinary accidents on the way."""
 
 import os
-import random
 import shutil
 
 import pytest
@@ -9,35 +8,8 @@ from botocore.exceptions import BotoCoreError
 
 from bleepstore.cli.admin.client import AdminError
 from tests.support import comparer
-from tests.support.origins import Attached, with_origins, write_files
+from tests.support.origins import FILES, Attached, with_origins, write_files
 from tests.support.waiting import wait_until
-
-FILES = {
-    "a.txt": b"first",
-    "a/b.json": b"{}",
-    "a0": b"after the slash",
-    "empty": b"",
-    "large.bin": random.Random(1).randbytes((2 << 20) + 1),
-    "\uff5e +%.txt": b"before the next in UTF-8, but not in UTF-16",
-    "\U0001f600": b"smile",
-}
-
-
-@pytest.fixture(scope="module")
-def unused(shared_server, tmp_path_factory):
-    roots = {f"origin-{number}": tmp_path_factory.mktemp("origin") for number in range(30)}
-    server = shared_server(environ=with_origins(**roots))
-    return ((Attached(server, name), root) for name, root in roots.items())
-
-
-@pytest.fixture
-def attach(unused):
-    def attach(files=FILES, **options):
-        bucket, root = next(unused)
-        write_files(root, files)
-        return bucket.attach(bucket.bucket, **options), root
-
-    return attach
 
 
 def without(files, *keys):
@@ -141,14 +113,38 @@ def test_an_unmounted_directory_changes_nothing(attach, instead):
 
     assert "ServiceUnavailable: The bucket's origin" in bucket.error("get_object", Key="a.txt")
     for action in ("scan", "scan", "take-over"):
-        assert (str(root) if instead is None else "lacks 7 of the bucket's 7") in bucket.refusal(action)
-    assert bucket.keys() == sorted(FILES)
+        assert (str(root) if instead is None else "lacks 7 of the bucket's") in bucket.refusal(action)
+    assert bucket.keys() == sorted(FILES | (instead or {}))
     assert bucket.status()["scan_error"]
 
     shutil.rmtree(root, ignore_errors=True)
     away.rename(root)
-    bucket.assert_serves(FILES)
     assert not bucket.run("scan")["scan_error"]
+    bucket.assert_serves(FILES)
+
+
+@pytest.mark.full
+def test_after_a_rename_scans_add_keys_but_hold_the_copies_until_that_is_accepted(attach):
+    pages = {f"inbox/{number}": b"page" for number in range(12)}
+    bucket, root = attach(pages | {"readme": b"old"}, copy="all")
+    bucket.wait_for(lambda status: status["uncopied"] == 0)
+    (root / "inbox").rename(root / "2026")
+    new = {key.replace("inbox", "2026"): body for key, body in pages.items()}
+    write_files(root, {"readme": b"new"})
+
+    for count in (1, 100):  # the new keys come to outnumber the missing ones
+        new |= (added := {f"later/{number}": b"later" for number in range(count)})
+        write_files(root, added)
+        assert "--accept-deletions" in bucket.refusal("scan")
+        bucket.server.restart()
+        assert "--accept-deletions" in bucket.refusal("take-over")
+        assert "--accept-skipped" in bucket.refusal("take-over", scan="none")
+        bucket.assert_serves(pages | new | {"readme": b"old"})
+
+    assert bucket.run("scan", accept_deletions=True)["removed"] == 12
+    bucket.assert_serves(new | {"readme": b"new"})
+    (root / "readme").unlink()
+    assert bucket.run("scan")["removed"] == 1
 
 
 @pytest.mark.ci

@@ -28,7 +28,7 @@ from tests.migration.sides import put_parts, rewrite
 from tests.origins.services import S3_SERVICES, SERVICES, listed, new_bucket, read, started
 from tests.server.test_client_certificates import Site
 from tests.support import comparer
-from tests.support.fault_proxy import ALWAYS, Fault, answer, cut_download, hang, passing, swallow
+from tests.support.fault_proxy import ALWAYS, Fault, answer, cut_download, hang, passing, receive_body, swallow
 from tests.support.origins import Attached, with_origins
 from tests.support.servers import boto_client
 
@@ -401,6 +401,28 @@ def test_azures_empty_pages_encoded_names_and_customer_keys(old):
     assert "does not end" in reason(OriginUnavailable, listed, old.source())
 
 
+@on("gcp")
+@pytest.mark.parametrize("hidden_in", ["prefix=", "/storage/v1/"], ids=["the listing", "all answers"])
+def test_objects_without_an_md5_are_not_fetched_again(old, start_server, hidden_in):
+    def without_md5(exchange):
+        with exchange.forward(exchange.body()) as upstream:
+            head, rest = exchange.answer_head(upstream)
+            response = head + rest + b"".join(receive_body(upstream, head, rest))
+        exchange.client.sendall(response.replace(b'"md5Hash"', b'"nothing"'))
+
+    old.put("thing", b"bytes")
+    old.proxy.add(Fault(without_md5, contains=(hidden_in,), times=ALWAYS))
+    here = Attached(start_server(environ=with_origins(old=old.origin())), "photos").attach("old", copy="all")
+    here.wait_for(lambda status: status["uncopied"] == 0)
+    before = old.proxy.count()
+
+    assert [here.run("scan")["changed"] for _ in range(2)] == [0, 0]
+    assert old.proxy.count() - before == 2
+    old.put("thing", b"BYTES")
+    here.run("scan")
+    here.assert_serves({"thing": b"BYTES"})
+
+
 @on(*SERVICES)
 def test_from_attach_to_detach(old, start_server):
     files = {"a b+%é": b"odd", "empty": b"", "large": LARGE, "changed": b"1", "read": b"1", "deleted": b"1"}
@@ -425,6 +447,10 @@ def test_from_attach_to_detach(old, start_server):
     old.delete("deleted")
     del files["deleted"]
     assert here.get("read") == b"2"
+    for key in ("empty", "large"):
+        old.put(key, files[key] + b"more")
+        files[key] += b"more"
+        assert here.s3.head_object(Bucket="photos", Key=key)["ContentLength"] == len(files[key])
     here.run("scan")
     here.assert_serves(files)
     old.proxy.go_away()

@@ -4,6 +4,7 @@ import hashlib
 import itertools
 import json
 import os
+import random
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,16 @@ from botocore.exceptions import ClientError
 from tests.support import comparer
 from tests.support.commands import admin_request, administered
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
+
+FILES = {
+    "a.txt": b"first",
+    "a/b.json": b"{}",
+    "a0": b"after the slash",
+    "empty": b"",
+    "large.bin": random.Random(1).randbytes((2 << 20) + 1),
+    "\uff5e +%.txt": b"before the next in UTF-8, but not in UTF-16",
+    "\U0001f600": b"smile",
+}
 
 _times_s = itertools.count(1_600_000_000)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import random
 import re
+import shutil
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -31,6 +32,7 @@ from tests.support import fault_proxy, tiers
 from tests.support.damage import flip
 from tests.support.fault_proxy import ALWAYS, Fault
 from tests.support.jobs import client
+from tests.support.origins import Attached, with_origins, write_files
 from tests.support.process_tree import tree
 from tests.support.waiting import PATIENCE_S, attempts, wait_until
 from tests.tiering.conftest import BUCKET, in_both_modes
@@ -139,6 +141,29 @@ def test_with_ack_cold_a_write_that_is_not_shipped_is_not_acknowledged(site):
     with pytest.raises(HTTPError, match="503"):
         urlopen(Request(request.url, headers=dict(request.headers)))
     assert [user["UserName"] for user in client(site.server, "iam").list_users()["Users"]] == ["ann"]
+
+
+def test_with_ack_cold_a_detach_waits_until_the_cold_tier_has_the_copies(site, tmp_path):
+    files = {key: body(key) for key in "abcd"}
+    origins = with_origins(nas=write_files(tmp_path / "nas", files))
+    site.start(environ=tiers.tiered(site.gateway, ack="cold", ack_timeout_s=3_600) | origins)
+    scans = Attached(site.server, "scans").attach("nas")
+    scans.run("take-over")
+    released = threading.Event()
+    held = Fault(lambda each: (released.wait(), fault_proxy.passing(each)), "PUT", times=ALWAYS)
+    held.least_bytes = min(map(len, files.values()))
+    site.proxy.add(held)
+    with ThreadPoolExecutor() as pool:
+        try:
+            detach = pool.submit(scans.run, "detach")
+            scans.wait_for(lambda status: status["activity"] == "waiting for the cold tier")
+        finally:
+            released.set()
+    assert detach.result()["state"] == "detached"
+
+    shutil.rmtree(tmp_path / "nas")
+    site.lose_machine()
+    Attached(site.server, "scans").assert_serves(files)
 
 
 def test_with_ack_cold_no_write_that_needs_a_lost_blob_is_acknowledged(site):

@@ -69,7 +69,7 @@ def discard_fork(bucket: str) -> Accepted:
 @allowed(THAW)
 def thaw_bucket(bucket: str) -> dict[str, Any]:
     call().fields()
-    commands.thaw(call().store, bucket)
+    commands.thaw(call().permissions.request, bucket)
     return {"bucket": bucket, "read_only": False}
 
 

@@ -19,10 +19,13 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from bleepstore.domain.config import origins as attachments
+    from bleepstore.domain.types import Bucket
     from bleepstore.origins import commands, report, status
+    from bleepstore.s3.access import denials
 else:
     attachments = LazyModule("bleepstore.domain.config.origins")
     commands = LazyModule("bleepstore.origins.commands")
+    denials = LazyModule("bleepstore.s3.access.denials")
     report = LazyModule("bleepstore.origins.report")
     status = LazyModule("bleepstore.origins.status")
 
@@ -81,7 +84,7 @@ def take_over_origin(bucket: str) -> Accepted:
 @bp.post("/buckets/<bucket>/origin/detach")
 @allowed(SET)
 def detach_origin(bucket: str) -> Accepted:
-    return _submit(bucket, status.Action.DETACH, "accept_skipped")
+    return _submit(bucket, status.Action.DETACH, "accept_deletions", "accept_skipped")
 
 
 @bp.post("/buckets/<bucket>/origin/discard")
@@ -108,11 +111,22 @@ def _submit(name: str, action: status.Action, *known: str) -> Accepted:
     )
     bucket = lookup.bucket(store, name)
     found = report.of_bucket(store, bucket)._replace(pending=action, refusal=None)
+    _observe_denials(bucket, request, found)
     commands.submit(store, bucket, request)
     call().log_options(name, *([f"scan={request.depth}"] if "scan" in known else []), *accepted)
     with suppress(NoSuchBucket):  # a discard may have ended already
         found = report.of_bucket(store, bucket)
     return _described(found), 202
+
+
+def _observe_denials(bucket: Bucket, request: status.Request, found: report.Report) -> None:
+    caller = call().permissions.request
+    if request.action is status.Action.DISCARD:
+        denials.before_deleting_bucket(caller, bucket)
+    elif request.accepts_deletions or (request.action is status.Action.SCAN and found.suspended):
+        denials.before_deleting_objects(caller, bucket)
+    if request.action is status.Action.TAKE_OVER:
+        denials.before_making_writable(caller, bucket)
 
 
 def _described(found: report.Report) -> dict[str, Any]:

@@ -106,8 +106,9 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         converted=_converted(config, metadata),
         why_read_only=why_read_only,
         why_root_only=why_root_only,
-        are_nodes_upgraded=_upgrade_check(config, of_guards=False),
-        do_nodes_check_guards=_upgrade_check(config, of_guards=True),
+        are_nodes_upgraded=_upgrade_check(config, "ARRIVALS"),
+        do_nodes_check_guards=_upgrade_check(config, "GUARDS"),
+        do_nodes_observe_findings=_upgrade_check(config, "FINDINGS"),
         refills_replicas=config.feed.refill_replicas,
         client_certificate=config.client,
         origins=cache(partial(_origins, config)),
@@ -236,12 +237,12 @@ def _why_read_only(config: Config, tiered: TwoTiers | None, why_root_only: Calla
     return why_root_only if tiered is None else lambda: why_root_only() or tiered.why_fenced()
 
 
-def _upgrade_check(config: Config, *, of_guards: bool) -> Callable[[], bool]:
+def _upgrade_check(config: Config, format_name: str) -> Callable[[], bool]:
     if not config.is_cluster:
         return lambda: True
-    from bleepstore.cluster.record_format import ARRIVALS, GUARDS, RecordFormat
+    from bleepstore.cluster import record_format
 
-    return RecordFormat(config.cluster.data_dir, GUARDS if of_guards else ARRIVALS).is_shared
+    return record_format.RecordFormat(config.cluster.data_dir, getattr(record_format, format_name)).is_shared
 
 
 def _converted(config: Config, metadata: MetadataStore) -> ConvertedPool | None:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Commands, Invocation, with_command
 from bleepstore.config import ConfigError, all_settings, load_with_sources, minio, minio_data
 from bleepstore.config.kinds import Setting, nearest
-from bleepstore.config.sources import ORIGIN_FLAGS, data_dir
+from bleepstore.config.sources import EXCLUDE_FLAGS, ORIGIN_FLAGS, data_dir
 from bleepstore.util.file_modes import with_user_advice
 from bleepstore.util.lazy_import import import_later
 from bleepstore.version import __version__
@@ -255,6 +255,8 @@ def _settings_parser(explained: Collection[str] = (), usage: str | None = None) 
     parser.add_argument("--data-dir", metavar="DIR", help="data directory, for DIR/metadata.db and DIR/objects")
     text = "serve an existing directory as a read-only bucket; may be repeated" if explained else argparse.SUPPRESS
     parser.add_argument("--origin", action="append", dest=ORIGIN_FLAGS, metavar="BUCKET=DIRECTORY", help=text)
+    text = "serve no such name from any origin, as in '.*'; may be repeated" if explained else argparse.SUPPRESS
+    parser.add_argument("--origin-exclude", action="append", dest=EXCLUDE_FLAGS, metavar="PATTERN", help=text)
     parser.add_argument(
         "--help-settings", action=_ExplainSettings, nargs=0, help="list all settings with their flags, and exit"
     )
@@ -275,7 +277,9 @@ def _unknown(arguments: Sequence[str]) -> str:
     known = ["--config", "--data-dir", *SHORT_FLAGS.values(), *(setting.flag for setting in all_settings().values())]
     if not flag.startswith("-"):
         return f"unrecognized arguments: {flag}; a command must come before its options"
-    advice = {each[2:]: each for each in (*known, "--origin", "--help")}  # the dashes would make short flags look alike
+    advice = {
+        each[2:]: each for each in (*known, "--origin", "--origin-exclude", "--help")
+    }  # the dashes would make short flags look alike
     advice["version"] = "`bleepstore --version`"  # no command has this flag
     near = nearest(flag[2:], list(advice)) if flag.startswith("--") else None
     return f"unrecognized arguments: {flag}" + (f"; did you mean {advice[near]}?" if near else "")
@@ -289,8 +293,7 @@ def _help(setting: Setting) -> str:
 def _overrides(options: argparse.Namespace) -> dict[str, str]:
     names = [*all_settings(), "data_dir"]
     given = {name: value for name in names if (value := getattr(options, name, None)) is not None}
-    if origins := getattr(options, ORIGIN_FLAGS, None):
-        given[ORIGIN_FLAGS] = "\0".join(origins)
+    given |= {name: "\0".join(each) for name in (ORIGIN_FLAGS, EXCLUDE_FLAGS) if (each := getattr(options, name, None))}
     if "directories" in options:
         given = (
             minio.overrides(options.directories, options.address, options.console_address, options.certs_dir) | given

@@ -12,6 +12,7 @@ from typing import Any
 from bleepstore.cli import tables
 from bleepstore.cli.failures import print_error, reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
+from bleepstore.cli.origin_guard import require_outside
 from bleepstore.cli.store import opened
 from bleepstore.cluster.status import ClusterStatus, cluster_status
 from bleepstore.config import Config, ConfigError
@@ -47,6 +48,7 @@ def status(invocation: Invocation) -> int:
 
 def add(invocation: Invocation) -> int:
     def change(store: Store, pool: Pool) -> str:
+        require_outside(invocation.config, store, invocation.options.path)
         new = disk_changes.add(store.metadata, pool, invocation.options.path)
         _warn_about(invocation.config, pool, new)
         return f"Added {new.path}. A share of the fragments will be moved to it.\n{FOLLOW}"
@@ -56,6 +58,7 @@ def add(invocation: Invocation) -> int:
 
 def replace(invocation: Invocation) -> int:
     def change(store: Store, pool: Pool) -> str:
+        require_outside(invocation.config, store, invocation.options.path)
         old, new = disk_changes.replace(store.metadata, pool, invocation.options.path)
         _warn_about(invocation.config, pool, new)
         return f"{new.path} replaces the missing disk {old.id[:8]}. Its fragments will be rebuilt.\n{FOLLOW}"

@@ -19,6 +19,7 @@ from bleepstore.cli.exclusive import exclusive_use
 from bleepstore.cli.export_blobs import BlobFinder, report_missing
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import Invocation
+from bleepstore.cli.origin_guard import require_outside
 from bleepstore.cli.progress import Display
 from bleepstore.cli.store import opened
 from bleepstore.config.kinds import ConfigError
@@ -49,6 +50,8 @@ def export(invocation: Invocation) -> int:
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
         try:
+            require_outside(config, store, os.path.realpath("/dev/stdout") if options.file == "-" else path)
+            require_outside(config, store, directory)
             export_target.require_replaceable(config, options.file)
             require_finished(store.metadata)  # a partly imported store must not yield an export that looks complete
             store.require_rebuilt()

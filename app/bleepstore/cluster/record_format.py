@@ -16,7 +16,8 @@ ARRIVALS: Final = 1  # replicas have a time of arrival
 GUARDS: Final = 2  # buckets can be read-only, and can have origins
 ZONES: Final = 3  # the layout can have zones
 FORKS: Final = 4  # buckets can be forks, and jobs can pause their lifecycle rules
-NEWEST: Final = FORKS
+FINDINGS: Final = 5  # scans of origins observe the bucket document ORIGIN_FINDINGS
+NEWEST: Final = FINDINGS
 
 
 class RecordFormat:

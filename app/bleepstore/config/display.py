@@ -57,11 +57,13 @@ def _user(user: User) -> dict[str, str]:
 
 def _origin(origin: Origin) -> dict[str, object]:
     described: dict[str, object] = {"backend": origin.backend, "attach_as": origin.attach_as}
+    described |= {"exclude": list(origin.exclude), "include_backups": origin.include_backups}
     if origin.path:
         return described | {"path": origin.path}
     settings = walk(getattr(origin, origin.backend))
     section = {each.path: MASK if each.is_secret else each.default for each in settings if each.default}
-    return described | {origin.backend: section, "anonymous": origin.anonymous, "verify_etags": origin.verify_etags}
+    flags = {"anonymous": origin.anonymous, "verify_etags": origin.verify_etags, "tags": origin.tags}
+    return described | {origin.backend: section} | flags
 
 
 def _backend(backend: Backend) -> dict[str, object]:

@@ -15,7 +15,7 @@ from bleepstore.config.file_paths import read_pipes, with_file_paths
 from bleepstore.config.kinds import ConfigError, Given, errors_in, fill
 from bleepstore.config.model import Config, all_settings
 from bleepstore.config.paths import SearchDirs
-from bleepstore.config.sources import ORIGIN_FLAGS, config_file, data_dir, gather, resolve
+from bleepstore.config.sources import EXCLUDE_FLAGS, ORIGIN_FLAGS, config_file, data_dir, gather, resolve
 from bleepstore.config.users import read_users
 
 Implied = Callable[[Config, Mapping[str, Given]], dict[str, Given]]
@@ -79,7 +79,7 @@ def load_with_sources(
         from bleepstore.config.checks import cluster
 
         config = cluster.completed(config, given, search_dirs)
-    if config.storage.origins or ORIGIN_FLAGS in (overrides or {}):
+    if config.storage.origins or {ORIGIN_FLAGS, EXCLUDE_FLAGS} & (overrides or {}).keys():
         from bleepstore.config.checks import origins as origin_checks
 
         found = origin_checks.merged(config.storage.origins, given, overrides or {}, search_dirs)

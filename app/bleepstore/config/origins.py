@@ -6,7 +6,7 @@ import re
 from typing import Any, Final
 
 from bleepstore.config.entries import check_sections, named_entries, values_of
-from bleepstore.config.kinds import Choice, Flag, Kind, Text, fill, shown, walk
+from bleepstore.config.kinds import Choice, Flag, Kind, Text, TextList, fill, shown, walk
 from bleepstore.config.paths import FilePath
 from bleepstore.config.storage import Aws, Azure, Gcp
 from bleepstore.domain.names import broken_bucket_rule
@@ -14,6 +14,8 @@ from bleepstore.util.frozen import frozen_dataclass
 
 SETTING: Final = "storage.origins"
 ORIGINS_MAX: Final = 1_000
+PATTERNS_MAX: Final = 100
+PATTERN_MAX_CHARS: Final = 256
 SERVICES: Final = ("aws", "gcp", "azure")
 
 _NAME: Final = r"[a-z0-9][a-z0-9.-]{0,62}"
@@ -36,6 +38,9 @@ class Origin:
     anonymous: bool = False  # the bucket is public, so requests carry no credentials
     verify_etags: bool = True  # an ETag in the form of an MD5 is one, unless the object's encryption rules that out
     attach_as: str = ""  # a bucket that the server attaches at its start
+    tags: bool = True  # the service is asked for each object's tags
+    exclude: tuple[str, ...] = ()  # patterns of the names that are not served
+    include_backups: bool = False  # this product's backup repositories and exports are served too
 
     def __repr__(self) -> str:
         """Describe the origin for logs, without the sections that may contain secrets."""
@@ -48,6 +53,14 @@ class Origins:
     def parse(self, value: object) -> tuple[Origin, ...]:
         entries = named_entries(value, "origins", ORIGINS_MAX, '{"nas": {"backend": "directory", "path": "…"}}')
         return tuple(_origin(name, entry) for name, entry in entries.items())
+
+
+class Patterns:
+    def parse(self, value: object) -> tuple[str, ...]:
+        found = TextList(Text(_pattern)).parse([] if value is None else value)
+        if len(found) > PATTERNS_MAX:
+            raise ValueError(f"expected at most {PATTERNS_MAX} patterns")
+        return found
 
 
 def from_flag(text: str) -> Origin:
@@ -70,7 +83,8 @@ def _origin(name: str, entry: object) -> Origin:
     kinds: dict[str, Kind[Any]] = {each.path: each.kind for each in walk(blank)}
     kinds |= {f"{each}.prefix": Text() for each in SERVICES}  # somebody else has chosen the keys
     kinds |= {"backend": Choice(tuple(_REQUIRED)), "path": FilePath(), "attach_as": Text(_bucket_name)}
-    values = values_of(name, entry, kinds | {"anonymous": Flag(), "verify_etags": Flag()})
+    kinds |= dict.fromkeys(("anonymous", "verify_etags", "tags", "include_backups"), Flag())
+    values = values_of(name, entry, kinds | {"exclude": Patterns()})
     check_sections(name, values)
     _check_values(name, values)
     return fill(blank, values | {key: url.rstrip("/") for key, url in values.items() if key.endswith("_url")})
@@ -79,6 +93,16 @@ def _origin(name: str, entry: object) -> Origin:
 def _bucket_name(text: str) -> str | None:
     rule = broken_bucket_rule(text) if text else None
     return rule and f"expected a name that S3 allows for buckets{shown(text)}; a name {rule}"
+
+
+def _pattern(text: str) -> str | None:
+    """Refuse what would silently match nothing, or everything."""
+    if re.search(r"[][{}\\]|^!|//|(^|/)\.\.(/|$)", text) or text in ("/", ".", "./") or len(text) > PATTERN_MAX_CHARS:
+        return (
+            f"expected a name or a path below the origin, with up to {PATTERN_MAX_CHARS} characters{shown(text)}; only "
+            "*, ** and ? are special, and ? can stand for a bracket, a brace or a backslash"
+        )
+    return None
 
 
 def _check_values(name: str, values: dict[str, Any]) -> None:

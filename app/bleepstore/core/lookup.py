@@ -10,7 +10,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.errors import BucketReadOnly
 from bleepstore.domain.special_buckets import rules_of
-from bleepstore.domain.types import Bucket, Lookup
+from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import LOOK_UPS_MAX
 from bleepstore.metadata.features.consistency import NEEDS_CURRENT
@@ -33,7 +33,7 @@ def version(store: Store, bucket_name: str, key: str, version_id: str | None, *,
     If `version_id` is None, the current version is returned. If `with_bytes` is set and the object is stored inline,
     the version includes the object's bytes. Raises: NoSuchBucket.
     """
-    return store.metadata.look_up(bucket_name, key, version_id, inline=with_bytes)
+    return _as_served(store, store.metadata.look_up(bucket_name, key, version_id, inline=with_bytes))
 
 
 def current_versions(
@@ -44,8 +44,22 @@ def current_versions(
     wanted = list(islice(rest, LOOK_UPS_MAX))
     while wanted:
         found = store.metadata.look_up_many(bucket_name, wanted, inline=with_bytes)
-        yield from zip(wanted, found, strict=False)
+        yield from zip(wanted, (_as_served(store, each) for each in found), strict=False)
         wanted = [*wanted[len(found) :], *islice(rest, len(found))]
+
+
+def is_hidden(store: Store, found: Bucket, row: Version) -> bool:
+    """Return whether a row has a name that its bucket's origin excludes. Clients must not learn of it."""
+    return rules_of(found).attachment is not None and store.origins().hides(found, row)
+
+
+def require_fresh(store: Store, found: Bucket, row: Version) -> None:
+    """Call this before describing an object without reading its bytes, which would notice a change in the origin.
+
+    Raises: ServiceUnavailable; BlobMissing, after which the key may have a new row.
+    """
+    if rules_of(found).may_be_stale(row):
+        store.origins().require_unchanged(store, found, row)
 
 
 def store_id(store: Store) -> str | None:
@@ -64,7 +78,15 @@ def require_writable(found: Bucket) -> None:
         raise BucketReadOnly(f"The bucket is read-only, because {found.documents[READ_ONLY]}.")
 
 
+def _as_served(store: Store, found: Lookup) -> Lookup:
+    if found.version is not None and is_hidden(store, found.bucket, found.version):
+        return Lookup(found.bucket, None)
+    return found
+
+
 __all__ = [
+    "is_hidden",
+    "require_fresh",
     "NEEDS_CURRENT",
     "bucket",
     "current_versions",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import field
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from bleepstore import runtime
 from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
@@ -22,7 +22,7 @@ from bleepstore.core.placement import Placement
 from bleepstore.core.retirement import Retirement
 from bleepstore.domain.errors import S3NotImplemented, ServiceUnavailable
 from bleepstore.domain.names import new_version_id
-from bleepstore.domain.types import BlobRef, Body, Version
+from bleepstore.domain.types import BlobRef, Body, Bucket, Listed, ListQuery, Page, Version, VersionQuery
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.util.frozen import frozen_dataclass
@@ -108,6 +108,9 @@ class TieredBackend(Protocol):
         """Return those of the blobs that a pool of disks no longer needs to have."""
 
 
+L = TypeVar("L", bound=Listed)
+
+
 class OriginAccess(Protocol):
     """Reads the versions whose `ref` points to an origin. The package `origins` implements it."""
 
@@ -119,6 +122,17 @@ class OriginAccess(Protocol):
 
     def copy_in(self, store: Store, version: Version) -> None:
         """Copy the bytes into the store, and point the row at them unless it has changed. Raises: S3Error."""
+
+    def require_unchanged(self, store: Store, bucket: Bucket, version: Version) -> None:
+        """Ask the origin about a version that may be stale. Raises: as `open`."""
+
+    def hides(self, bucket: Bucket, version: Version) -> bool:
+        """Return whether an attached bucket's version has an excluded name, and so must count as missing."""
+
+    def page(
+        self, store: Store, bucket: Bucket, query: ListQuery | VersionQuery, read: Callable[[], Page[L]]
+    ) -> Page[L]:
+        """Return an attached bucket's page as clients may see it. `read` gives the engine's."""
 
 
 def no_origins() -> OriginAccess:
@@ -176,6 +190,7 @@ class Store:
     downloads: Downloads = field(default_factory=Downloads)
     retirement: Retirement = field(default_factory=Retirement)
     why_root_only: Callable[[], str] = str  # returns "" unless a salvage waits for the operator to accept it
+    do_nodes_observe_findings: Callable[[], bool] = lambda: True  # false while an older node may scan an origin
 
     def require_writable(self) -> None:
         """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""

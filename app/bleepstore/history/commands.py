@@ -15,11 +15,12 @@ from bleepstore.domain.errors import ConditionalRequestConflict, InvalidArgument
 from bleepstore.domain.names import check_bucket_name, check_key
 from bleepstore.domain.special_buckets.fork_rules import ForkRules
 from bleepstore.domain.types import Bucket
-from bleepstore.history import checks, fork, jobs, rights
+from bleepstore.history import checks, fork, jobs
 from bleepstore.history.callers import Caller
 from bleepstore.history.jobs import Job, Kind, Order, State
 from bleepstore.history.rounds import batch_for
 from bleepstore.metadata.base import attempts_at
+from bleepstore.s3.access import denials
 from bleepstore.s3.request import S3Request
 
 
@@ -39,7 +40,7 @@ def submit(request: S3Request, order: Order) -> Job:
         steps = "Thaw, empty" if READ_ONLY in bucket.documents else "Empty"
         raise Refused(f"The fork {bucket.name} has finished. {steps} and delete it like any other bucket.")
     else:
-        rights.require_discard(request, bucket)
+        denials.before_deleting_bucket(request, bucket)
         job = job._replace(state=State.WRITING, total=0)
     jobs.add(store, job)
     return job
@@ -50,11 +51,13 @@ def cancel(store: Store, job_id: str) -> Job:
     return jobs.change(store, job_id, lambda old: old._replace(is_cancelled=True))
 
 
-def thaw(store: Store, name: str) -> None:
-    """Make a fork writable. Raises: NoSuchBucket, InvalidBucketState."""
+def thaw(request: S3Request, name: str) -> None:
+    """Make a fork writable. Raises: NoSuchBucket, InvalidBucketState, AccessDenied."""
+    store = request.store
     for _ in attempts_at("the bucket"):
         bucket = store.metadata.bucket(name)
         _require_fork(bucket)
+        denials.before_making_writable(request, bucket)
         ForkRules(bucket).require_finished()
         with suppress(ConditionalRequestConflict):
             fork.thaw(store, bucket)

@@ -123,13 +123,6 @@ def private_policy(bucket: str, creator: Principal) -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
 
 
-def require_discard(request: S3Request, fork: Bucket) -> None:
-    """The admin action is enough, unless a policy denies the deletion. The fork's own denies it to strangers."""
-    request, action = replace(request, looked_up=Lookup(fork, None)), "s3:DeleteBucket"
-    if request.enforces_access and access.denies(request.principal, action, fork, None, PolicyContext(request)):
-        raise _denial(request, action)
-
-
 def _properties(new: Version) -> object:
     """Return all that decides whether a version may be written, apart from its key."""
     keys = new.encryption and new.encryption._replace(wrapped_key="", seal=None)

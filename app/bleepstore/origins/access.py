@@ -2,26 +2,33 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import Final, cast
 
+from bleepstore import runtime
 from bleepstore.config import Config
 from bleepstore.config.locations import origin_location
 from bleepstore.config.origins import Origin
-from bleepstore.core import lookup
+from bleepstore.core import bodies, lookup
 from bleepstore.core.integrity.expected import expected_of
 from bleepstore.core.integrity.readers import verifying
 from bleepstore.core.objects.read import Chunks
-from bleepstore.core.store import Store
+from bleepstore.core.store import L, Store
 from bleepstore.domain.config.origins import attachment_of, origin_and_token
-from bleepstore.domain.errors import DamagedData, S3Error
-from bleepstore.domain.types import NULL_VERSION, BlobRef, Body, Version
+from bleepstore.domain.errors import DamagedData, S3Error, SlowDown
+from bleepstore.domain.special_buckets import rules_of
+from bleepstore.domain.types import NULL_VERSION, BlobRef, Body, Bucket, Listed, Page, Version
 from bleepstore.origins import fill, status
 from bleepstore.origins.read_copies import ReadCopies
 from bleepstore.origins.refresh import refresh
+from bleepstore.origins.screen import Query, Screen, screen_of
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Source, Unreadable
 from bleepstore.origins.sources.factory import source_for
 
 OUTAGE_LOGGED_EVERY_S: Final = 10.0
+UPDATES_AT_ONCE: Final = 16
 
 
 class Origins:
@@ -48,13 +55,8 @@ class Origins:
 
     def open(self, store: Store, version: Version, ref: BlobRef, start: int, length: int, is_copy: bool) -> Body:
         name, token = origin_and_token(ref)
-        try:
+        with self._logging_outage(store, name):
             body = self._open(store, self.source(store, name), version, token, start, length, is_copy)
-        except OriginUnavailable as error:
-            if store.monotonic() >= self._quiet_until_s.get(name, 0.0):
-                self._quiet_until_s[name] = store.monotonic() + OUTAGE_LOGGED_EVERY_S
-                status.log.warning("origin.unavailable", extra={"origin": name, "reason": error.reason})
-            raise
         if not is_copy:
             self._copies.offer(store, ref, version)
         return body
@@ -69,6 +71,55 @@ class Origins:
 
     def copy_in(self, store: Store, version: Version) -> None:
         fill.copy_in(store, version)
+
+    def require_unchanged(self, store: Store, bucket: Bucket, version: Version) -> None:
+        attachment = attachment_of(bucket)
+        assert attachment is not None
+        with self._logging_outage(store, attachment.origin), suppress(Unreadable):  # its GET gives that error
+            if _has_changed(self.source(store, attachment.origin), version):
+                self._on_failure(store, version, error := ObjectChanged())
+                raise error
+
+    def hides(self, bucket: Bucket, version: Version) -> bool:
+        screen = self.screen(bucket)
+        return screen is not None and screen.hides(version)
+
+    def screen(self, bucket: Bucket) -> Screen | None:
+        attachment = attachment_of(bucket)
+        return attachment and screen_of(bucket, self.configured.get(attachment.origin))
+
+    def page(self, store: Store, bucket: Bucket, query: Query, read: Callable[[], Page[L]]) -> Page[L]:
+        if screen := self.screen(bucket):
+            read = cast("Callable[[], Page[L]]", partial(screen.page, store.metadata, query))
+        page = read()
+        return read() if self._update_sizes(store, bucket, page.entries) else page
+
+    def _update_sizes(self, store: Store, bucket: Bucket, listed: Sequence[Listed]) -> bool:
+        """Some clients store only as many bytes as a listing has announced. Return whether a row may have changed."""
+        attachment, resized = attachment_of(bucket), []
+
+        def update(key: str) -> None:
+            row = store.metadata.look_up(bucket.name, key).version
+            if row is not None and rules_of(bucket).may_be_stale(row):
+                with suppress(S3Error):
+                    self._on_failure(store, row, ObjectChanged())
+
+        if listed and attachment is not None and attachment.is_scanned:
+            with suppress(OriginUnavailable, SlowDown):  # the index alone can answer a listing
+                sizes = self.source(store, attachment.origin).sizes_of([each.key for each in listed])
+                resized = [each.key for each in listed if sizes and sizes.get(each.key) not in (None, each.size_bytes)]
+        runtime.gather([partial(update, each) for each in resized], UPDATES_AT_ONCE)
+        return bool(resized)
+
+    @contextmanager
+    def _logging_outage(self, store: Store, name: str) -> Iterator[None]:
+        try:
+            yield
+        except OriginUnavailable as error:
+            if store.monotonic() >= self._quiet_until_s.get(name, 0.0):
+                self._quiet_until_s[name] = store.monotonic() + OUTAGE_LOGGED_EVERY_S
+                status.log.warning("origin.unavailable", extra={"origin": name, "reason": error.reason})
+            raise
 
     def _open(
         self, store: Store, source: Source, version: Version, token: str, start: int, length: int, is_copy: bool
@@ -104,6 +155,18 @@ class Origins:
                 "not named in storage.origins or with --origin",
             )
         return self.configured[name]
+
+
+def _has_changed(source: Source, version: Version) -> bool:
+    """Raises: OriginUnavailable, Unreadable."""
+    if (ref := version.content.origin_ref) is None:
+        found = source.describe(version.key)
+        return found is None or bool(found.entry.size_bytes)
+    try:
+        bodies.close(source.read(version.key, origin_and_token(ref)[1], 0, 1).body)
+    except ObjectChanged:
+        return True
+    return False
 
 
 def origins_of(store: Store) -> Origins:

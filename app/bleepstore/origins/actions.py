@@ -2,24 +2,29 @@
 
 from __future__ import annotations
 
-from contextlib import closing, suppress
+from contextlib import suppress
+from functools import partial
+from itertools import chain
 from typing import Final
 
+from bleepstore import runtime
 from bleepstore.core import bodies, iterate
 from bleepstore.core.buckets.crud import delete_bucket
 from bleepstore.core.durable_jobs.rounds import Refused
-from bleepstore.domain.config.names import READ_ONLY
-from bleepstore.domain.config.origins import Fingerprint, State, origin_and_token
+from bleepstore.core.feed.describe import removal_op_id
+from bleepstore.domain.config.names import ORIGIN, READ_ONLY
+from bleepstore.domain.config.origins import State, findings_of, origin_and_token
 from bleepstore.domain.errors import PreconditionFailed, S3Error
 from bleepstore.domain.names import new_op_id
-from bleepstore.domain.types import NULL_VERSION, ListQuery
+from bleepstore.domain.types import NULL_VERSION, Guard, ListQuery, Removal, Version, VersionQuery
 from bleepstore.origins import fill
 from bleepstore.origins.access import origins_of
+from bleepstore.origins.evidence import LateWrites, digest_of_tags, require_copies
 from bleepstore.origins.rounds import OriginRound
-from bleepstore.origins.rows import Rows, is_ahead
-from bleepstore.origins.scan import Scan, including
+from bleepstore.origins.rows import Rows, is_copy
+from bleepstore.origins.scan import Scan
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Source, Unreadable
-from bleepstore.origins.status import Action, Depth, Problem, Request, ScanResult, log_skipped
+from bleepstore.origins.status import Action, Depth, Problem, Request, ScanResult
 
 COPY_PASSES_MAX: Final = 3  # a row that changes during its copy needs another
 
@@ -56,8 +61,17 @@ def take_over(round_: OriginRound, request: Request) -> None:
         result = round_.status.scan
         if round_.attachment.state is State.INDEXING:
             raise Refused("The first scan has not finished, so the bucket lacks objects.")
+        if findings_of(round_.confirm()).held and not request.accepts_skipped:
+            raise Refused(
+                "Scans have added keys while the origin lacked most of the bucket's objects. To keep the bucket as it "
+                f"is, add --accept-skipped. Otherwise run `bleepstore admin origin scan {round_.bucket.name}` first."
+            )
         if result is not None and not request.accepts_skipped:
             _check_complete(result)
+        _drop_excluded(round_, request)
+        if not round_.attachment.location.startswith("/"):  # files have no tags
+            rows = iterate.versions_of(round_.store.metadata, round_.bucket.name)
+            round_.note(tags_digest=digest_of_tags((each.key, each.tags) for each in runtime.paced(rows)))
         fingerprint = None if result is None else result.fingerprint
         round_.amend(lambda old: old._replace(state=State.TAKEN_OVER, taken_over=fingerprint))
     round_.record(lambda old: old._replace(scan_error=""))
@@ -68,6 +82,7 @@ def take_over(round_: OriginRound, request: Request) -> None:
 def detach(round_: OriginRound, request: Request) -> None:
     if round_.attachment.state is State.DETACHED:
         return
+    _drop_excluded(round_, request)
     round_.record(lambda old: old._replace(copy_after="", unreadable=()))
     left = fill.count_uncopied(round_)
     for _ in range(COPY_PASSES_MAX):
@@ -80,9 +95,10 @@ def detach(round_: OriginRound, request: Request) -> None:
             "server's log names them all. Is the origin mounted, and is it the right one? If it has lost them for "
             "good, delete their null versions here."
         )
+    round_.await_cold_tier()
+    require_copies(round_)
     if not request.accepts_skipped:
         _check_late_writes(round_)
-    round_.await_cold_tier()
     round_.amend(lambda old: old._replace(state=State.DETACHED))
 
 
@@ -93,7 +109,7 @@ def discard(round_: OriginRound, request: Request) -> None:
         raise Refused("The bucket has been taken over in the meantime.")
     if not request.accepts_deletions:
         for row in iterate.entries(store.metadata.list_current, query):
-            if row.size_bytes and not row.content.origin_ref:
+            if is_copy(row):
                 raise Refused(
                     "The bucket has copies, which are the last ones if the origin has lost their objects. To delete "
                     "them, add --accept-deletions."
@@ -138,34 +154,50 @@ def _check_complete(result: ScanResult) -> None:
         raise Refused("The origin is empty. Is it mounted? To take over nothing, add --accept-skipped.")
 
 
-def _check_late_writes(round_: OriginRound) -> None:
-    """Refuse to detach if a client has gone on writing to the origin, which is likely to be deleted next (I18)."""
-    known, now_ms = round_.attachment.taken_over, round_.store.now_ms()
-    if known is None:
+def _drop_excluded(round_: OriginRound, request: Request) -> None:
+    """An ordinary bucket serves all its rows, so the hidden ones have to go."""
+    store, bucket = round_.store, round_.confirm()
+    if (screen := origins_of(store).screen(bucket)) is None:
         return
-    found, listed, late, example = Fingerprint(), 0, 0, ""
+    pages = partial(iterate.pages, store.metadata.list_versions, VersionQuery(bucket.name))
+    if not request.accepts_deletions:
+        for row in chain.from_iterable(pages()):
+            if is_copy(row) and screen.hides(row):
+                raise Refused(
+                    f"The bucket keeps copies of excluded objects, such as {row.key!r}, and can no longer hide them "
+                    "afterwards. To delete them, add --accept-deletions. To serve them, stop excluding them."
+                )
+    for page in pages():
+        removals = [each for row in page if screen.hides(row) and (each := _removal(round_, row))]
+        for outcome in store.metadata.remove_all(removals) if removals else ():
+            if isinstance(outcome, PreconditionFailed):
+                raise Refused("An excluded object was changed while it was being removed. Repeat the command.")
+            if isinstance(outcome, S3Error):
+                raise outcome
+    round_.note(patterns=screen.patterns, has_excluded_rows=False, own_names=())
+
+
+def _removal(round_: OriginRound, row: Version) -> tuple[Removal, None, str] | None:
+    """Return the arguments that remove a null version, or None if it has been replaced."""
+    store, bucket, newest = round_.store, round_.bucket, row
+    if not row.is_current:
+        newest = store.metadata.look_up(bucket.name, row.key).version or row
+        null = store.metadata.look_up(bucket.name, row.key, NULL_VERSION).version
+        if null is None or null.sequence != row.sequence:
+            return None
+    guard = Guard(bucket.id, bucket.generation, newest.sequence)
+    removal = Removal(bucket.name, row.key, NULL_VERSION, "", bucket.owner_id, store.now_ms(), guard=guard)
+    return removal, None, removal_op_id(store, bucket, row.key, NULL_VERSION, ORIGIN)
+
+
+def _check_late_writes(round_: OriginRound) -> None:
     try:
-        with closing(_source(round_).pages()) as pages:
-            for page in pages:
-                round_.progress("listing", listed := listed + len(page))
-                found = including(found, page, now_ms)
-                for entry in page:
-                    if entry.modified_ms > known.newest_ms and not is_ahead(entry, now_ms):
-                        problem = Problem.of(entry.key, "it was written after the take-over")
-                        log_skipped(round_.bucket, problem)
-                        late, example = late + 1, example or problem.key
+        LateWrites(round_, _source(round_)).refuse()
     except OriginUnavailable as error:
         raise Refused(
             f"Everything is copied, but the origin cannot be checked for writes since the take-over: {error.reason}. "
             "To detach without that check, add --accept-skipped."
         ) from None
-    if found.digest != known.digest:
-        newer = f" {late:,} of its objects are newer, such as {example!r}, and the server's log names them all."
-        raise Refused(
-            f"Everything is copied, but the origin has changed since the take-over.{newer if late else ''} To find "
-            "objects that were deleted, renamed or added with old dates, compare both sides, for example with "
-            "`rclone check`. Repeat the changes that you need here, and then add --accept-skipped."
-        )
 
 
 def _is_solved(round_: OriginRound, problem: Problem) -> bool:

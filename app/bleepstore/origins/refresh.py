@@ -6,10 +6,11 @@ from contextlib import suppress
 from typing import Final
 
 from bleepstore.core.store import Store
-from bleepstore.domain.config.origins import Attachment
+from bleepstore.domain.config.origins import Attachment, findings_of
 from bleepstore.domain.errors import PreconditionFailed
 from bleepstore.domain.types import Bucket, ListQuery, Version
 from bleepstore.origins import status
+from bleepstore.origins.exclusions import is_export, may_be_export
 from bleepstore.origins.rows import Rows
 from bleepstore.origins.sources.base import OriginUnavailable, Source, Unreadable
 
@@ -21,10 +22,13 @@ def refresh(store: Store, bucket: Bucket, attachment: Attachment, source: Source
     found, rows = source.describe(row.key), Rows(store, bucket, attachment)
     with suppress(PreconditionFailed):  # another read or a scan was first
         if found is None:
-            if status.read(store, bucket).scan_error or not _has_other_objects(store, source, row):
+            is_doubtful = findings_of(bucket).held or status.read(store, bucket).scan_error
+            if is_doubtful or not _has_other_objects(store, source, row):
                 raise OriginUnavailable("objects are missing, and the origin may be unmounted or emptied")
             store.metadata.remove(*rows.removal(row))
-        elif publication := rows.publication(found, row):
+        elif may_be_export(source, found.entry) and is_export(source, found.entry):
+            store.metadata.remove(*rows.removal(row))
+        elif publication := rows.publication(found, row, source):
             store.metadata.publish(publication[0], None, publication[1])
 
 

@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
+from bleepstore.core.buckets.crud import is_public
 from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import READ_ONLY
-from bleepstore.domain.config.origins import Attachment, Copy, State
+from bleepstore.domain.config.origins import Attachment, Copy, State, findings_of
 from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.base import attempts_at
@@ -46,6 +47,7 @@ class Report(NamedTuple):
     unreadable: tuple[Problem, ...]
     scan_error: str | None
     copy_error: str | None
+    warnings: tuple[str, ...]
 
     @property
     def is_failing(self) -> bool:
@@ -98,7 +100,25 @@ def of_bucket(store: Store, bucket: Bucket) -> Report:
         unreadable=found.unreadable,
         scan_error=_scan_error(store, bucket.name, attachment, found),
         copy_error=found.copy_error or None,
+        warnings=tuple(_warnings(bucket, state)),
     )
+
+
+def exposure(bucket: Bucket) -> str:
+    """Return a warning if a public bucket has hidden files, and otherwise ""."""
+    if not ((key := findings_of(bucket).dot_file) and is_public(bucket)):
+        return ""
+    return (
+        f"The bucket is public, and has hidden files such as {key!r}. To keep them private, start the server with "
+        "--origin-exclude '.*', or set the origin's `exclude`."
+    )
+
+
+def _warnings(bucket: Bucket, state: State) -> Iterator[str]:
+    if state is State.FOLLOWING and (warning := exposure(bucket)):
+        yield warning
+    if state in (State.TAKEN_OVER, State.DETACHED) and (patterns := findings_of(bucket).patterns):
+        yield f"Only the origin has the names that were excluded: {', '.join(patterns)}"
 
 
 def _scan_error(store: Store, name: str, attachment: Attachment, found: Status) -> str | None:

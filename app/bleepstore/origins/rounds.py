@@ -8,8 +8,8 @@ from typing import Any, Final, Literal
 
 from bleepstore.core.durable_jobs.rounds import Round, Superseded
 from bleepstore.core.store import Store
-from bleepstore.domain.config.names import ORIGIN
-from bleepstore.domain.config.origins import Attachment, attachment_of
+from bleepstore.domain.config.names import ORIGIN, ORIGIN_FINDINGS
+from bleepstore.domain.config.origins import Attachment, attachment_of, findings_of
 from bleepstore.domain.errors import ConditionalRequestConflict
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
@@ -72,6 +72,18 @@ class OriginRound(Round[Status]):
             with suppress(ConditionalRequestConflict):
                 self.store.metadata.put_document(bucket.name, ORIGIN, amended.dump(), new_op_id(), bucket.generation)
                 self.attachment = amended
+                return
+
+    def note(self, **changes: Any) -> None:
+        """Change the bucket's findings."""
+        for _ in attempts_at("the bucket's origin"):
+            old = findings_of(bucket := self.confirm())
+            if (new := old._replace(**changes)) == old:
+                return
+            with suppress(ConditionalRequestConflict):
+                self.store.metadata.put_document(
+                    bucket.name, ORIGIN_FINDINGS, new.dump(), new_op_id(), bucket.generation
+                )
                 return
 
     def _change(self, edit: Callable[[Status], Status]) -> Status:

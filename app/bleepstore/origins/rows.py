@@ -6,11 +6,14 @@ from hashlib import md5
 from typing import Final
 
 from bleepstore.core.feed.describe import op_id, removal_op_id
+from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import FIRST_SCAN, ORIGIN
 from bleepstore.domain.config.origins import Attachment, State, new_reference, origin_and_token
+from bleepstore.domain.errors import S3Error
+from bleepstore.domain.names import check_key
 from bleepstore.domain.types import NULL_VERSION, Bucket, Content, Guard, NewVersion, Removal, Version
-from bleepstore.origins.sources.base import Description, Entry
+from bleepstore.origins.sources.base import Description, Entry, Source
 
 AHEAD_MAX_MS: Final = 3_600_000  # a later time is not kept, because the key's next versions would inherit it
 
@@ -24,6 +27,18 @@ def has_content(row: Version, entry: Entry) -> bool:
     if ref := row.content.origin_ref:
         return origin_and_token(ref)[1] == entry.token
     return not row.size_bytes or row.etag in (entry.etag, _derived_etag(entry))
+
+
+def is_copy(row: Version) -> bool:
+    return bool(row.size_bytes and not row.content.origin_ref)
+
+
+def is_key(name: str) -> bool:
+    try:
+        check_key(name)
+    except S3Error:
+        return False
+    return True
 
 
 def is_ahead(entry: Entry, now_ms: int) -> bool:
@@ -41,11 +56,18 @@ class Rows:
 
     def matches(self, row: Version, entry: Entry) -> bool:
         """Return whether a listing shows no change. Times are compared in seconds, which is all that a HEAD reports."""
+        if not entry.etag and is_copy(row) and is_md5_etag(row.etag):  # Google lists some objects without their MD5
+            return (row.size_bytes, row.modified_ms) == (entry.size_bytes, entry.modified_ms)
         return has_content(row, entry) and (
             row.modified_ms // 1_000 == max(entry.modified_ms, 0) // 1_000 or is_ahead(entry, self._now_ms)
         )
 
-    def publication(self, found: Description, row: Version | None) -> tuple[NewVersion, str] | None:
+    def keeps_copy(self, row: Version, entry: Entry, source: Source) -> bool:
+        """After a new time, the same ETag proves the same bytes only if it is an MD5, which the copy has matched."""
+        is_proven = source.has_exact_tokens or bool(is_md5_etag(row.etag)) or self.matches(row, entry)
+        return is_copy(row) and has_content(row, entry) and is_proven
+
+    def publication(self, found: Description, row: Version | None, source: Source) -> tuple[NewVersion, str] | None:
         """Return a version with its operation id, or None if `row` is up to date. A copy of the same bytes is kept."""
         bucket, entry, checksum = self._bucket, found.entry, found.checksum
         etag = (entry.etag or _derived_etag(entry)) if entry.size_bytes else _EMPTY_ETAG
@@ -53,7 +75,7 @@ class Rows:
             return None
         if not entry.size_bytes:
             content = _EMPTY
-        elif row and not row.content.origin_ref and has_content(row, entry):
+        elif row and self.keeps_copy(row, entry, source):
             content, checksum = row.content, row.checksum
         else:
             content = Content(new_reference(self._origin, entry.token))

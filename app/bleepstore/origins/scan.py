@@ -6,7 +6,7 @@ A scan keeps no cursor. After a kill, the next one lists again, and finds that t
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
 from itertools import islice
@@ -15,21 +15,25 @@ from zlib import crc32
 
 from bleepstore import runtime
 from bleepstore.core import iterate
-from bleepstore.core.durable_jobs.rounds import Refused
-from bleepstore.domain.config.origins import Fingerprint, State
+from bleepstore.domain.config.origins import Fingerprint, State, findings_of
 from bleepstore.domain.errors import PreconditionFailed, S3Error
-from bleepstore.domain.names import KEY_MAX_BYTES, check_key
+from bleepstore.domain.names import KEY_MAX_BYTES
 from bleepstore.domain.types import Content, ListQuery, NewVersion, Version
 from bleepstore.metadata.base import BlobCondemned, attempts_at
+from bleepstore.origins.exclusions import is_dot_file, is_export, may_be_export
 from bleepstore.origins.listing import SortedListing
 from bleepstore.origins.rounds import OriginRound
-from bleepstore.origins.rows import Rows, has_content, is_ahead
+from bleepstore.origins.rows import Rows, has_content, is_ahead, is_copy, is_key
 from bleepstore.origins.sources.base import Description, Entry, Source, Unreadable
 from bleepstore.origins.status import EXAMPLES_MAX, Depth, Problem, Request, ScanResult, log, log_skipped
+from bleepstore.origins.tallies import Excluded, Missing
 
 BATCH_KEYS: Final = 500
 REQUESTS_AT_ONCE: Final = 16
-UNCONFIRMED_DELETIONS_MAX: Final = 10  # in a tiny origin, deleting most objects is ordinary
+OWN_FILE: Final = "it is a BleepStore backup or export, which only `include_backups: true` serves"
+
+
+Described = tuple[Version | None, Description | None]  # a row, and the present state of its object
 
 
 class Pair(NamedTuple):
@@ -41,74 +45,99 @@ class Pair(NamedTuple):
 class Scan:
     def __init__(self, round_: OriginRound, source: Source, request: Request, scratch_dir: str | None) -> None:
         self._round, self._source, self._request = round_, source, request
-        self._store = round_.store
+        self._store, self._known = round_.store, findings_of(round_.bucket)
         self._listing = SortedListing(scratch_dir)
         self._counts = Counter[str]()
         self._skipped: list[Problem] = []
         self._fingerprint = Fingerprint()
+        self._excluded, self._missing = Excluded(source.settings, self._known), Missing(self._known)
+        may_reveal_rows = self._known.has_excluded_rows and self._known.patterns != source.settings.exclude
+        self._is_searched = self._known.is_searched and not (may_reveal_rows or source.settings.include_backups)
+        self._is_held = False
+        self._dot_file = ""
+        self._last_skipped: Problem | None = None
 
-    def run(self) -> ScanResult:
+    def run(self) -> None:
         """Scan, and record the result. Raises: Refused, OriginUnavailable, and the errors of the metadata."""
-        counts, began_s = self._counts, self._store.monotonic()
+        counts, began_s, round_ = self._counts, self._store.monotonic(), self._round
+        is_upgraded = self._store.do_nodes_observe_findings()
         with closing(self._listing):
             self._list()
             self._compare()
             listing_ms = round((self._store.monotonic() - began_s) * 1_000)
-            self._round.record(lambda old: old._replace(listing_ms=listing_ms))
-            self._check_deletions()
+            round_.record(lambda old: old._replace(listing_ms=listing_ms))
+            doubt = None if self._request.accepts_deletions else self._missing.doubt(round_.bucket, counts["objects"])
+            self._is_held = doubt is not None
+            held = self._missing.sample(adds_keys=bool(counts["new"])) if doubt and is_upgraded else self._known.held
+            # Hide and hold first (I17). A scan by an older node would neither hide nor hold anything.
+            round_.note(**self._excluded.findings(is_certain=is_upgraded), is_searched=self._is_searched, held=held)
+            if doubt and not is_upgraded:
+                raise doubt
             if counts["different"]:
                 self._update()
+        round_.note(
+            **self._excluded.findings(is_certain=is_upgraded),
+            is_searched=is_upgraded and not self._source.settings.include_backups,
+            held=held if doubt else (),
+            dot_file=self._dot_file,
+        )
+        self._record_result()
+        if doubt:
+            raise doubt
+
+    def _record_result(self) -> None:
+        counts = self._counts
         result = ScanResult(
             self._store.now_ms(), counts["objects"], counts["added"], counts["changed"], counts["removed"],
             counts["skipped"], tuple(self._skipped), self._fingerprint,
         )  # fmt: skip
         self._round.record(
             lambda old: old._replace(
-                scan=result, scan_error="", uncopied=counts["uncopied"], uncopied_bytes=counts["uncopied_bytes"]
+                scan=result,
+                scan_error=old.scan_error if self._is_held else "",
+                uncopied=counts["uncopied"],
+                uncopied_bytes=counts["uncopied_bytes"],
             )
         )
         if changes := {name: counts[name] for name in ("added", "changed", "removed") if counts[name]}:
             log.info("origin.scanned", extra={"bucket": self._round.bucket.name, **changes})
-        return result
 
     def _list(self) -> None:
         with closing(self._source.pages()) as pages:
             for page in pages:
-                self._listing.add([each for each in page if self._is_valid(each.key)])
-                self._fingerprint = including(self._fingerprint, page, self._store.now_ms())
-                self._counts["listed"] += len(page)
+                entries = self._excluded.unmatched(page)
+                self._listing.add([each for each in entries if self._is_valid(each.key)])
+                self._fingerprint = including(self._fingerprint, entries, self._store.now_ms())
+                self._counts["listed"] += len(entries)
                 self._round.progress("listing", self._counts["listed"])
 
     def _is_valid(self, key: str) -> bool:
-        try:
-            check_key(key)
-        except S3Error:
+        if not (is_valid := is_key(key)):
             self._skip(key, f"its name is not 1 to {KEY_MAX_BYTES} bytes of UTF-8")
-            return False
-        return True
+        return is_valid
 
     def _compare(self) -> None:
         counts, rows = self._counts, self._rows()
         for pair in self._pairs("comparing"):
             key, entry, row = pair
+            counts["different"] += self._differs(rows, pair)
+            if name := self._excluded.covering(key):
+                if row is not None:
+                    self._excluded.count_row(name, 1)
+                if entry is not None:
+                    self._skip(name, OWN_FILE)
+                continue
             if row is not None:
                 self._count(row.content, row.size_bytes, 1)
+            if not self._dot_file and is_dot_file(key) and (row or (entry and not entry.obstacle)):
+                self._dot_file = key
             if entry is None:
-                counts["missing"] += 1
+                assert row is not None
+                self._missing.add(row)
             elif entry.obstacle and (row is None or row.content.origin_ref or not has_content(row, entry)):
                 self._skip(key, entry.obstacle)
-            counts["different"] += self._differs(rows, pair)
-
-    def _check_deletions(self) -> None:
-        """Refuse to follow an origin that has lost most of its objects, because an unmounted disk looks the same."""
-        missing, objects = self._counts["missing"], self._counts["objects"]
-        is_doubtful = missing > objects / 2 and (missing == objects or missing > UNCONFIRMED_DELETIONS_MAX)
-        if is_doubtful and not self._request.accepts_deletions:
-            raise Refused(
-                f"The origin lacks {missing:,} of the bucket's {objects:,} objects, so nothing was changed. Is it "
-                "unmounted or emptied? To delete them here too, with their copies, run `bleepstore admin origin scan "
-                f"{self._round.bucket.name} --accept-deletions`."
-            )
+            elif row is None:
+                counts["new"] += 1
 
     def _update(self) -> None:
         different = filter(partial(self._differs, self._rows()), self._pairs("indexing"))
@@ -122,9 +151,13 @@ class Scan:
 
     def _differs(self, rows: Rows, pair: Pair) -> bool:
         key, entry, row = pair
-        if entry is not None and entry.obstacle:
-            return False
-        if entry is None or row is None or not rows.matches(row, entry):
+        if self._excluded.covering(key):
+            return row is not None and not is_copy(row) and not self._is_held
+        if entry is None or entry.obstacle:
+            return entry is None and not self._is_held
+        if row is None or not rows.matches(row, entry):
+            return True
+        if not self._is_searched and may_be_export(self._source, entry):
             return True
         return self._request.depth is Depth.FULL and self._source.attributes_of(key) is None
 
@@ -132,9 +165,11 @@ class Scan:
         """Bring some rows up to date. Return the keys whose commits met a concurrent change."""
         described, metadata = self._describe_all(batch), self._store.metadata
         rows = self._rows()
-        gone = [row for row, found in described if row and not found]
+        gone = [row for row, found in described if row and not found and not self._is_held]
         fresh = [
-            (row, new) for row, found in runtime.paced(described) if found and (new := rows.publication(found, row))
+            (row, new)
+            for row, found in runtime.paced(described)
+            if found and (new := rows.publication(found, row, self._source)) and not self._is_held_back(row, new[0])
         ]
         removed = metadata.remove_all([rows.removal(row) for row in gone])
         published = metadata.publish_each([new for _, new in fresh])
@@ -144,31 +179,48 @@ class Scan:
                 conflicts.append(version.key)
         return conflicts
 
-    def _describe_all(self, batch: Sequence[Pair]) -> list[tuple[Version | None, Description | None]]:
+    def _is_held_back(self, row: Version | None, new: NewVersion) -> bool:
+        return self._is_held and row is not None and is_copy(row) and new.content != row.content
+
+    def _describe_all(self, batch: Sequence[Pair]) -> list[Described]:
         """Return each row with the object's state. A row is never replaced or removed on a listing's word alone."""
-        described: list[tuple[Version | None, Description | None]] = []
-
-        def ask(key: str, entry: Entry | None, row: Version | None) -> None:
-            try:
-                found = self._source.describe(key)
-            except Unreadable as error:
-                self._skip(key, error.reason)
-                return
-            if entry and not found:  # a deletion must first pass the next scan's `_check_deletions`
-                self._skip(key, "it was listed, but then not found")
-                return
-            if found and entry and found.entry.token == entry.token:  # the next listing must match the row's time
-                found = found._replace(entry=found.entry._replace(modified_ms=entry.modified_ms))
-            described.append((row, found))
-
-        questions = []
+        described: list[Described | None] = []
+        questions: list[Callable[[], Described | None]] = []
         for key, entry, row in batch:
-            if entry is not None and row is None and (attributes := self._source.attributes_of(key)) is not None:
-                described.append((None, Description(entry, attributes)))
+            if self._excluded.covering(key):
+                described.append((row, None) if row and not is_copy(row) else None)
+            elif entry is None or row is not None or (attributes := self._source.attributes_of(key)) is None:
+                questions.append(partial(self._ask, key, entry, row))
+            elif may_be_export(self._source, entry):
+                questions.append(partial(self._examine, None, Description(entry, attributes)))
             else:
-                questions.append(partial(ask, key, entry, row))
-        runtime.gather(questions, REQUESTS_AT_ONCE)
-        return described
+                described.append((None, Description(entry, attributes)))
+        return list(filter(None, described + runtime.gather(questions, REQUESTS_AT_ONCE)))
+
+    def _ask(self, key: str, entry: Entry | None, row: Version | None) -> Described | None:
+        try:
+            found = self._source.describe(key)
+        except Unreadable as error:
+            self._skip(key, error.reason)
+            return None
+        if entry and not found:  # a deletion must first pass the next scan's check of the missing objects
+            self._skip(key, "it was listed, but then not found")
+            return None
+        if found and entry and found.entry.token == entry.token:  # the next listing must match the row's time
+            found = found._replace(entry=found.entry._replace(modified_ms=entry.modified_ms))
+        return self._examine(row, found) if found and may_be_export(self._source, found.entry) else (row, found)
+
+    def _examine(self, row: Version | None, found: Description) -> Described | None:
+        """Leave an object out if it is an export. If its key has a copy, that is hidden and kept."""
+        is_known = row and self._is_searched and has_content(row, found.entry)
+        if is_known or not is_export(self._source, found.entry):
+            return row, found
+        self._skip(found.entry.key, OWN_FILE)
+        if row is None:
+            return None
+        self._count(row.content, row.size_bytes, -1)
+        self._excluded.add_export(row.key)
+        return None if is_copy(row) else (row, None)
 
     def _is_done(self, outcome: object, old: Version | None, new: NewVersion | None) -> bool:
         if isinstance(outcome, PreconditionFailed | BlobCondemned):
@@ -176,7 +228,9 @@ class Scan:
         if isinstance(outcome, S3Error):
             raise outcome
         self._counts["added" if old is None else "removed" if new is None else "changed"] += 1
-        if old is not None:
+        if old is not None and (name := self._excluded.covering(old.key)):
+            self._excluded.count_row(name, -1)
+        elif old is not None:
             self._count(old.content, old.size_bytes, -1)
         if new is not None:
             self._count(new.content, new.size_bytes, 1)
@@ -191,7 +245,9 @@ class Scan:
     def _skip(self, key: str, reason: str) -> None:
         problem, round_ = Problem.of(key, reason), self._round
         self._counts["skipped"] += 1
-        self._skipped = sorted([*self._skipped, problem])[:EXAMPLES_MAX]
+        if problem == self._last_skipped:  # another file in the same part of a repository
+            return
+        self._skipped, self._last_skipped = sorted([*self._skipped, problem])[:EXAMPLES_MAX], problem
         if round_.status.request or round_.attachment.state is State.INDEXING:  # periodic scans would repeat it
             log_skipped(round_.bucket, problem)
 

@@ -19,6 +19,7 @@ from bleepstore.metadata import properties
 from bleepstore.origins import fill, status
 from bleepstore.origins.access import origins_of
 from bleepstore.origins.actions import ACTIONS
+from bleepstore.origins.report import exposure
 from bleepstore.origins.rounds import OriginRound
 from bleepstore.origins.status import Action, Depth, Request, Status, log
 from bleepstore.runtime.back_off import pause_after
@@ -38,6 +39,7 @@ class OriginJob(DurableJob):
         self._bucket = bucket
         self._seen: Status | None = None
         self._idle_since_s = -inf
+        self._warned = ""
 
     def wait_s(self) -> float:
         with suppress(NoSuchBucket):
@@ -48,7 +50,11 @@ class OriginJob(DurableJob):
 
     def work(self) -> None:
         with suppress(NoSuchBucket):
-            self._work(OriginRound(self.store, self._bucket))
+            self._work(round_ := OriginRound(self.store, self._bucket))
+            warning = exposure(round_.confirm()) if round_.attachment.is_scanned else ""
+            if warning not in ("", self._warned):
+                log.warning("origin.hidden_files_public", extra={"bucket": self._bucket.name, "reason": warning})
+            self._warned = warning
 
     def log_postponed(self, error: S3Error) -> None:
         log.warning("origin.failed", extra={"bucket": self._bucket.name, "reason": status.reason_of(error)})
@@ -79,7 +85,8 @@ class OriginJob(DurableJob):
         try:
             ACTIONS[request.action](round_, request)
             if asked is not None:
-                round_.await_cold_tier()
+                if asked.action is not Action.DISCARD:  # which has deleted the round's record
+                    round_.await_cold_tier()
                 log.info("origin.done", extra={"bucket": self._bucket.name, "action": asked.action.value})
                 round_.record(lambda old: old._replace(request=None))
             if round_.attachment.copy is Copy.ALL:

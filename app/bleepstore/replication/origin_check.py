@@ -31,9 +31,16 @@ def require_no_origin(store: Store, endpoint: str, name: str, head: Head = lambd
         found = _LOCATION.fullmatch(attachment.location)
         if found is None or found[2] != name:
             continue
-        service = _service(found[4]) if found[4] else _CLOUDS[found[1]]
-        if service == _service(endpoint) or _has_originals(store, bucket, found[3], head):
+        if prefix_at(attachment.location, endpoint, name) is not None or _has_originals(store, bucket, found[3], head):
             raise Rejected(f"it is the origin of the bucket {bucket.name}, which must be detached first")
+
+
+def prefix_at(location: str, endpoint: str, name: str) -> str | None:
+    """Return an origin's prefix if its location is in the bucket `name` at this endpoint."""
+    found = _LOCATION.fullmatch(location)
+    if found is None or found[2] != name:
+        return None
+    return found[3] if (_service(found[4]) if found[4] else _CLOUDS[found[1]]) == _service(endpoint) else None
 
 
 def _service(url: str) -> str:

@@ -20,6 +20,7 @@ from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.names import new_request_id
 from bleepstore.domain.principals import Principal
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Body, Described, Lookup, Version
 from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
 from bleepstore.runtime.transfer_memory import BUDGET
@@ -96,7 +97,7 @@ class ResponseCache:
         body = version.content.inline if needs_content else (described and described.document) or b""
         is_sealed = needs_content and version.encryption is not None
         if (
-            (described is None and not is_plain(found.bucket, version, form))
+            (described is None and not (is_plain(found.bucket, version, form) and self._is_settled(found, form)))
             # If the read failed, `handle()` would count the request against its rate limit again.
             or (self._limits is not None and (body is None or is_sealed))
             or (body is None and version.content.blob is None)
@@ -148,9 +149,19 @@ class ResponseCache:
         version = found.version
         if known is not found or response.status != 200 or (version is not None and depends_on_caller(version)):
             return
+        if not self._is_settled(found, form):
+            return
         outcome.status = 200
         body_bytes = 0 if request.method == "HEAD" else response.content_length or 0
         _describe(found, form, response, self._metric_offset(outcome, body_bytes))
+
+    def _is_settled(self, found: Lookup, form: str) -> bool:
+        """Return False if a response needs the origin's word without reading its bytes, or the key is excluded."""
+        rules, version = rules_of(found.bucket), found.version
+        if rules.attachment is None or version is None:
+            return True
+        is_unread = not version.size_bytes or form.startswith("HEAD")
+        return not ((is_unread and rules.may_be_stale(version)) or self._store.origins().hides(found.bucket, version))
 
     def _meets_conditions(
         self,

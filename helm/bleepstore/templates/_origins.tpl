@@ -11,7 +11,7 @@
 {{- end -}}
 {{- $kind := first $kinds -}}
 {{- $entry := dict -}}{{- $volume := dict -}}{{- $mountPath := "" -}}
-{{- range $key, $value := pick $origin "attachAs" "anonymous" "verifyEtags" -}}
+{{- range $key, $value := pick $origin "attachAs" "anonymous" "verifyEtags" "tags" "exclude" "includeBackups" -}}
 {{- $_ := set $entry (snakecase $key) $value -}}
 {{- end -}}
 {{- if eq $kind "volume" -}}

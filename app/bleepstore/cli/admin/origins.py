@@ -68,7 +68,13 @@ def add_origins(add: Add) -> None:
     parser = waiting("take-over", partial(_act, "take-over"), text, **of_scans, skipped=skipped)
     parser.add_argument("--scan", choices=("full", "quick", "none"), help="the kind of the last scan; default: full")
     text = "Copy the remaining objects, and stop using the origin."
-    waiting("detach", partial(_act, "detach"), text, skipped="ignore writes to the origin since the take-over")
+    waiting(
+        "detach",
+        partial(_act, "detach"),
+        text,
+        skipped="do not check for writes to the origin since the take-over",
+        deletions="delete the copies of excluded objects",
+    )
     text = "Delete a bucket that has not been taken over. The origin stays as it is."
     waiting("discard", _discard, text, deletions="also delete the objects that have been copied")
 
@@ -105,6 +111,12 @@ def _attach(client: AdminClient, options: Options) -> None:
                 f"the first scan failed: {printable(report['scan_error'])}\n"
                 f"The server keeps trying. To give up, run: {_COMMAND} discard {options.name}"
             )
+    if options.waits and report["state"] == "following" and report["skipped"] and not report["objects"]:
+        _print(report, options)
+        raise AdminError(
+            f"the bucket is empty, because all objects were skipped: {printable(report['skipped_examples'][0]['reason'])}"
+            f"\nThe server keeps scanning. To give up, run: {_COMMAND} discard {options.name}"
+        )
     _conclude(report, options)
 
 
@@ -172,6 +184,8 @@ def _conclude(report: Report, options: Options) -> None:
 
 
 def _print(report: Report, options: Options) -> None:
+    for warning in report.get("warnings", ()):
+        print(f"warning: {printable(warning)}", file=sys.stderr)
     if prints_json(report, options):
         return
     shown = {name: report[name] for name in ("bucket", "origin", "location", "state", "copy")}

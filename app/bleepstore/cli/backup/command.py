@@ -8,7 +8,7 @@ import os
 import sys
 import tempfile
 from collections.abc import Callable
-from contextlib import AbstractContextManager, ExitStack, suppress
+from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from dataclasses import replace
 
 from bleepstore import registry
@@ -32,6 +32,7 @@ from bleepstore.cli.backup.repo_factory import (
 from bleepstore.cli.exclusive import exclusive_use
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import Invocation
+from bleepstore.cli.origin_guard import origin_around, require_outside
 from bleepstore.cli.progress import Display
 from bleepstore.cli.store import opened
 from bleepstore.config import Config
@@ -86,6 +87,8 @@ def back_up(
         store = stack.enter_context(opened(config))
         store.require_rebuilt()
         reject_data_directory(options.repository, config)
+        require_outside(config, store, options.repository, options.endpoint_url)
+        require_outside(config, store, options.scratch or config.data_dir or ".")
         needed_bytes = engines.snapshot_bytes(config, store.metadata)
         directory = stack.enter_context(scratch(options.scratch or config.data_dir or ".", needed_bytes))
         target = stack.enter_context(
@@ -163,7 +166,7 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
         target = stack.enter_context(
             open_repository(options.repository, options.endpoint_url, config.client, makes=False)
         )
-        renew = stack.enter_context(locked_for_reading(target))
+        renew = stack.enter_context(_reading(target, options, config))
         manifest = find(target, options.snapshot)
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="bleepstore-", dir=options.scratch))
         require_room(os.path.dirname(directory), manifest.metadata_bytes)
@@ -198,7 +201,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         target = stack.enter_context(
             open_repository(options.repository, options.endpoint_url, config.client, makes=False)
         )
-        renew = stack.enter_context(locked_for_reading(target))
+        renew = stack.enter_context(_reading(target, options, config))
         manifest = find(target, options.snapshot)
         stack.callback(metadata.close)
         # This comes before the nodes are paused, because they may be those of the wrong cluster.
@@ -249,6 +252,16 @@ def _run_and_report(work: Callable[[], int]) -> int:
         return work()
     except (BackupError, DataLocked, OSError, S3Error) as error:
         return print_error(error)
+
+
+def _reading(
+    target: Repository, options: argparse.Namespace, config: Config
+) -> AbstractContextManager[Callable[[], object]]:
+    """Lock the repository, unless it is inside an origin. Raises: ConfigError if the scratch directory is."""
+    if options.scratch:
+        require_outside(config, None, options.scratch)
+    is_served = origin_around(config, None, options.repository, options.endpoint_url)
+    return nullcontext(lambda: None) if is_served else locked_for_reading(target)
 
 
 def _require_no_metadata(config: Config) -> None:

@@ -29,6 +29,7 @@ from bleepstore.cli.migrate.report import ONLY_HERE, Counts, Report
 from bleepstore.cli.migrate.scheduler import copy_all
 from bleepstore.cli.migrate.service import Service, checked_url, open_source
 from bleepstore.cli.migrate.settings import SettingsMerge, read_bucket
+from bleepstore.cli.origin_guard import require_outside
 from bleepstore.cli.trust import trusting
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.state_file.bucket_settings import SETTINGS
@@ -53,6 +54,7 @@ def migrate(invocation: Invocation) -> int:
     options = invocation.options
     report = Report(is_dry=options.dry_run, prints_notes=options.all_differences, agrees=options.yes)
     _check(options)
+    require_outside(invocation.config, None, options.journal)
     for name in options.skip:
         report.note("Left out by --skip", name)
     runtime.enable_gevent()

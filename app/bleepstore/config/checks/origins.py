@@ -11,9 +11,9 @@ from bleepstore.config.checks.backends import storages_of
 from bleepstore.config.kinds import ConfigError, Given, errors_in, fill, source_of, walk
 from bleepstore.config.locations import origin_location
 from bleepstore.config.model import Config, Storage
-from bleepstore.config.origins import ORIGINS_MAX, SERVICES, SETTING, Origin, from_flag
+from bleepstore.config.origins import ORIGINS_MAX, SERVICES, SETTING, Origin, Patterns, from_flag
 from bleepstore.config.paths import STORAGE_PATHS, SearchDirs, joined
-from bleepstore.config.sources import FILE, FLAG, ORIGIN_FLAGS
+from bleepstore.config.sources import EXCLUDE_FLAGS, FILE, FLAG, ORIGIN_FLAGS
 from bleepstore.config.spool_dir import SPOOL_NAME, access_log_spool_dir
 from bleepstore.util.mounts import contains
 
@@ -34,6 +34,8 @@ def merged(
             raise ConfigError(f"{given[SETTING].source}: two origins are named {origin.name}")
     if len(found) > ORIGINS_MAX:
         raise ConfigError(f"{given[SETTING].source}: expected at most {ORIGINS_MAX} origins")
+    if EXCLUDE_FLAGS in overrides:
+        return _excluding(tuple(found.values()), overrides[EXCLUDE_FLAGS].split("\0"))
     return tuple(found.values())
 
 
@@ -72,6 +74,14 @@ def data_paths(config: Config) -> list[tuple[str, str]]:
         own.append(("cluster.data_dir", config.cluster.data_dir))
     own += [(f"backend {name}", path) for name, storage in storages_of(config).items() for path in _paths_of(storage)]
     return own
+
+
+def _excluding(origins: tuple[Origin, ...], flags: list[str]) -> tuple[Origin, ...]:
+    with errors_in("--origin-exclude", ConfigError):
+        if not origins:
+            raise ValueError("there is no origin; add --origin or storage.origins")
+        added = [pattern for each in flags for pattern in Patterns().parse(each)]
+        return tuple(replace(each, exclude=Patterns().parse([*each.exclude, *added])) for each in origins)
 
 
 def _absolute(origin: Origin, search_dirs: SearchDirs | None) -> Origin:

@@ -9,7 +9,7 @@ from bleepstore.console import gateway
 from bleepstore.core import iterate, lookup
 from bleepstore.core.objects import versions
 from bleepstore.core.store import Store
-from bleepstore.domain.types import Listed, ListedVersion, ListQuery, Page, VersionQuery
+from bleepstore.domain.types import Bucket, Listed, ListedVersion, ListQuery, Page, VersionQuery
 from bleepstore.s3.request import S3Request
 
 PAGE_ROWS: Final = 100  # in a table
@@ -30,7 +30,7 @@ class Rows(NamedTuple):
     following: str | None  # the next page begins after this position
 
 
-def run(query: Q, read: Callable[[Store, Q], T]) -> T:
+def run(query: Q, read: Callable[[Store, Bucket, Q], T]) -> T:
     """Return the result of `read`, if the visitor may make this query. Raises: Failure."""
     operation, action = (
         ("ListObjectsV2", "s3:ListBucket")
@@ -40,7 +40,7 @@ def run(query: Q, read: Callable[[Store, Q], T]) -> T:
 
     def view(request: S3Request) -> T:
         lookup.require_indexed(request.bucket)
-        return read(request.store, query)
+        return read(request.store, request.bucket, query)
 
     return gateway.run(operation, action, target(query), view)
 
@@ -53,7 +53,7 @@ def history(query: VersionQuery) -> Page[ListedVersion]:
     return run(query, versions.list_versions)
 
 
-def folder_rows(store: Store, query: Query) -> Rows:
+def folder_rows(store: Store, bucket: Bucket, query: Query) -> Rows:
     """Read one page of a folder, with its subfolders first. Call this through `run`.
 
     A VersionQuery adds the current delete markers. Its next page skips the last key's other versions.
@@ -61,10 +61,10 @@ def folder_rows(store: Store, query: Query) -> Rows:
     page: Page[Listed]
     entries: Sequence[Listed]
     if isinstance(query, ListQuery):
-        page = versions.list_current(store, query)
+        page = versions.list_current(store, bucket, query)
         entries = page.entries
     else:
-        page = listed = versions.list_versions(store, query)
+        page = listed = versions.list_versions(store, bucket, query)
         entries = [each for each in listed.entries if each.is_current]
     objects = [Row(each.key, each) for each in entries if each.key != query.prefix]
     return Rows([*map(Row, page.common_prefixes), *objects], page.last if page.is_truncated else None)

@@ -54,6 +54,7 @@ class Reach(NamedTuple):
     fork: Fork | None  # None unless the bucket is a fork
     is_read_only: bool
     origin_state: State | None  # None unless the bucket needs an origin
+    is_outdated: bool  # scans of its origin fail
     has_object_lock: bool
     is_suspended: bool  # the bucket's versioning
     might: Callable[[str], bool]  # whether an action may be allowed on any object, also by the bucket's policy
@@ -90,6 +91,7 @@ def in_folder(bucket: str, prefix: str) -> Reach:
             fork=fork,
             is_read_only=is_read_only,
             origin_state=_origin_state(found),
+            is_outdated=_is_outdated(request, found),
             has_object_lock=object_lock.configuration(found) is not None,
             might=lambda action: might(action) or access.might_permit(request.principal, action, found),
             is_suspended=found.versioning is Versioning.SUSPENDED,
@@ -133,7 +135,7 @@ def marks_of(names: Iterable[str]) -> dict[str, Marks]:
         for name in paced(names):
             with suppress(NoSuchBucket):
                 bucket = lookup.bucket(request.store, name)
-                is_open = _is_open(bucket) and _may(request, "s3:GetBucketPolicyStatus", bucket)
+                is_open = crud.is_public(bucket) and _may(request, "s3:GetBucketPolicyStatus", bucket)
                 found[name] = Marks(
                     is_open, READ_ONLY in bucket.documents, _origin_state(bucket), rules_of(bucket).fork
                 )
@@ -156,17 +158,17 @@ def everywhere() -> list[tuple[str, str]]:
     return gateway.run("ConsolePermissions", "", "/", view)
 
 
+def _is_outdated(request: S3Request, bucket: Bucket) -> bool:
+    if _origin_state(bucket) is not State.FOLLOWING:
+        return False
+    from bleepstore.origins import report
+
+    return bool(report.of_bucket(request.store, bucket).scan_error)
+
+
 def _origin_state(bucket: Bucket) -> State | None:
     attachment = rules_of(bucket).attachment
     return None if attachment is None else attachment.state
-
-
-def _is_open(bucket: Bucket) -> bool:
-    """Return whether a bucket is public. With a public policy, RestrictPublicBuckets overrides the ACL too."""
-    policy = access.bucket_policy(bucket)
-    if policy is not None and policy.is_public:
-        return not block_of(bucket.documents).restricts_public_buckets
-    return access.applied_acl(bucket, crud.effective_acl(bucket)).is_public
 
 
 def _folders(request: S3Request, bucket: Bucket, paths: Iterable[str]) -> list[str]:

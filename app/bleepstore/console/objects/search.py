@@ -128,7 +128,9 @@ def _scan(query: ListQuery, criteria: Criteria, wanted: int, request: S3Request)
     found: list[Listed] = []
     scanned, until_s = 0, time.monotonic() + SLICE_S
     while True:
-        listed = versions.list_current(request.store, query, whole=bool(criteria.tag or criteria.metadata))
+        listed = versions.list_current(
+            request.store, request.bucket, query, whole=bool(criteria.tag or criteria.metadata)
+        )
         found += criteria.select(request, listed.entries)
         if len(found) > wanted:
             last = found[wanted - 1].key

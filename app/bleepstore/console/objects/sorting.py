@@ -19,7 +19,7 @@ from bleepstore.console.objects import listing
 from bleepstore.console.objects.listing import Query, Row, Rows
 from bleepstore.console.pacing import give_way
 from bleepstore.core.store import Store
-from bleepstore.domain.types import Listed
+from bleepstore.domain.types import Bucket, Listed
 from bleepstore.runtime import paced
 
 ENTRIES_MAX: Final = 100_000
@@ -61,9 +61,9 @@ class _TooLong(Exception):
     """The folder was not read to its end, so the rows found so far are useless."""
 
 
-def sorted_rows(store: Store, query: Query, order: Order) -> Rows | None:
+def sorted_rows(store: Store, bucket: Bucket, query: Query, order: Order) -> Rows | None:
     """Return the rows after the position `query.after`, or None if the folder is too long to sort."""
-    ranked = ((order.rank(order.number(row.entry), row.key), row) for row in _all_rows(store, query))
+    ranked = ((order.rank(order.number(row.entry), row.key), row) for row in _all_rows(store, bucket, query))
     if position := _POSITION.fullmatch(query.after):
         last = order.rank(int(position[1]), position[2])
         ranked = ((rank, row) for rank, row in ranked if (rank < last if order.is_descending else rank > last))
@@ -75,10 +75,10 @@ def sorted_rows(store: Store, query: Query, order: Order) -> Rows | None:
     return Rows(rows, f"{order.number(rows[-1].entry)}:{rows[-1].key}" if len(found) > len(rows) else None)
 
 
-def _all_rows(store: Store, query: Query) -> Iterator[Row]:
+def _all_rows(store: Store, bucket: Bucket, query: Query) -> Iterator[Row]:
     after, count, until_s = "", 0, time.monotonic() + SCAN_MAX_S
     while True:
-        page = listing.folder_rows(store, replace(query, after=after, limit=SCAN_ROWS))
+        page = listing.folder_rows(store, bucket, replace(query, after=after, limit=SCAN_ROWS))
         count += len(page.rows)
         if count > ENTRIES_MAX or (page.following is not None and time.monotonic() > until_s):
             raise _TooLong

@@ -171,7 +171,9 @@ class _Archive:
         if _is_large(found):
             return found, None
         try:
-            found, body = self._open(found)
+            if (opened := self._open(found)) is None:
+                return found, None  # `_large` omits it
+            found, body = opened
             if _is_large(found):
                 bodies.close(body)
                 return found, None
@@ -182,19 +184,18 @@ class _Archive:
             error.fields.setdefault("Key", found.version.key)
             return found, error
 
-    def _open(self, found: Found) -> tuple[Found, Body]:
+    def _open(self, found: Found) -> tuple[Found, Body] | None:
         """Open an object for reading, and return the version that was opened together with its body.
 
         If the object was overwritten after `found` was looked up, garbage collection may already have deleted the old
         content (invariant I4 in app/DESIGN.md). The current version is then opened instead.
+        Return None if the object is gone, and `find` omits it.
         """
         try:
             return found, self._content(found)
         except BlobMissing:
             now = self._find(found.version.key)
-            if now is None:
-                raise
-        return now, self._content(now)
+        return None if now is None else (now, self._content(now))
 
     def _content(self, found: Found) -> Body:
         version, data_key = found
@@ -212,7 +213,9 @@ class _Archive:
         return self._writer.begin(member, crc), data, self._writer.end(member, crc)
 
     def _large(self, found: Found) -> Iterator[bytes]:
-        found, body = self._open(found)
+        if (opened := self._open(found)) is None:
+            return
+        found, body = opened
         member, known = _member(found.version), _crc_of(found.version)
         reads_crc = self._writer.needs_crc and known is None
         crc = known or 0

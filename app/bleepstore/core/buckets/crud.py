@@ -25,6 +25,7 @@ from bleepstore.core.store import KnownUsers, Store
 from bleepstore.domain import acl as acls, special_buckets
 from bleepstore.domain.acl import Acl, GranteeType
 from bleepstore.domain.config.names import READ_ONLY, REPLICATION
+from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import (
     AccessControlListNotSupported,
     AccessDenied,
@@ -178,6 +179,14 @@ def delete_bucket(store: Store, name: str) -> None:
     with suppress(S3Error):  # the bucket is gone, and a leftover property only takes space
         for property_name, text in owned:
             metadata.delete_note(property_name, text)
+
+
+def is_public(bucket: Bucket) -> bool:
+    """With a public policy, RestrictPublicBuckets overrides the ACL too."""
+    policy = access.bucket_policy(bucket)
+    if policy is not None and policy.is_public:
+        return not block_of(bucket.documents).restricts_public_buckets
+    return access.applied_acl(bucket, effective_acl(bucket)).is_public
 
 
 def make_ordinary(metadata: MetadataStore, name: str) -> None:

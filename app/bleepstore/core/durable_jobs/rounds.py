@@ -43,11 +43,13 @@ class Round(ABC, Generic[R]):
 
     def await_cold_tier(self) -> None:
         """Wait until the commits so far are as safe as a client's write. Call this before reporting a success."""
+        reason = ""
         while self.store.tiered is not None:
+            self._waits_for_cold_tier(reason)
             try:
                 return self.store.tiered.acknowledge()
             except ServiceUnavailable as error:
-                self._waits_for_cold_tier(error.message)
+                reason = error.message
                 runtime.sleep(COLD_TIER_RETRY_S)
         return None
 
@@ -57,7 +59,7 @@ class Round(ABC, Generic[R]):
 
     @abstractmethod
     def _waits_for_cold_tier(self, reason: str) -> None:
-        """Tell the operator through `record`, which also ends the wait of a round that must stop."""
+        """Tell the operator through `record`, which also stops a superseded round. `reason` is empty at first."""
 
     def _if_current(self, found: R) -> R:
         if found.round != self.stored.round or self.store.retirement.has_begun:

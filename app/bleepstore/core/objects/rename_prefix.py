@@ -9,10 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from bleepstore.core.lookup import origin_rules, require_writable
 from bleepstore.core.objects.renames import rename_objects
+from bleepstore.core.objects.versions import list_current
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import (
     ConditionalRequestConflict,
@@ -106,7 +107,7 @@ class PrefixRenamer:
 
     def _list(self, prefix: str, after: str, limit: int = 0) -> Sequence[Version]:
         query = ListQuery(self._bucket.name, prefix, after=after, limit=limit or self._store.metadata.renames_max)
-        return self._store.metadata.list_current(query).entries
+        return cast("Sequence[Version]", list_current(self._store, self._bucket, query, whole=True).entries)
 
     def _batches(self, page: Sequence[Version]) -> Iterator[list[Pair]]:
         """Split a page of objects into batches, each of which is renamed in one commit.

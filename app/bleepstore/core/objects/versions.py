@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets.crud import check_grants, refuse_acl_if_enforced
 from bleepstore.core.feed.describe import update_op_id
-from bleepstore.core.store import Store
+from bleepstore.core.store import L, Store
 from bleepstore.domain import acl as acls
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.errors import AccessDenied, NoSuchVersion
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.tags import OBJECT_TAGS_MAX, validate_tags
 from bleepstore.domain.types import (
     Bucket,
@@ -26,22 +28,24 @@ from bleepstore.domain.types import (
 )
 
 
-def list_current(store: Store, query: ListQuery, *, whole: bool = False) -> Page[Listed]:
+def list_current(store: Store, bucket: Bucket, query: ListQuery, *, whole: bool = False) -> Page[Listed]:
     """Return a page of current objects. Raises: NoSuchBucket.
 
     If the flag `whole` is true, the entries are full `Version` rows. Otherwise they may have only the fields that a
     listing needs.
     """
-    return store.metadata.list_current(query) if whole else store.metadata.list_current(query, brief=True)
+    read = store.metadata.list_current
+    return _as_served(store, bucket, query, lambda: read(query) if whole else read(query, brief=True))
 
 
-def list_versions(store: Store, query: VersionQuery, *, whole: bool = False) -> Page[ListedVersion]:
+def list_versions(store: Store, bucket: Bucket, query: VersionQuery, *, whole: bool = False) -> Page[ListedVersion]:
     """Return a page of object versions. Raises: NoSuchBucket.
 
     If the flag `whole` is true, the entries are full `Version` rows. Otherwise they may have only the fields that a
     listing needs.
     """
-    return store.metadata.list_versions(query) if whole else store.metadata.list_versions(query, brief=True)
+    read = store.metadata.list_versions
+    return _as_served(store, bucket, query, lambda: read(query) if whole else read(query, brief=True))
 
 
 def owner_of_all(bucket: Bucket) -> str | None:
@@ -84,6 +88,10 @@ def put_acl(store: Store, bucket: Bucket, version: Version, new: Acl) -> None:
         raise AccessDenied
     check_grants(new, store.directory)
     _change(store, version, VersionChange(acl=new), "acl")
+
+
+def _as_served(store: Store, bucket: Bucket, query: ListQuery | VersionQuery, read: Callable[[], Page[L]]) -> Page[L]:
+    return read() if rules_of(bucket).attachment is None else store.origins().page(store, bucket, query, read)
 
 
 def _change(store: Store, version: Version, change: VersionChange, subject: str) -> None:

@@ -16,6 +16,7 @@ REPLICATION: Final = "replication"
 REMOTE_TARGETS: Final = "replication_targets"
 LIFECYCLE: Final = "lifecycle"
 ORIGIN: Final = "origin"
+ORIGIN_FINDINGS: Final = "origin_findings"
 FORK: Final = "fork"
 READ_ONLY: Final = "read_only"  # its text says why, after "The bucket is read-only, because"
 

@@ -9,7 +9,7 @@ import time
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from bleepstore.domain.config.names import ORIGIN
+from bleepstore.domain.config.names import ORIGIN, ORIGIN_FINDINGS
 from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import ORIGIN_MARK, BlobRef, Bucket
 
@@ -55,6 +55,28 @@ class Attachment(NamedTuple):
         return json.dumps(to_plain(self), separators=(",", ":"))
 
 
+class Findings(NamedTuple):
+    """The bucket document ORIGIN_FINDINGS: what scans have learnt, and a restore must not forget.
+
+    It is apart from the attachment, because earlier releases reject fields that they do not know.
+    """
+
+    patterns: tuple[str, ...] = ()  # the origin's `exclude` at the last scan
+    has_excluded_rows: bool = False  # the patterns may still match some rows
+    own_names: tuple[str, ...] = ()  # the parts of backup repositories, and the exports, that have rows
+    is_searched: bool = False  # no other row is that of an export
+    held: tuple[str, ...] = ()  # a sample of the missing keys. While the origin lacks one, removals need consent
+    dot_file: str = ""  # one of the keys that a file manager would hide
+    tags_digest: int = 0  # at the take-over
+
+    def dump(self) -> str:
+        return json.dumps(to_plain(self), separators=(",", ":"), ensure_ascii=False)
+
+
+def findings_of(bucket: Bucket) -> Findings:
+    return _load_findings(bucket.documents.get(ORIGIN_FINDINGS, "{}"))
+
+
 def attachment_of(bucket: Bucket) -> Attachment | None:
     text = bucket.documents.get(ORIGIN)
     return None if text is None else _load(text)
@@ -75,3 +97,9 @@ def origin_and_token(ref: BlobRef) -> tuple[str, str]:
 def _load(text: str) -> Attachment:
     attachment: Attachment = from_plain(Attachment, json.loads(text))
     return attachment
+
+
+@lru_cache(DOCUMENTS_CACHED_MAX)
+def _load_findings(text: str) -> Findings:
+    findings: Findings = from_plain(Findings, json.loads(text))
+    return findings

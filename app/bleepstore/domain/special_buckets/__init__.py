@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.domain.config.names import FORK, ORIGIN
+from bleepstore.domain.config.names import FORK, ORIGIN, ORIGIN_FINDINGS
 from bleepstore.domain.special_buckets.base import BucketRules
 from bleepstore.domain.types import Bucket
 from bleepstore.util.lazy_import import LazyModule
@@ -18,7 +18,7 @@ else:
     fork_rules = LazyModule("bleepstore.domain.special_buckets.fork_rules")
     origin_rules = LazyModule("bleepstore.domain.special_buckets.origin_rules")
 
-DOCUMENTS: Final = (ORIGIN, FORK)
+DOCUMENTS: Final = (ORIGIN, ORIGIN_FINDINGS, FORK)
 
 _ORDINARY: Final = BucketRules()
 

@@ -38,6 +38,10 @@ class BucketRules:
     def require_history_allowed(self) -> None:
         """Call this before rewinding or forking the bucket."""
 
+    def may_be_stale(self, version: Version) -> bool:
+        """Return whether only the origin can tell if a version is still its object's present state."""
+        return False
+
     def has_origins_date(self, version: Version) -> bool:
         """Return whether a scan has written the version, as far as its row tells."""
         return False

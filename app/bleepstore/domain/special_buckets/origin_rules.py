@@ -61,6 +61,9 @@ class AttachedRules(DetachedRules):
     def require_history_allowed(self) -> None:
         raise InvalidBucketState(f"The bucket {self._name} needs its origin. Run {self._command('detach')} first.")
 
+    def may_be_stale(self, version: Version) -> bool:
+        return self._found.is_scanned and bool(version.content.origin_ref or not version.size_bytes)
+
     def _require_taken_over(self, setting: str) -> None:
         if self._found.is_scanned:
             raise InvalidBucketState(

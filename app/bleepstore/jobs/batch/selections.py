@@ -55,7 +55,7 @@ def entries(store: Store, session: Session, job: Job, selection: Selection, afte
             version_id = version.version_id if has_versions else None
             after = after._replace(key=version.key, version_id=version_id)
             is_listed = has_versions or (version.is_current and not version.is_delete_marker)
-            if not (is_listed and _matches(selection, bucket, version)):
+            if not (is_listed and _matches(selection, bucket, version)) or lookup.is_hidden(store, bucket, version):
                 yield None, after
             elif version.modified_ms <= job.created_ms:
                 yield Task(selection.bucket, version.key, version_id), after

@@ -44,8 +44,10 @@ class Run:
         """Yield the current objects, or all versions and delete markers, under the configuration's prefix."""
         metadata, name, prefix = self.store.metadata, self.source.name, self.configuration.prefix
         if all_versions:
-            return iterate.pages(metadata.list_versions, VersionQuery(name, prefix, limit=PAGE_ROWS))
-        return iterate.pages(metadata.list_current, ListQuery(name, prefix, limit=PAGE_ROWS))
+            pages = iterate.pages(metadata.list_versions, VersionQuery(name, prefix, limit=PAGE_ROWS))
+        else:
+            pages = iterate.pages(metadata.list_current, ListQuery(name, prefix, limit=PAGE_ROWS))
+        return ([each for each in page if not lookup.is_hidden(self.store, self.source, each)] for page in pages)
 
     def destination_bucket(self) -> Bucket:
         """Return the destination bucket as it is now. Raises: Withdrawn, NoSuchBucket, InvalidArgument.

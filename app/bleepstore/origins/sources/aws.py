@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 from bleepstore.config import Config
 from bleepstore.config.origins import Origin
 from bleepstore.domain import digests
+from bleepstore.domain.dates import parse_date
 from bleepstore.domain.errors import OriginIsThisStore
 from bleepstore.domain.names import READER_HEADER
 from bleepstore.domain.types import Checksum, Tags
@@ -32,9 +33,12 @@ if TYPE_CHECKING:
     from bleepstore.storage.aws.credentials import ChainCredentials
 
 PAGE_MAX_BYTES: Final = 16 << 20
+TAGS_MAX_BYTES: Final = 1 << 20
 PAGE_PATIENCE: Final = 6  # a full page may take this many times as long to begin as any other response
 
 _ETAG: Final = re.compile(r"[0-9a-f]{32}(-[0-9]{1,5})?")
+# MinIO's file system mode gives this ETag to every file that did not arrive through S3. Its version includes the time.
+_CONSTANT: Final = re.compile(r"(0{32}(?:-[0-9]+)?)(?:@(-?[0-9]+))?")
 _ARCHIVES: Final = ("GLACIER", "DEEP_ARCHIVE")
 # Some services unpack a gzip-encoded object unless the request accepts gzip. Others compress any object if it does.
 _ENCODINGS: Final = (("accept-encoding", "identity"), ("accept-encoding", "gzip"))
@@ -44,6 +48,8 @@ _CHECK_PLACE: Final = "check storage.aws.bucket, region, endpoint_url and use_pa
 
 
 class S3Source(remote.RemoteSource):
+    has_exact_tokens = False
+
     def __init__(self, origin: Origin, config: Config, store_id: str) -> None:
         super().__init__(origin, origin.aws.prefix)
         self._client = client_for(origin, config)
@@ -71,20 +77,24 @@ class S3Source(remote.RemoteSource):
                 raise remote.NotFound
             tags = self._tags(name, found.get("x-amz-tagging-count"))
         if "x-amz-missing-meta" in found:
-            log.warning("origin.metadata_withheld", extra={"origin": self._origin.name, "key": name})
+            log.warning("origin.metadata_withheld", extra={"origin": self.settings.name, "key": name})
         version = found.get("etag", "").strip('"')
         shape = _ETAG.fullmatch(version.lower())
         is_kms = found.get("x-amz-server-side-encryption", "").startswith("aws:kms")
-        etag = shape[0] if shape and not is_kms and (shape[1] or self._origin.verify_etags) else ""
-        entry = remote.entry_of(name, int(found["content-length"]), milliseconds(found["last-modified"]), version, etag)
+        etag = shape[0] if shape and not is_kms and (shape[1] or self.settings.verify_etags) else ""
+        entry = _entry(name, int(found["content-length"]), milliseconds(found["last-modified"]), version, etag)
         return Description(entry, attributes_in(found, "x-amz-meta-"), tags, _checksum(found))
 
     def _get(self, name: str, version: str, size_bytes: int, start: int, end: int) -> upstream.Download:
+        version, time_s = found.groups() if (found := _CONSTANT.fullmatch(version)) else (version, None)
         wanted = [("if-match", f'"{version}"'), ("range", f"bytes={start}-{end - 1}")]
         for encoding in _ENCODINGS:
             with _about_object():
                 download = self._send("GET", name, (), [*wanted, encoding])
             etag = download.headers.get("etag", "")
+            if time_s and parse_date(download.headers.get("last-modified", "")) != int(time_s):
+                download.close()
+                raise ObjectChanged
             if etag.strip('"') == version and size_of_object(download.status, download.headers, start) == size_bytes:
                 return _Stream(download, size_bytes)
             download.close()
@@ -129,19 +139,23 @@ class S3Source(remote.RemoteSource):
 
     def _tags(self, name: str, count: str | None) -> Tags:
         """A missing count proves nothing: AWS hides it from keys that may not read the tags, and others omit it."""
-        if count == "0" or not (count or self._may_hide_tags):
+        if count == "0" or not self.settings.tags or not (count or self._may_hide_tags):
             return ()
         try:
-            return tags_in(self._send("GET", name, [("tagging", "")]).whole().body)
+            return tags_in(self._send("GET", name, [("tagging", "")]).whole(TAGS_MAX_BYTES, ValueError).body)
+        except ValueError:  # rclone ignores the query, and sends the object
+            problem = f"the origin {self.settings.name} answers a request for tags with something else"
+            raise OriginUnavailable(self._without_tags(problem)) from None
         except Rejected as error:
             if error.remote_code == "AccessDenied":
-                raise Unreadable("the origin denies access to its tags (s3:GetObjectTagging)") from None
+                problem = "the origin denies access to its tags (s3:GetObjectTagging)"
+                raise Unreadable(self._without_tags(problem)) from None
             if error.answer == 501 or error.remote_code == "NotImplemented":
                 self._may_hide_tags = False
             elif not error.lacks_subresource:
                 raise
         if count:
-            raise Unreadable("the origin does not return its tags")
+            raise Unreadable(self._without_tags("the origin does not return its tags"))
         return ()
 
     def _send(self, method: str, name: str, query: Pairs, headers: Pairs = (), patience: int = 1) -> Download:
@@ -155,7 +169,7 @@ class S3Source(remote.RemoteSource):
         except Rejected as error:
             if error.remote_code == OriginIsThisStore.code:
                 raise OriginUnavailable(
-                    f"the origin {self._origin.name} is this very store. Set its endpoint_url to an address that still "
+                    f"the origin {self.settings.name} is this very store. Set its endpoint_url to an address that still "
                     "leads to the other service"
                 ) from None
             if self._uses_chain and error.remote_code in _STALE_KEYS:
@@ -167,7 +181,7 @@ class S3Source(remote.RemoteSource):
     def _chain(self) -> ChainCredentials:
         from bleepstore.storage.aws.credentials import chain_credentials
 
-        return chain_credentials(self._origin.aws.region)
+        return chain_credentials(self.settings.aws.region)
 
 
 def client_for(origin: Origin, config: Config) -> Client:
@@ -235,7 +249,13 @@ def _listed(item: Item, *, shows_restores: bool) -> Entry:
         and item.element.findtext("RestoreStatus/IsRestoreInProgress") != "false"
     )
     obstacle = remote.ARCHIVED if is_archived else ""
-    return remote.entry_of(item.key, item.size_bytes, item.modified_ms, item.etag, item.etag.lower(), obstacle)
+    return _entry(item.key, item.size_bytes, item.modified_ms, item.etag, item.etag.lower(), obstacle)
+
+
+def _entry(name: str, size_bytes: int, modified_ms: int, version: str, etag: str, obstacle: str = "") -> Entry:
+    if _CONSTANT.fullmatch(version):
+        version, etag = f"{version}@{modified_ms // 1_000}", ""
+    return remote.entry_of(name, size_bytes, modified_ms, version, etag, obstacle)
 
 
 def _checksum(found: Mapping[str, str]) -> Checksum | None:

@@ -60,10 +60,11 @@ class AzureSource(remote.RemoteSource):
             raise Unreadable(remote.ARCHIVED)
         if found.get("x-ms-copy-status") == "pending":
             raise Unreadable("it is still being copied")
+        has_tags = self.settings.tags and int(found.get("x-ms-tag-count", 0))
         try:
-            tags = tags_in(self._send("GET", name, "comp=tags").content) if int(found.get("x-ms-tag-count", 0)) else ()
+            tags = tags_in(self._send("GET", name, "comp=tags").content) if has_tags else ()
         except remote.Forbidden:
-            raise Unreadable("the origin denies access to its tags") from None
+            raise Unreadable(self._without_tags("the origin denies access to its tags")) from None
         entry = remote.entry_of(name, size_bytes, milliseconds(found["last-modified"]), found["etag"].strip('"'))
         return Description(entry, attributes_in(found, "x-ms-meta-"), tags)
 
@@ -96,7 +97,7 @@ class AzureSource(remote.RemoteSource):
 
     @cached_property
     def _container(self) -> backend.AzureUpstream:
-        return backend.AzureUpstream(self._origin.azure, is_anonymous=self._origin.anonymous)
+        return backend.AzureUpstream(self.settings.azure, is_anonymous=self.settings.anonymous)
 
 
 def _listed(blob: _Element) -> Entry | None:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Generator, Sequence
+from collections.abc import Generator, Mapping, Sequence
 from typing import NamedTuple
 
+from bleepstore.config.origins import Origin
 from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
 from bleepstore.domain.types import Attributes, Checksum, Tags
@@ -60,6 +61,11 @@ class Source(ABC):
     then raise OriginUnavailable. A missing bucket or root directory is such a failure, and never a missing object.
     """
 
+    has_exact_tokens = True  # false if a token is an ETag, which a service may keep although the bytes change
+
+    def __init__(self, settings: Origin) -> None:
+        self.settings = settings
+
     @abstractmethod
     def pages(self) -> Generator[Sequence[Entry], None, None]:
         """Yield all objects in any order, up to a few thousand at a time. An incomplete listing raises (I16)."""
@@ -71,6 +77,14 @@ class Source(ABC):
     def attributes_of(self, key: str) -> Attributes | None:
         """Return an object's attributes if its name alone decides them, and it has no tags."""
         return None
+
+    def sizes_of(self, keys: Sequence[str]) -> Mapping[str, int]:
+        """Return the present sizes of those objects for which that is cheap enough to ask in every listing."""
+        return {}
+
+    def is_worth_examining(self, key: str) -> bool:
+        """Return whether to read an object's first bytes, to find out if it is an export."""
+        return key.lower().endswith((".jsonl", ".ndjson", ".json", ".gz"))
 
     @abstractmethod
     def read(self, key: str, token: str, start: int, length: int) -> OpenBody:

@@ -59,7 +59,7 @@ class GcpSource(remote.RemoteSource):
         attributes = attributes_in({_as_sent(key): _as_sent(value or "") for key, value in texts.items()}, _METADATA)
         entry, crc = _entry(found), found.get("crc32c", "")
         checksum = Checksum("CRC32C", crc) if is_checksum("CRC32C", crc) and is_supported("CRC32C") else None
-        return Description(entry if self._origin.verify_etags else entry._replace(etag=""), attributes, (), checksum)
+        return Description(entry if self.settings.verify_etags else entry._replace(etag=""), attributes, (), checksum)
 
     def _get(self, name: str, version: str, size_bytes: int, start: int, end: int) -> Download:
         url = f"/download{self._path}/{quote(name, safe='')}?alt=media&ifGenerationMatch={quote(version)}"
@@ -76,7 +76,7 @@ class GcpSource(remote.RemoteSource):
 
     @cached_property
     def _session(self) -> session.GcpSession:
-        return session.GcpSession(self._origin.gcp, session.READ_SCOPE, is_anonymous=self._origin.anonymous)
+        return session.GcpSession(self.settings.gcp, session.READ_SCOPE, is_anonymous=self.settings.anonymous)
 
 
 def _checked(response: Any) -> Any:

@@ -60,7 +60,8 @@ class RemoteSource(Source):
     """The abstract methods make one attempt, in a thread, and raise ValueError or KeyError for a bad response."""
 
     def __init__(self, origin: Origin, prefix: str) -> None:
-        self._origin, self._prefix = origin, prefix
+        super().__init__(origin)
+        self._prefix = prefix
         self._threads = runtime.Threads(runtime.REMOTE_THREADS, THREAD_WAIT_MAX_S)
         self._calls = _OriginCalls(origin.name, self._trouble)
 
@@ -73,7 +74,7 @@ class RemoteSource(Source):
             yield entries
             if not cursor:
                 return
-        raise OriginUnavailable(f"the listing of the origin {self._origin.name} does not end")
+        raise OriginUnavailable(f"the listing of the origin {self.settings.name} does not end")
 
     def describe(self, key: str) -> Description | None:
         return self._threads.offload(lambda: self._calls.run("head", self._describe_key, key))
@@ -145,11 +146,16 @@ class RemoteSource(Source):
             raise Unreadable("the origin denies access to it")
         return is_listed
 
+    def _without_tags(self, problem: str) -> str:
+        return (
+            f"{problem}. To serve the objects without tags, set `tags: false` in storage.origins.{self.settings.name}"
+        )
+
     def _trouble(self, error: Exception) -> Trouble | None:
         if isinstance(error, ObjectChanged | Unreadable | OriginUnavailable):
             return None
         if isinstance(error, ImportError):
-            return Trouble(Kind.REFUSED, extras.needs("it", self._origin.backend))
+            return Trouble(Kind.REFUSED, extras.needs("it", self.settings.backend))
         if isinstance(error, ConfigError):
             return Trouble(Kind.REFUSED, str(error))
         if isinstance(error, ValueError | KeyError):

@@ -369,7 +369,8 @@ def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | 
     Raises: NoSuchBucket, NoSuchKey, NoSuchVersion, AccessDenied, InvalidRequest (the version id names a delete marker).
     """
     found = lookup.version(request.store, bucket, key, version_id, with_bytes=True)
-    require_source(request, found, key, version_id)
+    if not (version := require_source(request, found, key, version_id)).size_bytes:
+        lookup.require_fresh(request.store, found.bucket, version)  # the copy of any other object reads its bytes
     return found
 
 

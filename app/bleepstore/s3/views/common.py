@@ -10,7 +10,7 @@ from bleepstore.core import lookup
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.domain.config.lifecycle import DOCUMENT as LIFECYCLE_DOCUMENT
 from bleepstore.domain.dates import http_date
-from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, NoSuchKey
+from bleepstore.domain.errors import BlobMissing, InvalidArgument, MethodNotAllowed, NoSuchKey
 from bleepstore.domain.types import Tags, Upload, Version, Versioning
 from bleepstore.s3.access.authorize import authorise, not_found
 from bleepstore.s3.request import Headers, Query, S3Request
@@ -45,6 +45,24 @@ def require_object(request: S3Request) -> Version:
     raise MethodNotAllowed(
         headers=(*headers, last_modified, ("Allow", "DELETE")), Method=request.method, ResourceType="DeleteMarker"
     )
+
+
+def require_fresh_object(request: S3Request) -> Version:
+    """Do what `require_object` does, and first let a followed origin confirm the version. Raises: ServiceUnavailable."""
+    version = require_object(request)
+    try:
+        lookup.require_fresh(request.store, request.bucket, version)
+    except BlobMissing:
+        if (new := require_replacement(request)).sequence == version.sequence:
+            raise  # this server may not update the row
+        return new
+    return version
+
+
+def require_content(request: S3Request) -> Version:
+    """Return the object for a view that reads it. Reading notices a change in the origin, unless there are no bytes."""
+    version = require_object(request)
+    return version if version.size_bytes else require_fresh_object(request)
 
 
 def require_replacement(request: S3Request) -> Version:

@@ -31,3 +31,9 @@ _UNKNOWN: Final = Attributes((("Content-Type", "application/octet-stream"),))
 def attributes_for(key: str) -> Attributes:
     """A compressed file gets no Content-Encoding, because clients would then save other bytes than it has."""
     return _ATTRIBUTES.get(key[key.rfind(".") :].lower(), _UNKNOWN)
+
+
+def is_media(key: str) -> bool:
+    """Return whether the name is that of a picture, a sound, a film or a formatted document."""
+    kind = _TYPES.get(key[key.rfind(".") :].lower(), "")
+    return kind.startswith(("image/", "audio/", "video/", "font/", "application/pdf", "application/vnd."))

@@ -87,6 +87,19 @@ class Root:
         runtime.after_turn(lambda: os.close(self._held.pop(thread)))
         return fd
 
+    def sizes_of(self, keys: Iterable[str]) -> dict[str, int]:
+        """Return the sizes of the keys that exist. This follows links to folders, so it only hints at a change."""
+        fd, sizes = self.open(), {}
+        try:
+            for key in keys:
+                try:  # `suppress` would cost as much as the call
+                    sizes[key] = os.lstat(key.encode(), dir_fd=fd).st_size
+                except (OSError, ValueError):
+                    pass
+        finally:
+            os.close(fd)
+        return sizes
+
     def require_foreign(self, status: os.stat_result) -> None:
         if own := self._own.get(_identity(status)):
             raise self._overlap(own)

@@ -5,9 +5,10 @@ from __future__ import annotations
 import errno
 import os
 import stat
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
+from threading import Event
 from typing import Final, TypeVar
 
 from bleepstore import runtime
@@ -17,8 +18,9 @@ from bleepstore.config.origins import Origin
 from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Attributes
+from bleepstore.origins.exclusions import exclusions
 from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, OriginUnavailable, Source, Unreadable
-from bleepstore.origins.sources.directory.content_types import attributes_for
+from bleepstore.origins.sources.directory.content_types import attributes_for, is_media
 from bleepstore.origins.sources.directory.reader import AT_ONCE_BYTES, FileReader, read_short
 from bleepstore.origins.sources.directory.root import ABSENT, Root
 from bleepstore.origins.sources.directory.walk import FORBIDDEN, entry_of, walk
@@ -31,6 +33,8 @@ T = TypeVar("T")
 READ_THREADS: Final = 16
 PAGE_ENTRIES: Final = 2_000
 PAGE_MAX_S: Final = 300.0
+SIZE_THREADS: Final = 4
+SIZES_MAX_S: Final = 10.0
 PAUSES_S: Final = (0.05, 0.25, 1.0)
 
 _PASSING: Final = frozenset({errno.ESTALE, errno.EAGAIN})  # EAGAIN: a file server such as Samba is giving up a lease
@@ -39,13 +43,16 @@ _AS_FILE: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_NOCTTY  # i
 
 class DirectorySource(Source):
     def __init__(self, origin: Origin, config: Config, store_id: str) -> None:
+        super().__init__(origin)
         self._root = Root(origin.path, [path for _, path in data_paths(config)])
         self._readers = runtime.Threads(READ_THREADS, runtime.QUEUE_WAIT_MAX_S)
         self._lister = runtime.Threads(1)  # so that a walk is never closed during one of its steps
         self._is_stepping = False  # stays true while a step hangs, so that only one thread does
+        self._measurers = runtime.Threads(SIZE_THREADS, runtime.QUEUE_WAIT_MAX_S)
+        self._overdue: Event | None = None  # is set when the last `sizes_of` that has timed out ends
 
     def pages(self) -> Generator[Sequence[Entry], None, None]:
-        steps = walk(self._root)
+        steps = walk(self._root, exclusions(self.settings.exclude))
         try:
             while page := self._lister.offload(self._next_page, steps):
                 yield list(filter(None, page))
@@ -60,6 +67,12 @@ class DirectorySource(Source):
 
     def attributes_of(self, key: str) -> Attributes:
         return attributes_for(key)
+
+    def sizes_of(self, keys: Sequence[str]) -> Mapping[str, int]:
+        return self._measurers.offload(self._sizes_in_time, keys)
+
+    def is_worth_examining(self, key: str) -> bool:
+        return not is_media(key)
 
     def read(self, key: str, token: str, start: int, length: int) -> OpenBody:
         def open_body(key: str) -> bytes | FileReader:
@@ -89,6 +102,22 @@ class DirectorySource(Source):
             if done := in_parallel(step, [PAGE_ENTRIES], timeout_s=PAGE_MAX_S):
                 return done[PAGE_ENTRIES]
         raise self._hung()
+
+    def _sizes_in_time(self, keys: Sequence[str]) -> Mapping[str, int]:
+        """While the mount hangs, listings do without the sizes."""
+        ended = Event()
+
+        def measure(_: int) -> Mapping[str, int]:
+            try:
+                return self._root.sizes_of(keys)
+            finally:
+                ended.set()
+
+        if self._overdue is None or self._overdue.is_set():
+            if done := in_parallel(measure, [0], timeout_s=SIZES_MAX_S):
+                return done[0]
+            self._overdue = ended
+        return {}
 
     def _hung(self) -> OriginUnavailable:
         return OriginUnavailable(f"the directory {self._root.path} does not respond in time")

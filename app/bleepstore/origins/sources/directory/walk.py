@@ -8,6 +8,7 @@ import stat
 from collections.abc import Generator, Iterator
 from typing import Final
 
+from bleepstore.origins.exclusions import Exclusions
 from bleepstore.origins.sources.base import Entry, OriginUnavailable
 from bleepstore.origins.sources.directory.root import ABSENT, Root
 
@@ -34,17 +35,17 @@ def entry_of(key: str, status: os.stat_result) -> Entry:
     return Entry(key, obstacle="it is a symbolic link" if stat.S_ISLNK(status.st_mode) else "it is not a regular file")
 
 
-def walk(root: Root) -> Generator[Entry | None, None, None]:
+def walk(root: Root, excluded: Exclusions) -> Generator[Entry | None, None, None]:
     """Yield the entries, and None for each folder, so that every step is short. Raises: OSError, OriginUnavailable."""
     fd = root.open(checks_again=True)
     try:
-        yield from _entries(root, fd, "")
+        yield from _entries(root, excluded, fd, "")
         root.require_in_place(fd)
     finally:
         os.close(fd)
 
 
-def _entries(root: Root, fd: int, prefix: str) -> Iterator[Entry | None]:
+def _entries(root: Root, excluded: Exclusions, fd: int, prefix: str) -> Iterator[Entry | None]:
     with os.scandir(fd) as children:
         for child in children:
             name = child.name  # decoded by the locale, which must not affect the key
@@ -53,7 +54,7 @@ def _entries(root: Root, fd: int, prefix: str) -> Iterator[Entry | None]:
                 status = child.stat(follow_symlinks=False)
                 if stat.S_ISDIR(status.st_mode):
                     key += "/"
-                    yield from _folder(root, fd, name, key)
+                    yield from [None] if excluded.matched(key) else _folder(root, excluded, fd, name, key)
                 else:
                     root.require_foreign(status)
                     yield entry_of(key, status)
@@ -64,13 +65,13 @@ def _entries(root: Root, fd: int, prefix: str) -> Iterator[Entry | None]:
                     raise OriginUnavailable(f"{key!r} in {root.path} cannot be listed: {error.strerror}") from None
 
 
-def _folder(root: Root, parent_fd: int, name: str, prefix: str) -> Iterator[Entry | None]:
+def _folder(root: Root, excluded: Exclusions, parent_fd: int, name: str, prefix: str) -> Iterator[Entry | None]:
     if prefix.count("/") > DEPTH_MAX:
         yield Entry(prefix, obstacle=f"it is more than {DEPTH_MAX} directories deep")
         return
     fd = root.open_folder(parent_fd, name)
     try:
         yield None
-        yield from _entries(root, fd, prefix)
+        yield from _entries(root, excluded, fd, prefix)
     finally:
         os.close(fd)

@@ -57,7 +57,9 @@ def list_objects_v2(request: S3Request) -> S3Response:
     directory = request.store.directory if parameters.get("fetch-owner") == "true" else None
     owner_id = versions.owner_of_all(request.bucket)
     query = _list_query(request, after or "", with_owners=directory is not None and owner_id is None)
-    page, extras = _with_extras(request, versions.list_current(request.store, query, whole=_has_extras(request)))
+    page, extras = _with_extras(
+        request, versions.list_current(request.store, request.bucket, query, whole=_has_extras(request))
+    )
     document = xml.listings.list_objects_v2_result(
         query,
         page,
@@ -82,7 +84,9 @@ def list_objects(request: S3Request) -> S3Response:
     encode, marker = encodes_urls(request.query), request.query.get("marker") or ""
     owner_id = versions.owner_of_all(request.bucket)
     query = _list_query(request, marker, with_owners=owner_id is None)
-    page, extras = _with_extras(request, versions.list_current(request.store, query, whole=_has_extras(request)))
+    page, extras = _with_extras(
+        request, versions.list_current(request.store, request.bucket, query, whole=_has_extras(request))
+    )
     document = xml.listings.list_objects_result(
         query,
         page,
@@ -112,7 +116,9 @@ def list_object_versions(request: S3Request) -> S3Response:
         after_version_id=_version_id_marker(request),
         limit=_limit(request),
     )
-    page, extras = _with_extras(request, versions.list_versions(request.store, query, whole=_has_extras(request)))
+    page, extras = _with_extras(
+        request, versions.list_versions(request.store, request.bucket, query, whole=_has_extras(request))
+    )
     document = xml.listings.list_versions_result(
         query,
         page,

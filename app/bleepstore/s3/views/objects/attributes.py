@@ -12,7 +12,7 @@ from bleepstore.s3.access.kms import DECRYPT, require_kms
 from bleepstore.s3.parsing.encryption import check_customer_key
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.views.common import limit_parameter, marker_parameter, require_object, version_header
+from bleepstore.s3.views.common import limit_parameter, marker_parameter, require_fresh_object, version_header
 
 bp = S3Blueprint("attributes")
 
@@ -23,7 +23,7 @@ PARTS_PAGE_MAX = 1000
 @bp.on_version("GET", "attributes", action="s3:GetObjectAttributes", version_action="s3:GetObjectVersionAttributes")
 def get_object_attributes(request: S3Request) -> S3Response:
     wanted = _wanted(request)
-    version = require_object(request)
+    version = require_fresh_object(request)
     check_customer_key(request, version)
     require_kms(request, version, DECRYPT)
     parts = _parts(request, version) if "ObjectParts" in wanted else None

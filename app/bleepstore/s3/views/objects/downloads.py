@@ -17,7 +17,7 @@ from urllib.parse import quote
 from bleepstore.core import iterate, lookup
 from bleepstore.core.objects import versions
 from bleepstore.domain.encryption import SSE_C
-from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchKey
+from bleepstore.domain.errors import AccessDenied, BlobMissing, InvalidArgument, InvalidRequest, NoSuchKey
 from bleepstore.domain.names import check_key
 from bleepstore.domain.types import ListQuery, Lookup
 from bleepstore.runtime import paced
@@ -88,6 +88,8 @@ class _Finder:
             lookup.current_versions(request.store, request.bucket.name, keys, with_bytes=with_bytes)
         ):
             try:
+                if found.version is not None and not found.version.size_bytes:
+                    found = _refreshed(request, key, found)
                 yield _require(request, key, found)
             except _UNREADABLE_ERRORS as error:
                 # An object below a prefix may have been deleted since the server listed it.
@@ -137,6 +139,14 @@ def _while_connected(request: S3Request, keys: Iterable[str]) -> Iterator[str]:
         yield key
 
 
+def _refreshed(request: S3Request, key: str, found: Lookup) -> Lookup:
+    try:
+        lookup.require_fresh(request.store, found.bucket, require_source(request, found, key, None))
+    except BlobMissing:
+        return lookup.version(request.store, found.bucket.name, key, None, with_bytes=True)
+    return found
+
+
 def _require(request: S3Request, key: str, found: Lookup) -> archives.Found:
     """Check that the caller may read an object. Raises: one of `_UNREADABLE_ERRORS`, as GetObject would."""
     version = require_source(request, found, key, None)
@@ -159,7 +169,7 @@ def _skips_unreadable(request: S3Request) -> bool:
 def _keys_below(request: S3Request) -> Iterator[str]:
     prefix, after = request.query.get("prefix") or "", request.query.get("start-after") or ""
     query = ListQuery(request.bucket.name, prefix, after=after, limit=_PAGE, with_owners=False)
-    for entry in iterate.entries(partial(versions.list_current, request.store), query):
+    for entry in iterate.entries(partial(versions.list_current, request.store, request.bucket), query):
         yield entry.key
 
 

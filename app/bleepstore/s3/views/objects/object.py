@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from bleepstore.core import lookup
 from bleepstore.core.objects import read as content, write as objects
 from bleepstore.domain import conditions, multipart, ranges
 from bleepstore.domain.errors import (
     BlobMissing,
     InvalidArgument,
     InvalidPartNumber,
+    InvalidRange,
     InvalidRequest,
     NotModified,
     PreconditionFailed,
@@ -35,7 +37,7 @@ from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.response import admitted
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
-from bleepstore.s3.views.common import expiration_header, require_object, require_replacement
+from bleepstore.s3.views.common import expiration_header, require_content, require_fresh_object, require_replacement
 from bleepstore.s3.views.objects.parts import part_number
 from bleepstore.s3.views.objects.writing import (
     checksum_headers,
@@ -88,7 +90,7 @@ def put_object(request: S3Request) -> S3Response:
     parameters=_READ_PARAMETERS,
 )
 def head_object(request: S3Request) -> S3Response:
-    version = require_object(request)
+    version = require_fresh_object(request)
     check_customer_key(request, version)
     if version.encryption is not None and version.checksum is not None and _wants_checksum(request):
         require_kms(request, version, DECRYPT)
@@ -104,10 +106,10 @@ def head_object(request: S3Request) -> S3Response:
     parameters=_READ_PARAMETERS,
 )
 def get_object(request: S3Request) -> S3Response:
-    version = require_object(request)
+    version = require_content(request)
     data_key = key_of(request, version)
-    selection = _select(request, version)
     try:
+        selection = _select_confirmed(request, version)
         body = content.open_content(request.store, version, selection.start, selection.length, data_key)
     except BlobMissing:
         version = require_replacement(request)
@@ -162,6 +164,15 @@ class _Selection(NamedTuple):
     start: int
     length: int
     headers: list[tuple[str, str]]
+
+
+def _select_confirmed(request: S3Request, version: Version) -> _Selection:
+    """Do what `_select` does, but reject no request because of a stale size or ETag. Raises: BlobMissing too."""
+    try:
+        return _select(request, version)
+    except (NotModified, PreconditionFailed, InvalidRange):
+        lookup.require_fresh(request.store, request.bucket, version)
+        raise
 
 
 def _select(request: S3Request, version: Version) -> _Selection:

@@ -12,7 +12,7 @@ from bleepstore.s3.parsing.encryption import CUSTOMER, key_of
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
-from bleepstore.s3.views.common import require_object, require_replacement
+from bleepstore.s3.views.common import require_content, require_replacement
 
 bp = S3Blueprint("select")
 
@@ -31,7 +31,7 @@ def select_object_content(request: S3Request) -> S3Response:
 
     document = read_all(request.payload, REQUEST_MAX_BYTES)
     try:
-        return _run(request, require_object(request), document)
+        return _run(request, require_content(request), document)
     except BlobMissing:
         return _run(request, require_replacement(request), document)
 

@@ -1,0 +1,123 @@
+"""What a detach checks before it says that the origin may be deleted (I14). Each check raises Refused."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import closing, suppress
+from functools import partial
+from typing import Final
+from zlib import crc32
+
+from bleepstore import runtime
+from bleepstore.core import bodies, iterate
+from bleepstore.core.durable_jobs.rounds import Refused
+from bleepstore.core.objects.read import open_content
+from bleepstore.domain.config.origins import Fingerprint, findings_of
+from bleepstore.domain.errors import BlobMissing, DamagedData
+from bleepstore.domain.special_buckets import rules_of
+from bleepstore.domain.types import NULL_VERSION, Tags, Version, VersionQuery
+from bleepstore.origins.exclusions import exclusions
+from bleepstore.origins.rounds import OriginRound
+from bleepstore.origins.rows import has_content, is_ahead, is_key
+from bleepstore.origins.scan import REQUESTS_AT_ONCE, including
+from bleepstore.origins.sources.base import Entry, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.status import Problem, log_skipped
+
+_REMEDY: Final = "Repeat the changes that you need here, and then add --accept-skipped."
+
+
+def require_copies(round_: OriginRound) -> None:
+    """Open each copy. A disk may have lost one since it was made."""
+    store, rules, done = round_.store, rules_of(round_.confirm()), 0
+
+    def check(row: Version) -> None:
+        try:
+            bodies.close(open_content(store, row, 0, 1))
+        except (BlobMissing, DamagedData):
+            now = store.metadata.look_up(row.bucket, row.key, NULL_VERSION).version
+            if now is not None and now.content.blob == row.content.blob:
+                raise Refused(
+                    f"The copy of {row.key!r} is lost or damaged. Run `bleepstore fsck` to find all such objects, and "
+                    "upload them again from the origin. With versioning, also delete their null versions."
+                ) from None
+
+    for page in iterate.pages(store.metadata.list_versions, VersionQuery(round_.bucket.name)):
+        copies = [each for each in page if each.content.blob and not each.encryption and rules.has_origins_date(each)]
+        runtime.gather([partial(check, each) for each in copies], REQUESTS_AT_ONCE)
+        round_.progress("checking", done := done + len(page))
+
+
+def digest_of_tags(objects: Iterable[tuple[str, Tags]]) -> int:
+    """Sum up the tags of (key, tags) pairs in any order."""
+    return sum(crc32(ascii((key, sorted(map(tuple, tags)))).encode()) for key, tags in objects if tags)
+
+
+class LateWrites:
+    """Finds out whether a client has gone on writing to the origin since the take-over (I18)."""
+
+    def __init__(self, round_: OriginRound, source: Source) -> None:
+        self._round, self._source, self._now_ms = round_, source, round_.store.now_ms()
+        self._listed, self._tags_digest = Fingerprint(), 0
+        self._changed, self._changed_example, self._retagged_example = 0, "", ""
+
+    def refuse(self) -> None:
+        """Raises: Refused; OriginUnavailable if the origin cannot be checked."""
+        known = self._round.attachment.taken_over
+        if known is None:
+            raise OriginUnavailable("the bucket was taken over without a scan, so there is nothing to compare with")
+        self._read_origin(known)
+        if self._changed or self._listed.digest != known.digest:
+            newer = (
+                f" {self._changed:,} of its objects are newer, such as {self._changed_example!r}, and the server's log "
+                "names them all."
+            )
+            raise Refused(
+                f"Everything is copied, but the origin has changed since the take-over.{newer if self._changed else ''}"
+                " To find objects that were deleted, renamed or added with old dates, compare both sides, for example "
+                f"with `rclone check`. {_REMEDY}"
+            )
+        # If the origin's tags are still those of the take-over, the differences are the work of our own clients.
+        if self._retagged_example and self._tags_digest != findings_of(self._round.confirm()).tags_digest:
+            raise Refused(
+                "Everything is copied, but the origin's tags are not those that were taken over. They differ from the "
+                f"bucket's, for example for {self._retagged_example!r}. {_REMEDY}"
+            )
+
+    def _read_origin(self, known: Fingerprint) -> None:
+        excluded, count = exclusions(self._source.settings.exclude), 0
+        with closing(self._source.pages()) as pages:
+            for page in pages:
+                entries = [each for each in page if not excluded.matched(each.key)]
+                self._listed = including(self._listed, entries, self._now_ms)
+                self._check_page(entries, known)
+                self._round.progress("listing", count := count + len(page))
+
+    def _check_page(self, entries: Sequence[Entry], known: Fingerprint) -> None:
+        questions = []
+        for entry in entries:
+            if entry.modified_ms > known.newest_ms and not is_ahead(entry, self._now_ms):
+                self._report(entry.key, "it was written after the take-over")
+            elif not entry.obstacle and self._source.attributes_of(entry.key) is None and is_key(entry.key):
+                questions.append(partial(self._compare, entry))
+        runtime.gather(questions, REQUESTS_AT_ONCE)
+
+    def _compare(self, entry: Entry) -> None:
+        """Compare the headers and tags, whose changes a listing may not show (I15)."""
+        with suppress(Unreadable):
+            if (found := self._source.describe(entry.key)) is None:
+                return
+            self._tags_digest += digest_of_tags([(entry.key, found.tags)])
+            bucket = self._round.bucket
+            row = self._round.store.metadata.look_up(bucket.name, entry.key, NULL_VERSION).version
+            if row is None or not (rules_of(bucket).has_origins_date(row) and has_content(row, found.entry)):
+                return  # a client here has replaced or deleted it
+            ours, theirs = row.attributes, found.attributes
+            if (ours.headers, ours.user_metadata) != (theirs.headers, theirs.user_metadata):
+                self._report(entry.key, "its metadata was changed after the take-over")
+            elif sorted(row.tags) != sorted(found.tags):
+                self._retagged_example = self._retagged_example or entry.key
+
+    def _report(self, key: str, reason: str) -> None:
+        problem = Problem.of(key, reason)
+        log_skipped(self._round.bucket, problem)
+        self._changed, self._changed_example = self._changed + 1, self._changed_example or problem.key

@@ -1,0 +1,88 @@
+"""The names that are not served from an origin: the operator's patterns, and this product's own backups and exports."""
+
+from __future__ import annotations
+
+import re
+import zlib
+from contextlib import closing, suppress
+from functools import lru_cache
+from typing import Final
+
+from bleepstore.core.objects.read import Chunks
+from bleepstore.origins.sources.base import Entry, ObjectChanged, Source, Unreadable
+
+CACHED_MAX: Final = 256
+EXPORT_START: Final = b'{"kind":"metadata","format":'
+START_BYTES: Final = 1_024  # enough for a gzip header, a table of codes, and EXPORT_START
+
+# The layout is that of backup/format.py. A snapshot identifies a repository that has lost its first file.
+_REPOSITORY_SIGN: Final = re.compile(
+    r"(.*/)?(bleepstore-backup\.json|snapshots/[\d-]{10}T\d{6}Z-[0-9a-f]{4}/metadata\.txt)", re.DOTALL
+)
+_REPOSITORY_PARTS: Final = ("bleepstore-backup.json", "metadata/", "objects/", "running/", "snapshots/")
+_WILDCARDS: Final = {"**/": "(?:.*/)?", "**": ".*", "*": "[^/]*", "?": "[^/]"}
+
+
+class Exclusions:
+    """`own_names` are keys, or folders with their slash."""
+
+    def __init__(self, patterns: tuple[str, ...], own_names: tuple[str, ...] = ()) -> None:
+        self._regex = re.compile("|".join(map(_regex_of, patterns)), re.DOTALL) if patterns else None
+        self._own_keys = frozenset(own_names)
+        self._own_folders = tuple(each for each in own_names if each.endswith("/"))
+
+    def matched(self, key: str) -> str:
+        """Return the key, or its folder with the slash, if a pattern matches that. Otherwise return ""."""
+        found = self._regex and self._regex.search(key)
+        return key[: found.end()] if found else ""
+
+    def own(self, key: str) -> str:
+        """Return the own name that covers the key, or ""."""
+        if key.startswith(self._own_folders):
+            return next(each for each in self._own_folders if key.startswith(each))
+        return key if key in self._own_keys else ""
+
+    def covering(self, key: str) -> str:
+        return self.matched(key) or self.own(key)
+
+
+@lru_cache(CACHED_MAX)
+def exclusions(patterns: tuple[str, ...], own_names: tuple[str, ...] = ()) -> Exclusions:
+    return Exclusions(patterns, own_names)
+
+
+def repository_names(key: str) -> list[str]:
+    """Return the parts of the backup repository that this key reveals, if it does."""
+    found = key.endswith(("backup.json", "metadata.txt")) and _REPOSITORY_SIGN.fullmatch(key)
+    return [(found[1] or "") + each for each in _REPOSITORY_PARTS] if found else []
+
+
+def may_be_export(source: Source, entry: Entry) -> bool:
+    is_wanted = source.settings.include_backups
+    return not is_wanted and entry.size_bytes > len(EXPORT_START) and source.is_worth_examining(entry.key)
+
+
+def is_export(source: Source, entry: Entry) -> bool:
+    """Look at an object's first bytes. If it has changed, the entry's token cannot read it anyway."""
+    with suppress(ObjectChanged, Unreadable, zlib.error):
+        opened = source.read(entry.key, entry.token, 0, min(entry.size_bytes, START_BYTES))
+        with closing(Chunks(opened, iter(()))) as chunks:
+            start = b"".join(chunks)
+        if start.startswith(b"\x1f\x8b"):
+            start = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(start, len(EXPORT_START))
+        return start.startswith(EXPORT_START)
+    return False
+
+
+def is_dot_file(key: str) -> bool:
+    """Return whether a file manager would hide the key. Web sites publish `.well-known` on purpose."""
+    return "/." in f"/{key}".replace("/.well-known/", "/")
+
+
+def _regex_of(pattern: str) -> str:
+    """As in .gitignore, a slash at the end means a folder, and any other slash ties the pattern to the top."""
+    name = pattern.rstrip("/")
+    start = r"\A" if "/" in name else r"(?:\A|/)"
+    pieces = re.split(r"(\*\*/|\*\*|\*|\?)", name.removeprefix("./").lstrip("/"))
+    end = "/" if pattern.endswith("/") else r"(?:/|\Z)"
+    return start + r"(?!\Z)" + "".join(_WILDCARDS.get(each) or re.escape(each) for each in pieces) + end

@@ -1,0 +1,87 @@
+"""Hides the rows of excluded names. Such rows exist until the next scan, or for longer if they have copies."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from dataclasses import replace
+from heapq import merge
+from itertools import islice
+from typing import Final
+
+from bleepstore import runtime
+from bleepstore.config.origins import Origin
+from bleepstore.domain.config.origins import findings_of
+from bleepstore.domain.special_buckets import rules_of
+from bleepstore.domain.types import Bucket, ListQuery, Page, Version, VersionQuery
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.origins.exclusions import exclusions
+
+SPARE_ROWS: Final = 50  # are read beyond a page's limit, to make up for hidden ones
+PAGE_ROWS_MAX: Final = 1_000
+
+Query = ListQuery | VersionQuery
+
+
+def screen_of(bucket: Bucket, settings: Origin | None) -> Screen | None:
+    """Return None if no row needs hiding. A server that lacks the origin's settings uses those of the last scan."""
+    found = findings_of(bucket)
+    patterns = found.patterns if settings is None else settings.exclude
+    own_names = () if settings and settings.include_backups else found.own_names
+    if own_names or (patterns and (found.has_excluded_rows or patterns != found.patterns)):
+        return Screen(bucket, patterns, own_names)
+    return None
+
+
+class Screen:
+    def __init__(self, bucket: Bucket, patterns: tuple[str, ...], own_names: tuple[str, ...]) -> None:
+        self.patterns = patterns
+        self._excluded, self._rules = exclusions(patterns, own_names), rules_of(bucket)
+
+    def hides(self, row: Version) -> bool:
+        """What clients write after the take-over is never hidden."""
+        return bool(self._excluded.covering(row.key)) and self._rules.has_origins_date(row)
+
+    def page(self, metadata: MetadataStore, query: Query) -> Page[Version]:
+        """Return a page as full as if the hidden rows did not exist. No marker names one of them."""
+        found = list(islice(self._visible(metadata, query), query.limit + 1 if query.limit else 0))
+        shown = found[: query.limit]
+        last = shown[-1] if shown else ""
+        return Page(
+            tuple(each for each in shown if not isinstance(each, str)),
+            tuple(each for each in shown if isinstance(each, str)),
+            len(found) > len(shown),
+            _name(last),
+            last.version_id if isinstance(query, VersionQuery) and not isinstance(last, str) else None,
+        )
+
+    def _visible(self, metadata: MetadataStore, query: Query) -> Iterator[Version | str]:
+        """Yield the rows, and the common prefixes that have a visible row, in order."""
+        query = replace(query, limit=min(query.limit + SPARE_ROWS, PAGE_ROWS_MAX))
+        while True:
+            page = metadata.list_current(query) if isinstance(query, ListQuery) else metadata.list_versions(query)
+            entries: list[Version | str] = [each for each in page.entries if not self.hides(each)]
+            for each in runtime.paced(merge(entries, page.common_prefixes, key=_name)):
+                if not isinstance(each, str) or self._has_rows(metadata, query, each):
+                    yield each
+            if not page.is_truncated:
+                return
+            folder = self._hidden_folder(page.last)
+            after = max(page.last, folder + chr(sys.maxunicode)) if folder else page.last
+            query = replace(query, after=after)
+            if isinstance(query, VersionQuery):
+                query = replace(query, after_version_id=page.last_id if after == page.last else None)
+            runtime.yield_now()
+
+    def _has_rows(self, metadata: MetadataStore, query: Query, prefix: str) -> bool:
+        below = type(query)(query.bucket, prefix, limit=1)
+        return not self._hidden_folder(prefix) and any(self._visible(metadata, below))
+
+    def _hidden_folder(self, name: str) -> str:
+        """Return a folder around `name` that has only hidden rows, or ""."""
+        attachment, folder = self._rules.attachment, self._excluded.covering(name)
+        return folder if folder.endswith("/") and attachment and attachment.is_scanned else ""
+
+
+def _name(entry: Version | str) -> str:
+    return entry if isinstance(entry, str) else entry.key

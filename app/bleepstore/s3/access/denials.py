@@ -1,0 +1,48 @@
+"""Makes an explicit Deny hold for the administrative actions that delete from a bucket, or lift its protection.
+
+The admin action is the only Allow that these need. The functions raise AccessDenied.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, cast
+
+from bleepstore.auth.authz import resource as access
+from bleepstore.core import iterate
+from bleepstore.domain.errors import AccessDenied
+from bleepstore.domain.types import Bucket, Lookup
+from bleepstore.runtime import paced
+from bleepstore.s3.access.authorize import PolicyContext
+from bleepstore.s3.request import S3Request
+
+if TYPE_CHECKING:
+    from bleepstore.auth.authz.identity import IamIdentity
+
+
+def before_deleting_bucket(request: S3Request, bucket: Bucket) -> None:
+    _require(request, bucket, "s3:DeleteBucket", None)
+    before_deleting_objects(request, bucket)
+
+
+def before_deleting_objects(request: S3Request, bucket: Bucket) -> None:
+    """The job chooses its keys later, so none of the bucket's may be denied."""
+    member = cast("IamIdentity | None", request.principal.member)
+    policies = [access.bucket_policy(bucket), *(member.own_policies.all_policies() if member else ())]
+    statements = (each for policy in policies if policy for each in policy.statements)
+    if any(each.denies and each.actions.holds("s3:deleteobject") for each in paced(statements)):
+        for row in paced(iterate.versions_of(request.store.metadata, bucket.name)):
+            _require(request, bucket, "s3:DeleteObject", row.key)
+
+
+def before_making_writable(request: S3Request, bucket: Bucket) -> None:
+    """Unrestricted root is exempt, because it could remove the bucket's policy and put it back."""
+    if not (request.principal.is_root and request.principal.member is None):
+        _require(request, bucket, "s3:PutBucketPolicy", None)
+        before_deleting_bucket(request, bucket)
+
+
+def _require(request: S3Request, bucket: Bucket, action: str, key: str | None) -> None:
+    context = PolicyContext(replace(request, looked_up=Lookup(bucket, None)))
+    if request.enforces_access and access.denies(request.principal, action, bucket, key, context):
+        raise AccessDenied(f"{request.principal.name} is not allowed to do {action} in the bucket {bucket.name}.")
