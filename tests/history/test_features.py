@@ -144,6 +144,55 @@ def test_a_fork_keeps_backend_and_class_and_can_move_while_frozen(scene):
     assert scene.contents() == scene.contents(scene.fork) == before
 
 
+def test_moves_transitions_and_restores_leave_the_parts_of_other_buckets_in_place(scene):
+    server, s3, parts = scene.server, scene.s3, [b"first" * 30_000, b"second" * 30_000]
+    folders = {"main": server.data_dir / "objects"} | {
+        name: server.data_dir.parent / name for name in ("other", "cold")
+    }
+
+    def assert_stored(**copies):
+        sweep(server)
+        files = {name: [each.read_bytes() for each in at.glob("blobs/*/*/*")] for name, at in folders.items()}
+        for part in parts:
+            assert {name: found.count(part) for name, found in files.items() if part in found} == copies
+
+    def copy_of(bucket, **options):
+        s3.copy_object(Bucket=(copy := replication.versioned(s3)), Key="k", CopySource=f"{bucket}/k", **options)
+        return copy
+
+    def head():
+        return s3.head_object(Bucket=scene.fork, Key="k")
+
+    scene.put("k", parts[0])
+    for offset, part in ((len(parts[0]), parts[1]), (sum(map(len, parts)), b"!")):
+        scene.put("k", part, WriteOffsetBytes=offset)
+    buckets = [scene.bucket, scene.fork, "frozen-parts", copy_of(scene.bucket)]
+    scene.run("fork", time=None)
+    scene.run("fork", time=None, target="frozen-parts", read_only=True)
+    command(server, "move-bucket", scene.bucket, "other")  # its three versions still share their bytes
+    assert_stored(main=1, other=1)
+    command(server, "move-bucket", "frozen-parts", "other")
+    assert_stored(main=1, other=2)
+
+    rule = {"Status": "Enabled", "Filter": {}, "Transitions": [{"Days": 0, "StorageClass": "GLACIER"}]}
+    s3.put_bucket_lifecycle_configuration(Bucket=scene.fork, LifecycleConfiguration={"Rules": [rule]})
+    wait_until(lambda: head().get("StorageClass") == "GLACIER", "the transition")
+    assert_stored(main=1, other=2, cold=1)
+    buckets.append(copy_of(scene.fork, StorageClass="GLACIER"))
+    s3.restore_object(Bucket=scene.fork, Key="k", RestoreRequest={"Days": 3_000})
+    wait_until(lambda: "expiry-date" in head()["Restore"], "the restore")
+    assert_stored(main=2, other=2, cold=1)
+    buckets.append(copy_of(scene.fork))
+    s3.restore_object(Bucket=scene.fork, Key="k", RestoreRequest={"Days": 1})
+    wait_until(lambda: "Restore" not in head(), "the end of the restore")
+    assert_stored(main=2, other=2, cold=2)
+
+    whole = b"".join(parts) + b"!"
+    assert {s3.get_object(Bucket=each, Key="k")["Body"].read() for each in buckets} == {whole}
+    scene.put("k", b"?", WriteOffsetBytes=len(whole))
+    assert (scene.contents()["k"], scene.contents("frozen-parts")["k"]) == (whole + b"?", whole)
+
+
 @pytest.mark.parametrize(("kind", "fields"), [("rewind", {}), ("fork", {"read_only": True})])
 def test_the_copy_of_a_restored_object_returns_to_its_class(scene, kind, fields):
     s3, body = scene.s3, LARGE + kind.encode()

@@ -11,8 +11,8 @@ import math
 import pytest
 
 from bleepstore.domain.errors import ConditionalRequestConflict
-from bleepstore.domain.types import BlobRef, Content, ListQuery, PartRun, Version, Versioning
-from bleepstore.metadata.base import BlobCondemned
+from bleepstore.domain.types import BlobRef, Content, ListQuery, Manifest, PartRun, UploadQuery, Version, Versioning
+from bleepstore.metadata.base import BlobCondemned, MetadataStore
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene, inline, race, task
 
@@ -286,6 +286,52 @@ class MoveContract(Contract):
         assert self.parts_of(scene, manifest.upload_id) == [new]
         scene.delete(other, "copy")
         assert scene.sweep() == [new]
+
+    def shared_parts(self, scene: Scene, count: int) -> tuple[Version, Version, list[BlobRef]]:
+        """Return a multipart object, its copy in another bucket, and their blobs."""
+        if type(scene.store).copy_parts is MetadataStore.copy_parts:
+            pytest.skip("the engine does not implement copy_parts")
+        bucket, other = scene.bucket(), scene.bucket()
+        manifest, blobs = scene.multipart(bucket, "k", count)
+        assert not scene.store.shares_parts(bucket, manifest.upload_id)
+        scene.put(other, "copy", Content(manifest=manifest))
+        assert all(scene.store.shares_parts(each, manifest.upload_id) for each in (bucket, other))
+        return there(scene.current(bucket, "k")), there(scene.current(other, "copy")), blobs
+
+    def test_a_version_with_copied_part_rows_moves_alone(self, scene: Scene) -> None:
+        store, (source, copy, blobs) = scene.store, self.shared_parts(scene, 21)
+        own_id, expires_ms, runs = f"own-{copy.bucket}", scene.now_ms + 3_600_000, (PartRun(1, 21, 5),)
+        for _ in range(2):
+            store.copy_parts(copy, range(1, 22), own_id, expires_ms)
+        assert not store.list_uploads(UploadQuery(copy.bucket)).entries
+        assert scene.sweep() == []
+        assert not store.move_manifest(copy._replace(key="renamed"), own_id, scene.now_ms)
+        for _ in range(2):
+            assert store.move_manifest(copy, own_id, scene.now_ms)
+        assert scene.current(copy.bucket, "copy") == copy._replace(content=Content(manifest=Manifest(own_id, runs)))
+        assert not store.shares_parts(copy.bucket, own_id)
+        assert store.move_part(own_id, store.parts(own_id, *ALL)[0], new := scene.blob(), scene.now_ms)
+        assert scene.sweep() == []
+        assert scene.current(source.bucket, "k") == source
+        scene.delete(source.bucket, "k")
+        assert scene.sweep() == blobs[:1]
+        assert list(store.verify()) == []
+        scene.delete(copy.bucket, "copy")
+        assert scene.sweep() == [*blobs[1:], new]
+
+    def test_copied_part_rows_that_no_version_uses_are_swept(self, scene: Scene) -> None:
+        store, (source, copy, blobs) = scene.store, self.shared_parts(scene, 2)
+        own_id = f"own-{copy.bucket}"
+        store.copy_parts(copy, [2], own_id, scene.now_ms)
+        assert self.parts_of(scene, own_id) == blobs[1:]
+        assert (scene.sweep(), self.parts_of(scene, own_id)) == ([], [])
+        with pytest.raises(BlobCondemned):
+            store.move_manifest(copy, own_id, scene.now_ms)
+        assert list(store.verify()) == []
+        for each in (source, copy):
+            scene.delete(each.bucket, each.key)
+        assert not store.move_manifest(copy, own_id, scene.now_ms)
+        assert scene.sweep() == blobs
 
     def test_parts_that_nobody_has_are_not_moved(self, scene: Scene) -> None:
         bucket, deleted = scene.bucket(), scene.bucket()

@@ -4,8 +4,9 @@ A transition works like a bucket move (core/maintenance/move_bucket.py). Each of
 verified, and the metadata is pointed at the copy. The object's storage class changes only after all its blobs have
 moved. If a transition is interrupted, it is run again and skips the blobs that were already moved.
 
-Small objects that are stored inline in the metadata stay there, and only their class changes. If several objects share
-the parts of one upload, a transition of one object also moves the data that the others share with it.
+Small objects that are stored inline in the metadata stay there, and only their class changes. If several objects of
+the bucket share the parts of one upload, a transition of one object also moves the data that the others share with it.
+Other buckets keep the old blobs (core/maintenance/own_parts.py).
 """
 
 from __future__ import annotations
@@ -117,8 +118,11 @@ def _move(store: Store, version: Version, target: ObjectStorage, attributes: Att
 
     Raises: VersionChanged if the version has changed since the lifecycle rules were evaluated.
     """
+    from bleepstore.core.maintenance.own_parts import with_own_parts  # imported lazily: most servers move nothing
+
     if version.content.origin_ref:
         version = _copied_in(store, version)
+    version = with_own_parts(store, version, target)
     has_begun = False
     for row in Rows(store.metadata, version.bucket).of(version):
         source = store.storage.holder(row.blob)
@@ -136,8 +140,8 @@ def _move(store: Store, version: Version, target: ObjectStorage, attributes: Att
         has_begun = has_begun or _is_unchanged(store, version)
         if not (has_begun and row.exchange(copy, store.now_ms(), sure_until_s)):
             target.threads.offload(target.delete, copy)  # the commit definitely failed, so no row refers to the copy
-        if not has_begun:
-            raise VersionChanged
+            if not has_begun or row.is_shared():  # the next attempt gives the bucket its own parts
+                raise VersionChanged
     if not ((has_begun or _is_unchanged(store, version)) and _change(store, version, attributes, subject)):
         raise VersionChanged
 

@@ -3,7 +3,8 @@
 The bucket's configuration is changed first, so that new writes go to the new backend. Each blob that is not yet on that
 backend is then copied, and verified against the metadata row that refers to it. One commit, invisible to clients,
 points the row at the copy. The garbage collector deletes the old blob after a grace period, which lets readers finish.
-A multipart upload's parts are moved only once, even if several objects share them.
+A multipart upload's parts are moved only once, even if several objects share them. Other buckets keep the old blobs
+(own_parts.py).
 
 The move keeps no state of its own. A second run sees from the rows which blobs were moved, and skips them. A killed run
 may leave copies that no row refers to, and the garbage collector deletes those too.
@@ -25,12 +26,13 @@ from bleepstore.core.gc.orphans import record_backend_names
 from bleepstore.core.maintenance.fsck_blobs import Problem
 from bleepstore.core.maintenance.move_copy import WrongBytes, copy_blob
 from bleepstore.core.maintenance.move_rows import Row, Rows, cache_put
+from bleepstore.core.maintenance.own_parts import with_own_parts
 from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.core.placement import DOCUMENT, document
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.names import new_op_id
-from bleepstore.domain.types import BlobRef
+from bleepstore.domain.types import BlobRef, Version
 from bleepstore.metadata.base import BlobCondemned, OutcomeUnknown
 from bleepstore.runtime.back_off import retry
 from bleepstore.storage.base import ObjectStorage
@@ -56,7 +58,7 @@ class MoveReport:
     bytes_moved: int = 0
     shared: int = 0
     there: int = 0  # rows whose blobs were already on the target backend
-    gone: int = 0  # rows that were deleted or replaced during the move
+    gone: int = 0  # rows that were deleted, replaced or shared with another bucket during the move
     wrong: int = 0  # blobs that were not moved because they do not match their row
     problems: list[str] = field(default_factory=list)
     uncopied: Uncopied = field(default_factory=Uncopied)
@@ -121,15 +123,18 @@ class Mover:
             for number in range(1 if self._is_dry else PASSES_MAX):
                 self._is_first_pass = number == 0
                 rows = Rows(self._store.metadata, self._bucket, self._store.own_classes)
-                before = self.report.moved + self.report.shared
-                self._drain(pool, rows.of_versions())
+                before = self.report.moved + self.report.shared + self.report.gone
+                self._drain(pool, rows.of_versions(self._prepared))
                 self._drain(pool, rows.of_uploads())
                 self.report.uncopied = rows.uncopied
-                if self.report.moved + self.report.shared == before:
+                if self.report.moved + self.report.shared + self.report.gone == before:
                     break
         return self.report
 
     # -- in the calling thread -------------------------------------------------------------------------------------
+
+    def _prepared(self, version: Version) -> Version:
+        return version if self._is_dry else with_own_parts(self._store, version, self._target)
 
     def _drain(self, pool: ThreadPoolExecutor, rows: Iterator[Row]) -> None:
         """Move the blobs of all the given rows to the target backend, several at a time.
@@ -158,6 +163,8 @@ class Mover:
         copy = self._copies.get(row.blob)
         if self._is_dry:
             self._count(Outcome(row, copy or row.blob, copy is None, True))
+        elif row.is_shared():
+            self._count(Outcome(row))  # the next pass gives the bucket its own row
         else:
             busy[row.blob] = pool.submit(self._move_with_retries, row, copy)
 

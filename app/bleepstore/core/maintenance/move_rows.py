@@ -36,6 +36,7 @@ class Row(NamedTuple):
     expected: ExpectedContent
     exchange: Exchange
     is_unchanged: Callable[[], bool]  # whether the row is unchanged; call it in the thread that iterates over the rows
+    is_shared: Callable[[], bool] = lambda: False  # whether another bucket uses the row, which `exchange` then refuses
 
 
 class Rows:
@@ -55,11 +56,11 @@ class Rows:
         self.uncopied = Uncopied()  # which `of_versions` has skipped
         self._uploads: OrderedDict[str, int] = OrderedDict()  # by upload id, a bit mask of the part numbers seen
 
-    def of_versions(self) -> Iterator[Row]:
+    def of_versions(self, prepared: Callable[[Version], Version] = lambda version: version) -> Iterator[Row]:
         for version in iterate.versions_of(self._metadata, self._bucket):
             self.uncopied = self.uncopied.including(version)
             if not version.content.origin_ref and version.storage_class not in self._own_classes:
-                yield from self.of(version)
+                yield from self.of(prepared(version))
 
     def of(self, version: Version) -> Iterator[Row]:
         """Yield one `Row` for each blob of a version.
@@ -115,13 +116,18 @@ class Rows:
             now = metadata.parts(upload_id, part.number, part.number, 1)
             return bool(now) and now[0].blob == part.blob
 
+        def is_shared() -> bool:
+            return metadata.shares_parts(self._bucket, upload_id)
+
         def exchange(new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
+            if is_shared():  # the object has been copied or forked since its move began
+                return False
             if not metadata.doubts_copies:
                 return metadata.move_part(upload_id, part, new, now_ms)
             return metadata.move_part(upload_id, part, new, now_ms, sure_until_s=sure_until_s)
 
         name = f"upload {upload_id} part {part.number}"
-        return Row(name, part.blob, expected_of(part), exchange, is_unchanged)
+        return Row(name, part.blob, expected_of(part), exchange, is_unchanged, is_shared)
 
 
 def cache_put(kept: OrderedDict[K, V], key: K, value: V) -> None:

@@ -66,7 +66,7 @@ def copy_object(
     encryption = None if new.data_key is None else new.data_key.encryption
     manifest = source.content.manifest
     if (
-        (store.placement is not None and not _is_on(store, storage, source.content))
+        (store.placement is not None and not is_on(store, storage, source.content))
         or source.content.origin_ref
         or (encryption is None) != (source.encryption is None)
         or _must_be_md5(encryption, source)
@@ -79,7 +79,9 @@ def copy_object(
     verify_inline(store, source)
     checksum = source.checksum
     if algorithm is not None and (checksum is None or checksum.algorithm != algorithm):
-        checksum = _compute(store, source, algorithm, source_key)
+        # Begin again with the checksum, because the source's parts may move to another backend while they are read.
+        source = source._replace(checksum=_compute(store, source, algorithm, source_key))
+        return copy_object(store, new, source, condition, algorithm, source_key)
     etag = source.etag
     if encryption is not None and source.encryption is not None:
         encryption = encryption._replace(seal=source.encryption.seal)
@@ -100,7 +102,7 @@ def _must_be_md5(encryption: Encryption | None, source: Version) -> bool:
     return source.content.manifest is None and is_md5(encryption) and not is_md5(source.encryption)
 
 
-def _is_on(store: Store, storage: ObjectStorage, content: Content) -> bool:
+def is_on(store: Store, storage: ObjectStorage, content: Content) -> bool:
     """Return whether all of an object's blobs are on the backend `storage`.
 
     The result is also true for an object that has no blobs because its bytes are stored in the metadata database. Every

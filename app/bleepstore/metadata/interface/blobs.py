@@ -152,6 +152,32 @@ class MoveMethods(ABC):
         change applies to all of them. A concurrent CompleteMultipartUpload is not affected.
         """
 
+    def shares_parts(self, bucket: str, upload_id: str) -> bool:
+        """Return whether a version in another bucket may use the upload's parts.
+
+        An engine that implements this must also implement `copy_parts` and `move_manifest`. With other engines, moving
+        a part moves it for all buckets.
+        """
+        return False
+
+    def copy_parts(self, version: Version, numbers: Sequence[int], upload_id: str, expires_ms: int) -> None:
+        """Create a completed upload for the version's bucket and key, with copies of some part rows of its upload.
+
+        `numbers` are ascending. The new rows refer to the same blobs. They take several commits, and some are missing
+        if the sweep reaches either upload meanwhile, so the caller must read them back. The new upload is in no listing
+        and not in the change log. It is garbage from `expires_ms`, unless a version refers to it by then.
+
+        Raises: NoSuchBucket, BlobCondemned.
+        """
+        raise NotImplementedError
+
+    def move_manifest(self, version: Version, upload_id: str, now_ms: int) -> bool:
+        """Update a version's row to use the same part numbers of an upload that `copy_parts` has created.
+
+        The result and the rules are those of `move_blob`. Raises: BlobCondemned if the sweep has reached that upload.
+        """
+        raise NotImplementedError
+
     @abstractmethod
     def remember_backend(self, name: str) -> None:
         """Permanently record the name of a storage backend, so that `backends` returns it. Safe to repeat."""

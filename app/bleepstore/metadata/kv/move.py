@@ -13,24 +13,29 @@ from functools import partial
 from math import inf
 
 from bleepstore.domain.errors import NoSuchBucket
-from bleepstore.domain.types import BlobRef, Checksum, Part, UploadState, Version
+from bleepstore.domain.types import BlobRef, Checksum, Content, Manifest, Part, Upload, UploadState, Version
 from bleepstore.metadata.base import BlobCondemned
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.key_rows import History
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.rows import (
+    RefCount,
+    UploadRow,
     dump,
     dump_part,
+    dump_upload,
     load,
     load_bucket,
     load_part,
     load_ref_count,
     load_upload,
 )
+from bleepstore.metadata.kv.uploads import Uploads
+
+PARTS_SLICE = 20  # part rows that one commit copies. Each changes up to four rows, all within BATCH_MAX.
 
 
-class BlobMoves(KeyValueBase):
+class BlobMoves(Uploads):
     def remember_backend(self, name: str) -> None:
         def attempt() -> None:
             tx = self._in(layout.CATALOGUE)
@@ -102,6 +107,75 @@ class BlobMoves(KeyValueBase):
             return True
         self._count(tx, row.bucket, self._exchange(tx, part.blob, new, home, sure_until_s), now_ms)
         tx.put(row_key, dump_part(dataclasses.replace(stored, blob=new)))
+        tx.commit()
+        return True
+
+    def shares_parts(self, bucket: str, upload_id: str) -> bool:
+        # A bucket counts as soon as it has registered, because its reference may be committed at any moment.
+        holders = self._content(layout.upload_content(upload_id)).holders
+        try:
+            return bool(set(holders) - {self._read_bucket(bucket).id})
+        except NoSuchBucket:
+            return bool(holders)
+
+    def copy_parts(self, version: Version, numbers: Sequence[int], upload_id: str, expires_ms: int) -> None:
+        assert version.content.manifest is not None
+        self._retried(partial(self._create_copy, version, upload_id, expires_ms))
+        for at in range(0, len(numbers), PARTS_SLICE):
+            some = numbers[at : at + PARTS_SLICE]
+            found = self.parts(version.content.manifest.upload_id, some[0], some[-1], layout.PART_NUMBER_MAX)
+            parts = [part for part in found if part.number in some]
+            self._retried(partial(self._add_parts, version.bucket, upload_id, parts, expires_ms))
+
+    def _create_copy(self, version: Version, upload_id: str, expires_ms: int) -> None:
+        tx, row = self._change_in(version.bucket)
+        content, owner_id = layout.upload_content(upload_id), version.owner_id
+        if tx.get(layout.UPLOAD + upload_id.encode()) is not None:
+            return  # a retry
+        self._register(content, row.bucket.id, home=row.bucket.id)
+        upload = Upload(
+            upload_id, version.bucket, version.key, owner_id, owner_id, version.modified_ms, state=UploadState.COMPLETED
+        )
+        tx.put(layout.UPLOAD + upload_id.encode(), dump_upload(UploadRow(upload)))
+        garbage = self._add_garbage(tx, row.bucket, "manifest", upload_id, expires_ms)
+        self._put_ref_count(tx, content, RefCount(0, garbage))
+        tx.commit()
+
+    def _add_parts(self, bucket: str, upload_id: str, parts: Sequence[Part], now_ms: int) -> None:
+        tx, row = self._change_in(bucket)
+        # The sweep fences this count before it deletes any part, and that makes this commit fail.
+        ref_count = load_ref_count(tx.get(layout.REF_COUNT + layout.upload_content(upload_id)))
+        if ref_count.is_fenced or ref_count.garbage is None:
+            raise BlobCondemned
+        counts = Counter[bytes]()
+        for part in parts:
+            if tx.get(layout.part(upload_id, part.number)) is None:  # otherwise this is a retry
+                self._register(layout.blob_content(part.blob), row.bucket.id)
+                counts[layout.blob_content(part.blob)] += 1
+                tx.put(layout.part(upload_id, part.number), dump_part(part))
+        self._count(tx, row.bucket, counts, now_ms)
+        tx.commit()
+
+    def move_manifest(self, version: Version, upload_id: str, now_ms: int) -> bool:
+        return self._retried(partial(self._move_manifest, version, upload_id, now_ms))
+
+    def _move_manifest(self, version: Version, upload_id: str, now_ms: int) -> bool:
+        old = version.content.manifest
+        assert old is not None
+        try:
+            tx, row = self._change_in(version.bucket)
+        except NoSuchBucket:
+            return False
+        history, new = History(tx, row, version.key), Manifest(upload_id, old.runs)
+        stored = history.named(version.version_id)
+        if stored is None or stored.sequence != version.sequence:
+            return False
+        if stored.content.manifest != old:
+            return stored.content.manifest == new
+        content = layout.upload_content(upload_id)
+        self._register(content, row.bucket.id)
+        self._count(tx, row.bucket, {content: 1, layout.upload_content(old.upload_id): -1}, now_ms)
+        history.put(stored._replace(content=Content(manifest=new)))
         tx.commit()
         return True
 

@@ -26,7 +26,6 @@ from bleepstore.metadata.kv.properties import KeyedProperties
 from bleepstore.metadata.kv.replicas import Replicas
 from bleepstore.metadata.kv.rows import dump, load
 from bleepstore.metadata.kv.sweeping import Sweeping
-from bleepstore.metadata.kv.uploads import Uploads
 from bleepstore.metadata.kv.verify import confirmed, verify_bucket
 
 
@@ -35,7 +34,6 @@ class KeyValueStore(
     Appends,
     Replicas,
     Listings,
-    Uploads,
     Sweeping,
     BlobMoves,
     KeyedProperties,

@@ -11,9 +11,12 @@ from typing import Final
 from bleepstore.domain.types import BlobRef, Checksum, Version
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import counter_of_key
-from bleepstore.metadata.sql.mutation import Mutation, Step, plan
+from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
+from bleepstore.metadata.sql.objects import MANIFEST_CONDEMNED
 from bleepstore.metadata.sql.params import Named
 from bleepstore.metadata.sql.rows import checksum_params
+
+PARTS_SLICE: Final = 100  # part rows that one commit copies (I5)
 
 # If the row no longer refers to the expected blob, there is nothing to do. The move is rejected only if the sweep has
 # condemned the copy or may already have deleted it.
@@ -32,15 +35,17 @@ END"""
 _OLD_IS_GARBAGE: Final = Step(
     "INSERT INTO garbage (id, kind, ref, created_ms) SELECT sequence * 2, 'blob', :old, :now_ms FROM plan"
 )
+_MANIFEST_IS_GARBAGE: Final = Step(
+    "INSERT INTO garbage (id, kind, ref, created_ms) SELECT sequence * 2, 'manifest', :garbage, :garbage_ms FROM plan"
+)
+# Match the key too. If the row was renamed, the move would invalidate the cache entries of the wrong key.
+_VERSION: Final = (
+    "(SELECT 1) AS one LEFT JOIN versions AS version ON version.sequence = :sequence AND version.key = :key"
+)
 
 MOVE_BLOB: Final = Mutation(
     "",
-    plan(
-        "SELECT version.blob AS blob FROM (SELECT 1) AS one LEFT JOIN versions AS version"
-        # Match the key too. If the row was renamed, the move would invalidate the cache entries of the wrong key.
-        " ON version.sequence = :sequence AND version.key = :key",
-        rejection=_DECIDE,
-    ),
+    plan(f"SELECT version.blob AS blob FROM {_VERSION}", rejection=_DECIDE),  # noqa: S608 - constants
     (_OLD_IS_GARBAGE, Step("UPDATE versions SET blob = :new WHERE sequence = :sequence")),
 )
 _SET_CHECKSUM: Final = Step(
@@ -67,6 +72,52 @@ MOVE_PART: Final = Mutation(
     (_OLD_IS_GARBAGE, Step("UPDATE parts SET blob = :new WHERE upload_id = :upload_id AND number = :number")),
 )
 
+SHARES_PARTS: Final = """
+SELECT 1 FROM versions WHERE upload_id = :upload_id AND bucket_id <> (SELECT id FROM buckets WHERE name = :bucket) LIMIT 1
+"""
+CREATE_COPY: Final = Mutation(
+    "",
+    plan(
+        f"SELECT bucket.id AS bucket_id FROM {BUCKET}",  # noqa: S608 - constants
+        rejection="CASE WHEN found.bucket_id IS NULL THEN 'no_such_bucket'"
+        " WHEN EXISTS (SELECT 1 FROM uploads WHERE upload_id = :upload_id) THEN 'repeated' END",
+        bucket_id="found.bucket_id",
+    ),
+    (
+        Step(
+            "INSERT INTO uploads (upload_id, bucket_id, key, owner_id, initiator_id, created_ms, state, revision, parts_count)"
+            " SELECT :upload_id, bucket_id, :key, :owner_id, :owner_id, :created_ms, 'completed', 0, :count FROM plan"
+        ),
+        _MANIFEST_IS_GARBAGE,
+    ),
+    grows=True,
+)
+_PART: Final = "number, size_bytes, etag, modified_ms, blob, checksum_algorithm, checksum_value, checksum_type, seal"
+COPY_PARTS: Final = Mutation(
+    "",
+    None,
+    (
+        Step(
+            f"INSERT OR IGNORE INTO parts (upload_id, {_PART}) SELECT :upload_id, {_PART} FROM parts"  # noqa: S608 - constants
+            " WHERE upload_id = :old AND number IN (SELECT value FROM json_each(:numbers))"
+            " AND (SELECT count(*) FROM uploads WHERE upload_id IN (:old, :upload_id) AND state = 'completed') = 2"
+        ),
+    ),
+    grows=True,
+)
+MOVE_MANIFEST: Final = Mutation(
+    "",
+    plan(
+        f"SELECT version.upload_id AS upload_id FROM {_VERSION}",  # noqa: S608 - constants
+        rejection=f"""CASE WHEN found.upload_id = :upload_id THEN 'repeated'
+            WHEN found.upload_id IS DISTINCT FROM :garbage THEN 'nothing_to_do' {MANIFEST_CONDEMNED} END""",
+    ),
+    (
+        _MANIFEST_IS_GARBAGE,
+        Step("DELETE FROM garbage WHERE ref = :upload_id AND kind = 'manifest'"),
+        Step("UPDATE versions SET upload_id = :upload_id WHERE sequence = :sequence"),
+    ),
+)
 
 REMEMBER_BACKEND: Final = Mutation("", None, (Step("INSERT OR IGNORE INTO backends (name) VALUES (:name)"),))
 READ_BACKENDS: Final = "SELECT name FROM backends ORDER BY name"
@@ -109,3 +160,12 @@ class MoveVersion(Move):
 
     def counter(self) -> int:
         return counter_of_key(self._version.bucket, self._version.key)
+
+
+class MoveManifest(Request):
+    """A database write that makes a version refer to a copy of its upload, and invalidates cached lookups of it."""
+
+    __slots__ = ()
+
+    def counter(self) -> int:
+        return counter_of_key(str(self.params["bucket"]), str(self.params["key"]))

@@ -158,6 +158,9 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
     def expire_condemned(self, before_ms: int, limit: int) -> int:
         return len(self._write_rows(garbage.EXPIRE_CONDEMNED, {"before_ms": before_ms, "limit": limit}))
 
+    def shares_parts(self, bucket: str, upload_id: str) -> bool:
+        return bool(self._read(move.SHARES_PARTS, {"bucket": bucket, "upload_id": upload_id}))
+
     def backends(self) -> Sequence[str]:
         return [row[0] for row in self._read(move.READ_BACKENDS, {})]
 

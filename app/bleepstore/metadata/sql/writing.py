@@ -173,6 +173,25 @@ class SqlWrites(MetadataStore):
         named: params.Named = {"upload_id": upload_id, "number": part.number, "old": part.blob}
         return _is_moved(self.submit(move.Move(move.MOVE_PART, named, new, now_ms, sure_until_s)))
 
+    def copy_parts(self, version: Version, numbers: Sequence[int], upload_id: str, expires_ms: int) -> None:
+        assert version.content.manifest is not None
+        upload: params.Named = {
+            "bucket": version.bucket, "key": version.key, "upload_id": upload_id, "owner_id": version.owner_id,
+            "created_ms": version.modified_ms, "count": len(numbers), "garbage": upload_id, "garbage_ms": expires_ms,
+        }  # fmt: skip
+        self.write(move.CREATE_COPY, upload)
+        named: params.Named = {"old": version.content.manifest.upload_id, "upload_id": upload_id}
+        for at in range(0, len(numbers), move.PARTS_SLICE):
+            self.write(move.COPY_PARTS, {**named, "numbers": json.dumps(list(numbers[at : at + move.PARTS_SLICE]))})
+
+    def move_manifest(self, version: Version, upload_id: str, now_ms: int) -> bool:
+        assert version.content.manifest is not None
+        named: params.Named = {
+            "bucket": version.bucket, "key": version.key, "sequence": version.sequence, "upload_id": upload_id,
+            "garbage": version.content.manifest.upload_id, "garbage_ms": now_ms,
+        }  # fmt: skip
+        return _is_moved(self.submit(move.MoveManifest(move.MOVE_MANIFEST, named)))
+
     def remember_backend(self, name: str) -> None:
         self.write(move.REMEMBER_BACKEND, {"name": name})
 

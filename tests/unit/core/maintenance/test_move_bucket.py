@@ -162,20 +162,54 @@ def test_a_dry_run_reports_totals_and_changes_nothing(town: Town) -> None:
     assert (town.move().moved, town.garbage_count() > 0) == (4, True)
 
 
-def test_other_buckets_keep_their_shared_blobs_but_shared_parts_move(town: Town) -> None:
-    """Parts belong to their upload, so moving them for one object moves them for every object that shares them."""
-    fill(town)
+def share(town: Town, key: str) -> None:
+    """Give the other bucket a version with the same content, as a fork does."""
+    version = town.version(key)
+    new = NewVersion(OTHER, key, "v", OWNER, 0, version.size_bytes, version.etag, version.content)
+    town.metadata.publish(new, None, town.op())
+
+
+def test_other_buckets_keep_their_shared_blobs_and_parts(town: Town) -> None:
+    contents = fill(town)
     for key in ("blob", "parts"):
-        version = town.version(key)
-        new = NewVersion(OTHER, key, "v", OWNER, 0, version.size_bytes, version.etag, version.content)
-        town.metadata.publish(new, None, town.op())
-    town.move()
+        share(town, key)
+    assert town.move(is_dry=True).moved == 4
+    report = town.move()
+    assert (report.moved, report.shared, report.gone) == (4, 3, 0)
     town.sweep()
-    assert town.places(OTHER) == {MAIN, "cold"}
-    row = town.metadata.look_up(OTHER, "blob").version
-    assert row is not None
-    assert name_in(row.content.blob or BlobRef("")) == MAIN
-    assert whole(open_content(town.store, row, 0, row.size_bytes)) == b"one blob"
+    assert (town.places(), town.places(OTHER), town.counts()) == ({"cold"}, {MAIN}, (3, 4))
+    check(town, contents)
+    assert fsck(town.store).exit_code == 0
+
+
+def test_parts_that_are_shared_while_they_are_being_copied_stay_for_the_other_bucket(town: Town) -> None:
+    town.complete("k", town.upload("k", [b"first"]))
+
+    class Forking(MemoryStorage):
+        def create(self, size_hint: int | None = None) -> MemoryWriter:
+            if size_hint and not town.places(OTHER):
+                share(town, "k")
+            return super().create(size_hint)
+
+    town.cold = Forking(now_ms=town.now_ms)
+    town.storage = MultiBackend(town.main, {"cold": town.cold})
+    town.move(store=town.use(town.storage))
+    town.sweep()
+    assert (town.places(), town.places(OTHER), town.counts()) == ({"cold"}, {MAIN}, (1, 1))
+
+
+@pytest.mark.parametrize("method", ["copy_parts", "move_manifest"])
+def test_a_move_that_is_killed_while_it_separates_shared_parts_leaks_nothing(town: Town, method: str) -> None:
+    town.complete("k", town.upload("k", [b"first", b"second"]))
+    share(town, "k")
+    with pytest.raises(Crash):
+        town.move(store=town.use(town.storage, faulty(town.metadata, Countdown(1, after=True), [method])))
+    town.move(store=town.use(town.storage))
+    assert (town.places(), town.places(OTHER)) == ({"cold"}, {MAIN})
+    Mover(town.store, OTHER, "cold").run()
+    a_day_passes(town)
+    assert town.counts() == (0, 4)
+    check(town, {"k": b"firstsecond"})
 
 
 @pytest.mark.parametrize("key", ["blob", "parts"])
