@@ -74,6 +74,13 @@ def test_only_rules_that_can_have_reached_the_time_are_gaps(scene):
     assert "rule 'tidy' will delete more" in scene.run("rewind")["warnings"][0]
 
 
+def test_a_disabled_rule_may_have_left_gaps_but_will_delete_nothing(scene):
+    scene.set_lifecycle(Status="Disabled", NoncurrentVersionExpiration={"NoncurrentDays": 3})
+    for kind in BOTH:
+        assert "rule 'tidy' may have deleted" in scene.refusal(kind, time="5d", trust_replica_times=True)
+    assert scene.run("rewind")["warnings"] == []
+
+
 def test_a_fork_needs_a_new_and_valid_name(scene):
     assert "already exists" in scene.refusal("fork", target=scene.bucket)
     for name in ("UPPER", "a", "a/b", "x" * 64):

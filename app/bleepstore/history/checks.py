@@ -122,13 +122,13 @@ def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
         lock = lock_for_new_object(None, object_lock.configuration(source), store.now_ms())
         if lock is not None and lock.until_ms is not None:
             yield f"New versions get the default retention: {lock.mode} until about {exact_time(lock.until_ms)[:10]}."
-        for rule in _expiring(order, source):
+        for rule in (each for each in _expiring(order, source) if each.is_enabled):
             yield f"The rewind supersedes versions, so the lifecycle rule {rule.id!r} will delete more of the history."
 
 
 def _expiring(order: Order, bucket: Bucket) -> Iterator[Rule]:
-    """Yield the lifecycle rules that can delete noncurrent versions of the job's keys."""
-    for rule in lifecycle.configuration(bucket).enabled if LIFECYCLE in bucket.documents else ():
+    """Yield the lifecycle rules that can delete noncurrent versions of the job's keys, or could until disabled."""
+    for rule in lifecycle.configuration(bucket).rules if LIFECYCLE in bucket.documents else ():
         prefix = rule.filter.prefix or ""
         overlaps = prefix.startswith(order.prefix) or order.prefix.startswith(prefix)
         if overlaps and (rule.noncurrent_days is not None or rule.newer_noncurrent is not None):
