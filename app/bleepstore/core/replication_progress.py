@@ -84,6 +84,12 @@ class Watch(NamedTuple):
     failed_retries: int = 0  # in a row
 
 
+class Pause(NamedTuple):
+    """Whether a replica may have missed a change because no enabled rule selected its version. Stored like `Watch`."""
+
+    has_skipped: bool = False
+
+
 def read(metadata: MetadataStore, bucket: Bucket, destination_id: str) -> Progress:
     return _stored(bucket, destination_id, Progress()).read(metadata)
 
@@ -101,6 +107,10 @@ def read_watch(metadata: MetadataStore, bucket: Bucket, destination_id: str) -> 
 
 def set_watch(metadata: MetadataStore, bucket: Bucket, destination_id: str, **fields: Any) -> Watch:
     return _stored(bucket, f"{destination_id}:watch", Watch()).update(metadata, lambda old: old._replace(**fields))
+
+
+def pause(bucket: Bucket, destination_id: str) -> Property[Pause]:
+    return _stored(bucket, f"{destination_id}:pause", Pause())
 
 
 def restored_ms(metadata: MetadataStore, bucket: Bucket) -> int:

@@ -11,7 +11,7 @@ from bleepstore import runtime
 from bleepstore.core import replication_progress as progress
 from bleepstore.core.feed.consumer import Consumer
 from bleepstore.core.lifecycle.rules import versions_of
-from bleepstore.core.replication_progress import Counts, Depth, Progress, Scan
+from bleepstore.core.replication_progress import Counts, Depth, Pause, Progress, Scan
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import LIFECYCLE
 from bleepstore.domain.config.replication import DOCUMENT, TARGETS_DOCUMENT, Rule
@@ -141,15 +141,20 @@ class ReplicationConsumer(Consumer):
         """Return a sender for the bucket's rules, and start a scan if they have changed.
 
         New rules may select more versions. Other destinations' rules count too, as this one may inherit their backlog.
-        If no rule was enabled before, changes of tags, ACLs and locks were skipped, so the scan compares the replicas.
+        Changes of tags, ACLs and locks are skipped while no rule selects their version. If that has happened, or if no
+        rule was enabled at all, the scan compares the replicas. It renews the `Pause` if it skips a version too.
         """
         sender, stored = Sender(self._store, bucket, self._id), progress.read(self._store.metadata, bucket, self._id)
         digest = _digest(list(sender.rules.rules) if self._id in sender.rules.enabled else None)
         if digest == (stored.rules or _digest(None)):
             self._scan = stored.unfinished_scan
         else:
-            depth = Depth.COMPARE if stored.rules == _digest(None) else Depth.WAITING
+            pause = progress.pause(bucket, self._id)
+            has_skipped = pause.read(self._store.metadata).has_skipped
+            depth = Depth.COMPARE if has_skipped or stored.rules == _digest(None) else Depth.WAITING
             self._scan = progress.start_scan(self._store, bucket, self._id, depth, digest)
+            if has_skipped:  # only now, so that a crash loses no comparison
+                pause.update(self._store.metadata, lambda _: Pause())
         self._watcher = Watcher(self._store, sender)
         if self._id in sender.rules.enabled:
             self._scan = self._watcher.begin() or self._scan
@@ -175,10 +180,12 @@ class ReplicationConsumer(Consumer):
 
 def _deliver_version(sender: Sender, event: Event) -> None:
     version = sender.find(event.key, event.version_id)
-    rule = None if version is None else sender.rule_of(version)
-    if version is None or rule is None:
+    if version is None:
         return
-    if event.kind == "update_version":
+    if (rule := sender.rule_of(version)) is None:
+        if event.kind == "update_version":
+            sender.skip(version)
+    elif event.kind == "update_version":
         sender.update(version, rule, event.subject, event.committed_ms)
     elif sender.copy_of(version) is not None:
         sender.send(version, rule)

@@ -55,6 +55,8 @@ def catch_up(sender: Sender, versions: Iterable[Version], depth: Depth) -> None:
                 has_new_objects = True
             elif not State.of(version).is_replica:
                 unmarked.add(version.version_id)
+        elif depth is not Depth.WAITING and sender.rule_of(version) is None:
+            sender.skip(version)
         elif depth is Depth.COMPARE and version.is_current:
             sender.look_for_received(version)
     # A marker without a state is either older than the rule or a lifecycle rule's. It is sent only with the existing

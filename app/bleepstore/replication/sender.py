@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 from bleepstore import runtime
 from bleepstore.core import replication_progress as progress
 from bleepstore.core.lifecycle.rules import versions_of
-from bleepstore.core.replication_progress import Counts, Witness
+from bleepstore.core.replication_progress import Counts, Pause, Witness
 from bleepstore.core.store import Store
 from bleepstore.domain.config.replication import MINIO_ARN, S3_ARN, Rule, rules_of
 from bleepstore.domain.errors import (
@@ -67,6 +67,7 @@ class Sender:
         is_stale = restored_ms and restored_ms > progress.read_watch(store.metadata, bucket, destination_id).resynced_ms
         self.stale_before_ms = restored_ms if is_stale else 0  # the destination may know more about earlier versions
         self._store = store
+        self._has_skipped = False
         self._destination: Destination | None = None
         self._unrecorded: dict[tuple[str, str], Version] = {}
         self._errors: Counter[tuple[str, str]] = Counter()
@@ -121,6 +122,12 @@ class Sender:
     def mark_pending(self, version: Version) -> None:
         self._unrecorded.pop((version.key, version.version_id), None)
         self._record(version, Copy(PENDING))
+
+    def skip(self, version: Version) -> None:
+        """Pass over a version that no rule selects. If it has a replica, the next change of the rules compares it."""
+        if not self._has_skipped and self.id in State.of(version).copies:
+            progress.pause(self.bucket, self.id).update(self._store.metadata, lambda _: Pause(has_skipped=True))
+            self._has_skipped = True
 
     def send(self, version: Version, rule: Rule) -> None:
         """Store a version at the destination, unless its state says that it is there."""

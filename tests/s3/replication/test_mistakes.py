@@ -107,6 +107,33 @@ def test_changes_during_a_pause_arrive_when_the_rule_is_enabled_again(here: Site
     wait_until(lambda: not differences(s3, source, there.s3, replica), "the tags and the legal hold")
 
 
+@pytest.mark.parametrize("paused", [OFF, {"Filter": {"Prefix": "ax"}}, None], ids=["disabled", "narrowed", "removed"])
+def test_changes_during_a_pause_arrive_although_another_rule_stayed_enabled(here: Site, paused: Any) -> None:
+    s3, source, replica = here.s3, versioned(here.s3, locks=True), versioned(here.s3, locks=True)
+    a, b = (
+        rule(f"arn:aws:s3:::{replica}", ID=name, Priority=n, Filter={"Prefix": name}) for n, name in enumerate("ab")
+    )
+
+    def apply(key: str, *rules: Any) -> None:
+        """Store the rules, and wait until the consumer has passed all earlier changes and ended its scan."""
+        put_rules(s3, source, *rules)
+        s3.put_object(Bucket=source, Key=key)
+        wait_for_status(s3, source, key, "COMPLETED")
+        wait_until(lambda: here.status(source)[0]["scan"]["ended"], "the scan")
+
+    apply("a", a, b)
+    others, at = [a | paused] if paused else [], {"Bucket": source, "Key": "a"}
+    apply("b1", *others, b)
+    s3.put_object_tagging(**at, Tagging={"TagSet": [{"Key": "case", "Value": "7"}]})
+    s3.put_object_legal_hold(**at, LegalHold={"Status": "ON"})
+    s3.put_object_retention(**at, Retention={"Mode": "GOVERNANCE", "RetainUntilDate": "2099-01-01T00:00:00Z"})
+    apply("b2", *others, b)
+    apply("b3", *others, b | {"Priority": 5})  # a change of the rules that does not end the pause
+    assert differences(s3, source, s3, replica)
+    put_rules(s3, source, a, b)
+    wait_until(lambda: not differences(s3, source, s3, replica), "the tags, the legal hold and the retention")
+
+
 def test_an_imported_store_sends_what_waits_without_a_write(
     there: Site, start_server: StartServer, tmp_path: Path
 ) -> None:
