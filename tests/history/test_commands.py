@@ -1,6 +1,7 @@
 """The commands that rewind and fork, and their admin API."""
 
 import json
+import os
 import re
 import signal
 import subprocess
@@ -14,10 +15,11 @@ from bleepstore.domain.dates import exact_time
 from tests.admin.api import Admin, operations
 from tests.admin.conftest import TOKEN
 from tests.history.serve_stalling import STALLED
+from tests.support import components
 from tests.support.bucket_jobs import BucketJobs
 from tests.support.commands import administered, command, start_command
 from tests.support.origins import assert_serves
-from tests.support.replication import versioned
+from tests.support.replication import put_rules, rule, versioned
 from tests.support.waiting import LONG_PATIENCE_S, let_pass, wait_until
 
 pytestmark = pytest.mark.ci
@@ -82,6 +84,46 @@ def test_a_rewind_is_previewed_done_and_undone_with_the_printed_command(server, 
     buckets(*pasted(out))
     assert_serves(s3, bucket, BAD | {"other": b"later"})
     assert buckets("rewind", bucket, "--to", "0s")[0].endswith("5 keys unchanged\n\nNothing was changed.\n")
+
+
+@pytest.mark.full
+def test_printed_commands_repeat_the_servers_address_but_no_secret(server, buckets, tmp_path):
+    address, elsewhere = server.environ["BLEEPSTORE_SERVER_ADMIN_BIND"], {"BLEEPSTORE_SERVER_ADMIN_BIND": ""}
+    (token_file := tmp_path / "token").write_text(TOKEN)
+    for flags, environ in (
+        ([f"--server.admin_bind={address}", f"--auth.admin_token={TOKEN}"], {}),
+        ([f"--auth.admin_token_file={token_file}"], {"BLEEPSTORE_ADMIN_ENDPOINT": f"http://ann:{TOKEN}@{address}"}),
+    ):
+        bucket, then = damaged(server)
+        out, _ = buckets("rewind", bucket, "--to", then, *flags, **elsewhere, **environ)
+        assert flags[0] in pasted(out)
+        assert TOKEN not in out
+        buckets(*pasted(out), **elsewhere)
+        assert_serves(server.client(), bucket, BAD)
+    put_rules(server.client(), bucket, rule(f"arn:aws:s3:::{versioned(server.client())}"))
+    out, _ = command(server, "admin", "replication", "resync", bucket, f"--endpoint={address}")
+    assert out.endswith(f"bleepstore admin replication status {bucket} --endpoint={address}\n")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("zone", ["UTC", "America/New_York"])
+def test_a_time_can_be_pasted_from_mc(server, buckets, tmp_path, zone):
+    bucket, _ = damaged(server)
+    alias = f"http://{server.access_key}:{server.secret_key}@127.0.0.1:{server.port}"
+    listing = subprocess.check_output(
+        [components.require("mc"), "--config-dir", tmp_path, "ls", f"here/{bucket}/other"],
+        env={"HOME": str(tmp_path), "PATH": os.defpath, "TZ": zone, "MC_HOST_here": alias},
+        text=True,
+    )
+    shown = re.search(r"\[.*\]", listing)[0]
+    modified = server.client().head_object(Bucket=bucket, Key="other")["LastModified"]
+    for words in (("rewind", bucket, "--to", shown), ("fork", bucket, "new", "--at", shown[1:-1])):
+        out, _ = buckets(*words, "--dry-run", "--accept-gaps", "--json", TZ=zone)
+        assert datetime.fromisoformat(json.loads(out)["time"]) == modified
+    assert (
+        "not this machine's time zone"
+        in buckets("rewind", bucket, "--to", "2026-01-01 12:00 IST", status=2, TZ=zone)[1]
+    )
 
 
 def test_a_frozen_fork_is_shown_and_thawed_with_the_printed_command(server, buckets):

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
+import time
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, timezone
 from typing import Final
 
 _UNITS_MS: Final = {"w": 604_800_000, "d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1_000}
@@ -21,7 +22,7 @@ EXPECTED: Final = "a time such as 2026-03-01T14:30:00Z, or an age such as 2h or 
 
 def parse(text: str) -> datetime | int:
     """Return a time, which may lack a zone, or an age in milliseconds. Raises: ValueError."""
-    text = text.strip()
+    text = _bare(text)
     if re.fullmatch(f"({_TERM}){{1,5}}", text):
         return sum(int(count) * _UNITS_MS[unit] for count, unit in re.findall(_TERM, text))
     if not text.isdigit() and (match := re.fullmatch(_TIME, text.upper())):
@@ -31,6 +32,28 @@ def parse(text: str) -> datetime | int:
             if _EPOCH.year <= moment.year <= _YEAR_MAX:
                 return moment
     raise ValueError(f"expected {EXPECTED}, not {text[:50]!r}")
+
+
+def parse_local(text: str) -> datetime | int:
+    """Do what `parse` does, but also accept the names of this process's zone, which `mc ls` prints.
+
+    Other names are ambiguous: CST, for example, is used in both China and America. Raises: ValueError.
+    """
+    match = re.fullmatch(r"(.*:\d\d(?:[.,]\d+)?) ([A-Za-z]{3,6})", _bare(text))
+    if match is None or (name := match[2].upper()) == "UTC":
+        return parse(text)
+    moment = parse(match[1])
+    if not isinstance(moment, datetime) or moment.tzinfo:
+        return parse(text)
+    for fold in (0, 1):  # the zone may have had another offset at that time
+        local = moment.replace(fold=fold).astimezone()
+        if (local.replace(tzinfo=None), str(local.tzname()).upper()) == (moment, name):
+            return local
+    for own, west_s in zip(time.tzname, (time.timezone, time.altzone), strict=True):
+        if own.upper() == name:
+            return moment.replace(tzinfo=timezone(timedelta(seconds=-west_s)))
+    names = ", ".join(dict.fromkeys(("UTC", *time.tzname)))
+    raise ValueError(f"{match[2]} is not this machine's time zone: use {names} or an offset such as +01:00")
 
 
 def in_local_zone(moment: datetime) -> datetime:
@@ -53,3 +76,9 @@ def moment_ms(text: str, now_ms: int) -> int:
     if found.tzinfo is None:
         raise ValueError(f"{text.strip()[:50]!r} has no time zone: add Z for UTC, or an offset such as +01:00")
     return max((found - _EPOCH) // timedelta(milliseconds=1), 0)
+
+
+def _bare(text: str) -> str:
+    """Remove the spaces around a time, and the square brackets in which `mc ls` prints it."""
+    text = text.strip()
+    return text[1:-1].strip() if text.startswith("[") and text.endswith("]") else text

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from bleepstore.domain.past_times import in_local_zone, moment_ms, parse
+from bleepstore.domain.past_times import in_local_zone, moment_ms, parse, parse_local
 
 NOW_MS = 1_772_375_400_000  # 2026-03-01T14:30:00Z
 
@@ -22,6 +22,8 @@ def test_times_and_ages_are_exact_to_the_millisecond():
     ages_ms = {
         "2026-03-01T14:30:00Z": 0,
         " 2026-03-01 14:30:00 UTC\n": 0,
+        "[2026-03-01 14:30:00 UTC]": 0,
+        "[2026-03-01 17:30:00 +03]": 0,
         "2026-03-01 15:30 +0100": 0,
         "2026-03-01T09:00-05:30": 0,
         "20260301t143000z": 0,
@@ -52,3 +54,19 @@ def test_a_local_time_that_the_clocks_skipped_or_repeated_is_rejected(in_berlin)
         in_local_zone(parse("2026-03-29 02:30"))
     with pytest.raises(ValueError, match=r"occurred twice.*T02:30:00\+02:00 or .*T02:30:00\+01:00"):
         in_local_zone(parse("2026-10-25 02:30"))
+
+
+def test_only_utc_and_the_local_zone_may_be_named(in_berlin):
+    meanings = {
+        "[2026-01-01 12:00:00 CET]": "2026-01-01T12:00:00+01:00",
+        "2026-07-01 12:00 cest": "2026-07-01T12:00:00+02:00",
+        "2026-07-01 12:00:00 CET": "2026-07-01T12:00:00+01:00",
+        "2026-10-25 02:30:00 CEST": "2026-10-25T02:30:00+02:00",
+        "2026-10-25 02:30:00 CET": "2026-10-25T02:30:00+01:00",
+        "[2026-07-01 12:00:00 UTC]": "2026-07-01T12:00:00+00:00",
+    }
+    assert {text: parse_local(text).isoformat() for text in meanings} == meanings
+    with pytest.raises(ValueError, match="EST is not this machine's time zone: use UTC, CET, CEST or an offset"):
+        parse_local("[2026-01-01 12:00:00 EST]")
+    with pytest.raises(ValueError, match="expected a time such as"):
+        parse_local("2026-01-01 12:00+03:00 CET")

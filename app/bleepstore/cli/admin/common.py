@@ -3,22 +3,27 @@
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final, Protocol
 
 from bleepstore.cli import tables
-from bleepstore.cli.admin.client import AdminClient
-from bleepstore.cli.terminal import printable_json
+from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient
+from bleepstore.cli.terminal import printable_json, shell_word
+from bleepstore.config import all_settings
 from bleepstore.config.kinds import Size
 from bleepstore.config.model import SIZE_MAX_BYTES
+from bleepstore.util import logins
 
 Options = argparse.Namespace
 Action = Callable[[AdminClient, Options], None]  # raises AdminError
 
 
 _NO_LIMIT: Final = -1  # the parsed value of "none"
+# The beginnings of the settings that say where the server is, and how to connect and sign in.
+_CONNECTING: Final = ("server.", "client.", "auth.access_key", "auth.secret_key", "auth.admin_token")
 
 
 class Add(Protocol):
@@ -109,3 +114,23 @@ def prints_json(found: object, options: Options) -> bool:
 
 def print_json(found: object) -> None:
     print(printable_json(found, indent=2))
+
+
+def command_line(options: Options, *words: str) -> str:
+    """Return an admin command to paste. It names the same server, because another may have a bucket of the same name.
+
+    Secrets are left out, but not the files that hold them.
+    """
+    endpoint = options.endpoint or os.environ.get(ENDPOINT_VARIABLE)
+    given = {
+        "config": options.config,
+        "data-dir": options.data_dir,
+        "endpoint": endpoint,
+        "cert-file": options.cert_file,
+    }
+    given = {name: value for name, value in given.items() if value}
+    for name, setting in all_settings().items():
+        if name.startswith(_CONNECTING) and not setting.is_secret and (value := getattr(options, name)) is not None:
+            given[name] = value
+    flags = (f"--{name}={logins.removed(value)}" for name, value in given.items())
+    return " ".join(map(shell_word, ("bleepstore", "admin", *words, *flags)))

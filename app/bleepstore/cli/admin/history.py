@@ -11,11 +11,10 @@ from typing import Final
 from bleepstore.cli import tables
 from bleepstore.cli.admin import history_results
 from bleepstore.cli.admin.client import AdminClient, AdminError
-from bleepstore.cli.admin.common import Action, Add, Options, named, prints_json
+from bleepstore.cli.admin.common import Action, Add, Options, command_line, named, prints_json
 from bleepstore.cli.admin.waiting import Activity, Report, Work, wait
-from bleepstore.cli.terminal import printable, shell_word
+from bleepstore.cli.terminal import printable
 from bleepstore.domain import past_times
-from bleepstore.util import logins
 
 _COLUMNS: Final = ("id", "kind", "bucket", "target", "prefix", "by", "began", "state")
 _FLAGS: Final = {
@@ -62,9 +61,11 @@ def _bucket(text: str) -> str:
 def _time(text: str) -> str:
     """Give a time the local zone if it has none. An age stays as it is, so that the server's clock counts."""
     try:
-        found = past_times.parse(text)
-        if not isinstance(found, datetime) or found.tzinfo:
+        found = past_times.parse_local(text)
+        if not isinstance(found, datetime):
             return text
+        if found.tzinfo:
+            return found.isoformat()
         local = past_times.in_local_zone(found)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
@@ -102,7 +103,7 @@ def _list(client: AdminClient, options: Options) -> None:
 
 def _follow(client: AdminClient, job: Report, options: Options) -> Report:
     """Wait for a job unless the options say otherwise, and print it."""
-    command = partial(_command_line, options)
+    command = partial(command_line, options, "buckets")
     goes_on = f"The job goes on in the server.\nTo follow it, run: {command('wait', job['id'])}"
     if not job["cancelled"]:
         goes_on += f"\nTo stop it, run:   {command('cancel', job['id'])}"
@@ -126,10 +127,3 @@ def _activity_of(job: Report) -> Activity:
         return Activity(history_results.state_of(job))
     name = f"{job['state']} (waiting: {job['error']})" if job["error"] else job["state"]
     return Activity(name, job["counts"]["keys"], job["total"], "keys")
-
-
-def _command_line(options: Options, *words: str) -> str:
-    """Return a command to paste. It names the same server, because another may have a bucket of the same name."""
-    place = {"config": options.config, "endpoint": logins.removed(options.endpoint), "cert-file": options.cert_file}
-    flags = (f"--{name}={value}" for name, value in place.items() if value)
-    return " ".join(map(shell_word, ("bleepstore", "admin", "buckets", *words, *flags)))

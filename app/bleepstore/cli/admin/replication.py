@@ -7,7 +7,7 @@ from typing import Final
 
 from bleepstore.cli import tables
 from bleepstore.cli.admin.client import AdminClient
-from bleepstore.cli.admin.common import Add, Options, named, print_one, print_rows, prints_json
+from bleepstore.cli.admin.common import Add, Options, command_line, named, print_one, print_rows, prints_json
 from bleepstore.cli.admin.user_input import secret_from_stdin
 from bleepstore.config import ConfigError
 
@@ -76,4 +76,5 @@ def _status(client: AdminClient, options: Options) -> None:
 def _resync(client: AdminClient, options: Options) -> None:
     found = client.request("POST", "buckets", options.name, "resync", body={"destination": options.arn})
     if not prints_json(found, options):
-        print(f"The resync has started. To follow it, run: bleepstore admin replication status {options.name}")
+        command = command_line(options, "replication", "status", options.name)
+        print(f"The resync has started. To follow it, run: {command}")
