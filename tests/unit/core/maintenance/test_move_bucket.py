@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from bleepstore.core.gc.sweep import Sweeper
+from bleepstore.core.lifecycle import transitions
 from bleepstore.core.maintenance.fsck import fsck
 from bleepstore.core.maintenance.move_bucket import PAUSES_S, Mover, MoveReport
 from bleepstore.core.maintenance.move_copy import SURE_S
@@ -182,7 +183,8 @@ def test_other_buckets_keep_their_shared_blobs_and_parts(town: Town) -> None:
     assert fsck(town.store).exit_code == 0
 
 
-def test_parts_that_are_shared_while_they_are_being_copied_stay_for_the_other_bucket(town: Town) -> None:
+@pytest.mark.parametrize("is_transition", [False, True], ids=["move", "transition"])
+def test_parts_that_are_shared_while_they_move_stay_for_the_other_bucket(town: Town, is_transition: bool) -> None:
     town.complete("k", town.upload("k", [b"first"]))
 
     class Forking(MemoryStorage):
@@ -193,9 +195,33 @@ def test_parts_that_are_shared_while_they_are_being_copied_stay_for_the_other_bu
 
     town.cold = Forking(now_ms=town.now_ms)
     town.storage = MultiBackend(town.main, {"cold": town.cold})
-    town.move(store=town.use(town.storage))
+    store = town.use(town.storage)
+    if is_transition:
+        store = dataclasses.replace(store, placement=Placement(town.storage, [Rule("cold", storage_class="GLACIER")]))
+        with pytest.raises(transitions.VersionChanged):  # the lifecycle worker then tries again
+            transitions.move(store, town.version("k"), "GLACIER")
+        transitions.move(store, town.version("k"), "GLACIER")
+    else:
+        town.move()
     town.sweep()
     assert (town.places(), town.places(OTHER), town.counts()) == ({"cold"}, {MAIN}, (1, 1))
+
+
+def test_a_copy_does_not_follow_parts_that_move_while_it_computes_a_checksum(town: Town) -> None:
+    town.complete("k", town.upload("k", [b"first"]))
+    moves = [town.move]
+
+    class Moving(MemoryStorage):
+        def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
+            if moves:
+                moves.pop()()
+            return super().read(ref, start, length)
+
+    busy = Moving(now_ms=town.now_ms)
+    busy._blobs = town.main._blobs
+    store = town.use(MultiBackend(busy, {"cold": town.cold}))
+    copies.copy_object(store, NewObject(OTHER, "copy", OWNER), town.version("k"), None, "SHA256")
+    assert (town.places(), town.places(OTHER)) == ({"cold"}, {MAIN})
 
 
 @pytest.mark.parametrize("method", ["copy_parts", "move_manifest"])
