@@ -132,6 +132,7 @@ def test_commands_lead_from_attach_to_detach(server, origin, nas):
     Attached(server, "photos").assert_serves(FILES | {"new": b"third"})
 
 
+@pytest.mark.full
 def test_a_failing_first_scan_is_reported_and_attach_tries_again(server, origin, tmp_path):
     assert "origin discard photos" in origin("attach", "photos", "usb", status=1)[1]
     assert "1 failing" in command(server, "admin", "status")[0]
@@ -145,6 +146,7 @@ def test_a_failing_first_scan_is_reported_and_attach_tries_again(server, origin,
     assert server.client().list_buckets()["Buckets"] == []
 
 
+@pytest.mark.full
 def test_waiting_can_be_interrupted_and_survives_a_restart(server, origin, nas, request):
     def waiting():
         process = start_command(server, "admin", "origin", "attach", "photos", "slow")
@@ -163,6 +165,7 @@ def test_waiting_can_be_interrupted_and_survives_a_restart(server, origin, nas, 
     assert (interrupted.returncode, patient.returncode) == (130, 0)
 
 
+@pytest.mark.full
 def test_gauges_show_each_kind_of_failure(server, admin, nas):
     photos = Attached(server, "photos").attach("nas")
     found = gauges(admin)

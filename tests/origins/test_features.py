@@ -192,6 +192,7 @@ def test_objects_can_be_encrypted_in_place(taken, root, is_detached):
     taken.assert_serves(FILES)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("is_detached", [False, True])
 def test_appended_objects_outlive_the_origin(gateway, taken, root, is_detached):
     if is_detached:

@@ -25,14 +25,15 @@ IN_MEMORY = "are in the memory of the server process"  # why commands refuse a s
 SINGLE_PROCESS = ("schema5-memory", "lines1-local", "rocksdb1-local")  # no command can run beside their server
 QUICK = "schema8-v0.4-local"  # the store that `make test` opens
 READ_WHOLE = ("schema5-local", QUICK)  # in the other stores, only the scrub reads all of the similar objects
+SIMILAR = ("schema5-memory", "schema8-v0.3-local", "schema8-v0.6-erasure")  # CI opens other stores of their schemas
 ERASURE = "schema8-v0.6-erasure"  # three disks with the code 2+1; the third was away when the last blob was written
 
 
 def _marks(name: str) -> list[pytest.MarkDecorator]:
-    """Leave all but the QUICK store to CI, and the one that needs Redis to `make test-full`."""
+    """Leave all but the QUICK store to CI, and SIMILAR and the one that needs Redis to `make test-full`."""
     if name == QUICK:
         return []
-    return [pytest.mark.full if database_of(name) is Redis else pytest.mark.ci]
+    return [pytest.mark.full if name in SIMILAR or database_of(name) is Redis else pytest.mark.ci]
 
 
 def _is_sampled(key: str) -> bool:

@@ -249,7 +249,7 @@ def test_killed_backup_or_restore_loses_nothing_and_can_be_rerun(
     assert "errors 0, orphans 0, young orphans 0" in command.fsck(data)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_backup_and_restore_failures_name_the_problem(start_server: StartServer, tmp_path: Path) -> None:
     """A failure gives exit code 1 and one line that names the problem. Earlier backups are unchanged."""
     server = start_server()

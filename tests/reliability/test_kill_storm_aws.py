@@ -116,7 +116,7 @@ def leftovers(client: Any) -> tuple[set[str], int]:
     return names, len(client.list_multipart_uploads(Bucket=BUCKET).get("Uploads", ()))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_nothing_acknowledged_is_lost_by_a_gateway_to_aws(start_server: StartServer, tmp_path: Path) -> None:
     require_python("botocore", "boto3")
     upstream = start_server(data_dir=tmp_path / "upstream")

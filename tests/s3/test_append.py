@@ -231,7 +231,7 @@ def test_appended_data_survives_a_kill(start_server: StartServer) -> None:
 
 
 @pytest.mark.beside_the_server
-@pytest.mark.ci
+@pytest.mark.full
 def test_sweep_keeps_shared_blobs_until_their_last_object_is_deleted(start_server: StartServer) -> None:
     """The test combines appends, copies and renames so that they share blobs in every possible way."""
     grace = ("--storage.garbage_grace_s", "1")

@@ -284,7 +284,7 @@ def test_objects_stay_readable_after_key_rotation_until_their_master_key_is_remo
         s3.get_object(Bucket="b-ucket", Key="old")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_encrypted_objects_are_readable_after_a_kill_during_uploads(own: RunningServer) -> None:
     s3 = boto_client(own.endpoint, own.access_key, own.secret_key)
     s3.create_bucket(Bucket="b-ucket")

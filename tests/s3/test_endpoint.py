@@ -61,7 +61,7 @@ def contents(s3: Any) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("files", "scheme", "region", "passed_min"),
     [
-        pytest.param(PART, "http", "us-east-1", 50, marks=pytest.mark.ci, id="part"),
+        pytest.param(PART, "http", "us-east-1", 50, marks=pytest.mark.full, id="part"),
         pytest.param(("",), "https", "eu-west-3", 480, marks=pytest.mark.full, id="all with TLS in another region"),
     ],
 )
@@ -95,7 +95,7 @@ def test_run_against_an_external_endpoint_leaves_the_store_unchanged(
     assert not list((tmp_path / "run").rglob("*.log")), "a server was started"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_wrong_credentials_give_one_error_and_are_ignored_with_other_test_directories(
     shared_server: StartServer, tmp_path: Path
 ) -> None:

@@ -69,7 +69,7 @@ def check_spellings(scene: Scene, stored: str, by: Sign) -> None:
             assert (answer.status, answer.code) == (403, "SignatureDoesNotMatch"), f"{signed_for} sent as {sent_as}"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("by", [sign, pytest.param(presign, marks=pytest.mark.full)])
 def test_signature_is_valid_for_every_encoding_of_its_key_and_for_no_other_key(
     scene: Scene, stored: str, by: Sign

@@ -203,6 +203,7 @@ def cut_anywhere(server: AppServer, framing: str, timed: Timed = UNTIMED) -> Non
             assert (answer.status, answer.code) == (400, "IncompleteBody")
 
 
+@pytest.mark.full
 def test_aborted_transfers_leak_no_file_descriptors(app_server: AppServer) -> None:
     """R-08: 200 uploads and downloads are reset at random bytes, and no file descriptor stays open."""
     before, errors = app_server.get("/x").json["fds"], app_server.log().count("Traceback")
@@ -238,6 +239,7 @@ def fall_silent(server: AppServer, sent: bytes) -> None:
         assert wire.is_closed()
 
 
+@pytest.mark.full
 def test_200_unfinished_bodies_do_not_block_other_clients(app_server: AppServer, opened: contextlib.ExitStack) -> None:
     """R-19."""
     for _ in range(200):

@@ -223,7 +223,7 @@ def test_the_commands_work_on_a_node_of_a_cluster(tmp_path: Path) -> None:
         assert len(list((tmp_path / "new").glob("fragments/*/*/*/*"))) == len(objects)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_scrub_repairs_damage_and_its_exit_code_tells_of_loss(start_server: StartServer, tmp_path: Path) -> None:
     disks = Disks(tmp_path, 4, is_created=False)
     server = start_server(*flags(disks))

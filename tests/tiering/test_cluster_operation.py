@@ -103,7 +103,7 @@ def test_impossible_settings_are_refused(tmp_path, setting, message):
         load_config({"data_dir": str(tmp_path)}, environ=environ)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_store_moves_from_one_machine_into_a_cluster_and_back(site, settings, start):
     site.start(environ=settings)
     filled = fill(site.server)

@@ -17,7 +17,7 @@ from tests.reliability.power.replay import Findings, Replay
 OBJECTS_MAX = 60  # objects read in each state; fsck checks that the bytes of all objects exist
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_migration_may_be_interrupted(folder: Path) -> None:
     """R-31, shortened."""
     findings = interrupt("schema5-local", 40, folder)

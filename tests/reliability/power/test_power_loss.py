@@ -96,7 +96,7 @@ def test_thousands_of_power_cuts_lose_no_acknowledged_change(backend: str, folde
     assert findings.states >= STATES_MIN
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_synchronous_normal_loses_recent_changes_but_corrupts_nothing(folder: Path) -> None:
     """R-07: recent changes may be lost, but no object is torn or missing its bytes, and the database is intact."""
     findings = power_cuts(Plan(30, 100, meets_the_sweep=True, synchronous="normal"), folder)

@@ -192,7 +192,7 @@ def test_the_commits_in_the_log_are_salvaged_even_if_sqlite_cannot_open_the_file
         assert {each.name: each.read_bytes() for each in data_dir.glob("*.salvage-*/metadata.db*")} == damaged
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @for_each("kind", [*WITH_ROWS, "header", "versions internal"])
 def test_a_file_without_checksums_or_a_pointer_map_is_salvaged_too(sample, data_dir, run, kind):
     database = sample.copy(data_dir)

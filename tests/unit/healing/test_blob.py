@@ -209,7 +209,7 @@ def test_a_crash_at_any_step_costs_no_redundancy(new_rig, scenario) -> None:
         assert rig.is_in_place(ref)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_a_second_healer_may_run_between_any_two_steps(new_rig, scenario) -> None:
     def before(step, rig, ref):
@@ -249,7 +249,7 @@ def test_a_healer_with_a_stale_layout_replaces_no_fragment_by_another_position(n
     assert rig.is_in_place(ref)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_layout_that_is_reverted_between_any_two_steps_leaves_the_blob_readable_and_pending(new_rig) -> None:
     def before(step, rig, ref):
         return once_at(step, lambda: (rig.arrange(0, 1), Process(rig).heal(ref)))

@@ -60,7 +60,7 @@ def test_the_disks_overrule_metadata_that_is_older_or_of_another_pool(new_rig) -
         assert restored.note(properties.LAYOUT.name) == second.dump().decode()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_two_layouts_that_got_one_version_after_a_rollback_are_merged(new_rig) -> None:
     rig = new_rig(1, 1, 3)
     rig.arrange(0, 1)

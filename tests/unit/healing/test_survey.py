@@ -40,7 +40,7 @@ def test_a_replaced_disk_is_rebuilt_and_the_status_follows(new_rig) -> None:
     assert all(map(rig.is_in_place, refs))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_adding_and_draining_move_the_blobs_and_never_lower_the_tolerance(new_rig) -> None:
     rig = new_rig(2, 1)
     refs = [rig.put() for _ in range(12)]
@@ -57,7 +57,7 @@ def test_adding_and_draining_move_the_blobs_and_never_lower_the_tolerance(new_ri
     assert all(map(rig.is_in_place, refs))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_positions_are_checked_once_after_an_upgrade_and_on_a_disk_that_was_away_then(new_rig) -> None:
     rig = new_rig(2, 2)
     rig.arrange(0, 1, 2, 3)
@@ -118,7 +118,7 @@ def test_the_survey_resumes_at_its_cursor_in_another_process(new_rig, monkeypatc
     assert [rig.is_in_place(ref) for ref in refs] == [False] + [True] * 9
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_remnant_is_healed_only_if_it_is_on_a_draining_disk(new_rig) -> None:
     rig = new_rig(1, 2, 4)
     rig.arrange(0, 1, 2)
@@ -143,7 +143,7 @@ def test_a_young_blob_is_healed_although_nothing_refers_to_it(new_rig) -> None:
     assert rig.is_in_place(ref)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("fault", ["away", "rolled back"])
 def test_a_disk_that_may_have_forgotten_fragments_is_surveyed(new_rig, fault) -> None:
     rig = new_rig(1, 1)
@@ -187,7 +187,7 @@ def test_a_draining_disk_stays_while_it_has_part_of_a_lost_blob(new_rig) -> None
     assert rig.conditions() == ["up"] * 3
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_fragment_that_reaches_a_draining_disk_after_the_survey_is_moved_first(new_rig) -> None:
     rig = new_rig(1, 1, 3)
     rig.arrange(0, 1)
@@ -201,7 +201,7 @@ def test_a_fragment_that_reaches_a_draining_disk_after_the_survey_is_moved_first
     assert (rig.conditions(), rig.is_in_place(ref)) == (["up", "up"], True)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_draining_disk_stays_while_its_successor_is_missing(new_rig) -> None:
     rig = new_rig(1, 1, 3)
     rig.arrange(0, 1)
@@ -235,7 +235,7 @@ def test_missing_disks_that_may_have_the_only_copies_stay_until_they_return_or_a
     assert rig.status().is_healthy
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("abandons", [False, True], ids=["both awaited", "one abandoned"])
 def test_two_missing_disks_stay_because_a_write_may_have_reached_only_them(new_rig, abandons) -> None:
     rig = new_rig(1, 2, 5)
@@ -258,7 +258,7 @@ def test_two_missing_disks_stay_because_a_write_may_have_reached_only_them(new_r
     assert (rig.is_in_place(ref), rig.conditions()) == (True, ["up"] * 3)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_disk_that_is_lost_before_the_first_survey_is_named_until_the_operator_gives_it_up(new_rig) -> None:
     rig = new_rig(1, 2, 4)
     rig.arrange(0, 1, 2)

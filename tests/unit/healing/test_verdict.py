@@ -28,7 +28,7 @@ ZONED = (
     Shape(Code(2, 2), 4, 2, "ab"),
 )
 SEEDS = [
-    pytest.param(seed, marks=pytest.mark.ci if seed < 4 else pytest.mark.full if seed < 21 else pytest.mark.nightly)
+    pytest.param(seed, marks=pytest.mark.ci if seed < 1 else pytest.mark.full if seed < 21 else pytest.mark.nightly)
     for seed in range(500)
 ]
 

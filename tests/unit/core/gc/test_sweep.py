@@ -282,7 +282,7 @@ def test_a_stale_upload_completed_during_the_sweep_causes_no_error(world: World)
 # -- orphans ---------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_orphans_are_deleted_while_slow_writers_lose_nothing(metadata: MetadataStore, tmp_path: Path) -> None:
     """R-27. Each writer pauses twice: when its blob is half written, and when it is written but not published."""
     storage = LocalStorage(str(tmp_path / "objects"), reserve_bytes=0)

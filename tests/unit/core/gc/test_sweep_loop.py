@@ -53,7 +53,7 @@ def world(metadata: MetadataStore) -> World:
     return World(metadata)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_garbage_is_deleted_soon_after_its_grace_period_and_orphans_in_two_hours(world: World) -> None:
     loop = Loop(world)
     loop.run(10)

@@ -50,6 +50,7 @@ def keyspace_of(server: Database, place: str = "", *, requires_persistence: bool
     return PostgresKeyspace(server.url, place or "bleepstore", requires_persistence=requires_persistence)
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("patient")
 def test_each_commit_happens_once_while_the_database_is_killed(server: Database) -> None:
     """R-02: the replies to some commits are lost, and the engine determines whether those commits were applied."""
