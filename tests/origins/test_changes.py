@@ -13,6 +13,7 @@ import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.clients.drivers import AwsCli, run
+from tests.clients.scenarios import Refused
 from tests.support.components import require, require_mc, require_python
 from tests.support.origins import write_files
 
@@ -126,7 +127,7 @@ def with_aws_cp(bucket, home):
 
     def download(into):
         for key in NAMES:
-            with suppress(Exception):
+            with suppress(AssertionError, Refused):
                 aws.run("s3", "cp", f"s3://{bucket.bucket}/{key}", str(into / key), environ={"AWS_MAX_ATTEMPTS": "1"})
 
     return download
@@ -173,6 +174,11 @@ class Folder:
         self._record(name, old[: len(old) // 2] if kind == "shrink" else grown)
         return (write_files(self._staging, {"new": self.files[name]}) / "new").rename(root / name)
 
+    def grow_all(self, root):
+        for name in NAMES:
+            self._record(name, self.files[name] + self._dice.randbytes(3 * MIB))
+        write_files(root, self.files)
+
     def _record(self, name, body):
         self.files[name] = body
         self.versions[name].append(body)
@@ -186,10 +192,10 @@ def test_real_clients_store_only_whole_versions_of_files_that_change(attach, tmp
 
     for number in range(5):
         indexed = set(bucket.keys())
-        for _ in range(4):
-            folder.change(root)
+        for step in [folder.change] * 4 if number else [folder.grow_all]:
+            step(root)
         (into := tmp_path / f"round-{number}").mkdir()
-        with suppress(AssertionError, Exception):  # a file that was listed may be gone
+        with suppress(AssertionError, Refused):  # a file that was listed may be gone
             download(into)
         stored = {name: (into / name).read_bytes() for name in NAMES if (into / name).exists()}
         assert [name for name, body in stored.items() if body not in folder.versions[name]] == []

@@ -44,6 +44,7 @@ class Disguise:
             head, rest = exchange.answer_head(upstream)
             body = rest + b"".join(receive_body(upstream, head, rest))
         head = re.sub(rb"(?i)(last-modified: )[^\r]+", rb"\g<1>Wed, 01 Jan %s 00:00:00 GMT" % self.year, head)
+        head = re.sub(rb"(?i)\r\nx-amz-checksum[^\r]+", b"", head)
         body = re.sub(rb"(<LastModified>)[^<]+", rb"\g<1>%s-01-01T00:00:00.000Z" % self.year, body)
         head, body = (
             re.sub(rb"(?i)(etag\W+(?:quot;)?)[0-9a-f]{32}", rb"\g<1>" + self.etag, each) for each in (head, body)

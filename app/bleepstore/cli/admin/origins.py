@@ -11,12 +11,11 @@ from typing import Final
 
 from bleepstore.cli import tables
 from bleepstore.cli.admin.client import AdminClient, AdminError
-from bleepstore.cli.admin.common import Action, Add, Options, named, prints_json
+from bleepstore.cli.admin.common import Action, Add, Options, command_line, named, prints_json
 from bleepstore.cli.admin.waiting import Activity, Report, Work, wait
 from bleepstore.cli.terminal import printable
 from bleepstore.util.sizes import binary_size
 
-_COMMAND: Final = "bleepstore admin origin"
 _COLUMNS: Final = ("bucket", "origin", "state", "copy", "objects", "uncopied_bytes", "last_scan", "problems")
 _FIELDS: Final = ("origin", "copy", "scan_every_s", "scan", "accept_deletions", "accept_location", "accept_skipped")
 _PROBLEMS: Final = ("scan_error", "copy_error", "unreadable", "skipped")
@@ -30,10 +29,10 @@ _GOALS: Final = {
     "detach": ("detached",),
     "discard": (),
 }
-_NEXT_STEPS: Final = {
-    "following": f"The bucket is read-only. To write, stop the origin's writers, and run: {_COMMAND} take-over {{}}",
-    "taken-over": f"The bucket is writable. Keep the origin unchanged until you have run: {_COMMAND} detach {{}}",
-    "detached": "The bucket no longer needs its origin.",
+_NEXT_STEPS: Final = {  # by state: the text, and the action whose command follows it
+    "following": ("The bucket is read-only. To write, stop the origin's writers, and run: ", "take-over"),
+    "taken-over": ("The bucket is writable. Keep the origin unchanged until you have run: ", "detach"),
+    "detached": ("The bucket no longer needs its origin.", ""),
 }
 
 
@@ -104,18 +103,18 @@ def _attach(client: AdminClient, options: Options) -> None:
     if _has_failed_to_index(report):  # the cause may have been removed since
         report = client.request("POST", "buckets", options.name, "origin", "scan")
     if options.waits and report["state"] == "indexing":
-        report = _wait(client, report, lambda now: _has_failed_to_index(now) or _is_indexed(now))
+        report = _wait(client, options, report, lambda now: _has_failed_to_index(now) or _is_indexed(now))
         if report["state"] == "indexing":
             prints_json(report, options)
             raise AdminError(
                 f"the first scan failed: {printable(report['scan_error'])}\n"
-                f"The server keeps trying. To give up, run: {_COMMAND} discard {options.name}"
+                f"The server keeps trying. To give up, run: {_command(options, 'discard')}"
             )
     if options.waits and report["state"] == "following" and report["skipped"] and not report["objects"]:
         _print(report, options)
         raise AdminError(
             f"the bucket is empty, because all objects were skipped: {printable(report['skipped_examples'][0]['reason'])}"
-            f"\nThe server keeps scanning. To give up, run: {_COMMAND} discard {options.name}"
+            f"\nThe server keeps scanning. To give up, run: {_command(options, 'discard')}"
         )
     _conclude(report, options)
 
@@ -131,7 +130,7 @@ def _is_indexed(report: Report) -> bool:
 def _act(action: str, client: AdminClient, options: Options) -> None:
     report = client.request("POST", "buckets", options.name, "origin", action, body=_body(options))
     if options.waits:
-        report = _wait(client, report, lambda now: not now["pending"])
+        report = _wait(client, options, report, lambda now: not now["pending"])
     if not report["pending"] and (report["refusal"] or report["state"] not in _GOALS[action]):
         prints_json(report, options)
         reason = report["refusal"] or f"another request has replaced it, and the bucket is {report['state']}"
@@ -149,13 +148,16 @@ def _discard(client: AdminClient, options: Options) -> None:
             print(f"The bucket {printable(options.name)} is gone.")
 
 
-def _wait(client: AdminClient, report: Report, is_over: Callable[[Report], bool]) -> Report:
-    bucket = report["bucket"]
-    return wait(client, Work(("buckets", bucket, "origin"), _activity_of, _goes_on(bucket)), report, is_over)
+def _wait(client: AdminClient, options: Options, report: Report, is_over: Callable[[Report], bool]) -> Report:
+    return wait(client, Work(("buckets", report["bucket"], "origin"), _activity_of, _goes_on(options)), report, is_over)
 
 
-def _goes_on(bucket: str) -> str:
-    return f"The work goes on in the server. To follow it, run: {_COMMAND} status {bucket}"
+def _goes_on(options: Options) -> str:
+    return f"The work goes on in the server. To follow it, run: {_command(options, 'status')}"
+
+
+def _command(options: Options, action: str) -> str:
+    return command_line(options, "origin", action, options.name)
 
 
 def _activity_of(report: Report) -> Activity:
@@ -176,11 +178,12 @@ def _conclude(report: Report, options: Options) -> None:
     elif report["objects"] == 0 and report["state"] == "following" and not is_running:
         print("warning: the origin is empty. Is its location right, and is it mounted?", file=sys.stderr)
     if report["copy"] == "all" and report["uncopied"] and not is_running:
-        print(f"{report['uncopied']:,} objects are not copied yet. {_goes_on(options.name)}", file=sys.stderr)
+        print(f"{report['uncopied']:,} objects are not copied yet. {_goes_on(options)}", file=sys.stderr)
     if report["state"] != "following" and not is_running and re.match("s3://.* at http", report["location"]):
         print(f"warning: {_HIDDEN_KEYS}", file=sys.stderr)
     if not options.as_json:
-        print("\n" + (_goes_on(options.name) if is_running else _NEXT_STEPS[report["state"]].format(options.name)))
+        text, action = (_goes_on(options), "") if is_running else _NEXT_STEPS[report["state"]]
+        print(f"\n{text}{action and _command(options, action)}")
 
 
 def _print(report: Report, options: Options) -> None:
