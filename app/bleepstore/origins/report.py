@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
+from bleepstore.core import lookup
 from bleepstore.core.buckets.crud import is_public
 from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.store import Store
@@ -100,13 +101,14 @@ def of_bucket(store: Store, bucket: Bucket) -> Report:
         unreadable=found.unreadable,
         scan_error=_scan_error(store, bucket.name, attachment, found),
         copy_error=found.copy_error or None,
-        warnings=tuple(_warnings(bucket, state)),
+        warnings=tuple(_warnings(store, bucket, state)),
     )
 
 
-def exposure(bucket: Bucket) -> str:
+def exposure(store: Store, bucket: Bucket) -> str:
     """Return a warning if a public bucket has hidden files, and otherwise ""."""
-    if not ((key := findings_of(bucket).dot_file) and is_public(bucket)):
+    key = findings_of(bucket).dot_file
+    if not (key and is_public(bucket) and lookup.version(store, bucket.name, key, None).version):
         return ""
     return (
         f"The bucket is public, and has hidden files such as {key!r}. To keep them private, start the server with "
@@ -114,8 +116,8 @@ def exposure(bucket: Bucket) -> str:
     )
 
 
-def _warnings(bucket: Bucket, state: State) -> Iterator[str]:
-    if state is State.FOLLOWING and (warning := exposure(bucket)):
+def _warnings(store: Store, bucket: Bucket, state: State) -> Iterator[str]:
+    if state is not State.DETACHED and (warning := exposure(store, bucket)):
         yield warning
     if state in (State.TAKEN_OVER, State.DETACHED) and (patterns := findings_of(bucket).patterns):
         yield f"Only the origin has the names that were excluded: {', '.join(patterns)}"

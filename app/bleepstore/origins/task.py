@@ -51,7 +51,7 @@ class OriginJob(DurableJob):
     def work(self) -> None:
         with suppress(NoSuchBucket):
             self._work(round_ := OriginRound(self.store, self._bucket))
-            warning = exposure(round_.confirm()) if round_.attachment.is_scanned else ""
+            warning = exposure(self.store, round_.confirm())
             if warning not in ("", self._warned):
                 log.warning("origin.hidden_files_public", extra={"bucket": self._bucket.name, "reason": warning})
             self._warned = warning
