@@ -448,7 +448,7 @@ def test_from_attach_to_detach(old, start_server):
     del files["deleted"]
     assert here.get("read") == b"2"
     for key in ("empty", "large"):
-        old.put(key, files[key] + b"more")
+        old.put(key, files[key] + b"more", {"who": "me"}, tags={"a": "b"})
         files[key] += b"more"
         assert here.s3.head_object(Bucket="photos", Key=key)["ContentLength"] == len(files[key])
     here.run("scan")
