@@ -12,7 +12,8 @@ import pytest
 
 from tests.support.commands import command
 from tests.support.databases import Postgres
-from tests.support.origins import Attached, with_origins, write_files
+from tests.support.origins import Attached, keys_in, with_origins, write_files
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.full
 
@@ -119,7 +120,28 @@ def test_names_that_are_excluded_after_the_take_over_are_hidden_too(site, root):
         assert pages(site, "list_object_versions") == [[".env", *SHOWN]]
         assert site.get(".env") == b"ours"
         assert_hides(site, [".git/config"])
-        site.run("detach", accept_skipped=True)
+        site.run("detach")
+
+
+def test_neither_replication_nor_a_command_without_the_flag_reveals_hidden_keys(site, root):
+    write_files(root, {"docs/private/pay": b"secret"})
+    site.attach("nas").run("take-over")
+    site.server.args = ("--origin-exclude", ".*", "--origin-exclude", "docs/private", "--origin-exclude", "*.key")
+    site.server.restart()
+    site.run("scan")
+
+    command(site.server, "mv", "s3://share/docs/", "s3://share/moved/")
+    expected = ["a.txt", "moved/b.txt", "z"]
+    assert site.keys() == expected
+
+    site.s3.create_bucket(Bucket="replica")
+    for name in ("share", "replica"):
+        site.s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": "Enabled"})
+    rule = {"Status": "Enabled", "Priority": 1, "Filter": {}, "Destination": {"Bucket": "arn:aws:s3:::replica"}}
+    rule |= {"ExistingObjectReplication": {"Status": "Enabled"}, "DeleteMarkerReplication": {"Status": "Disabled"}}
+    site.s3.put_bucket_replication(Bucket="share", ReplicationConfiguration={"Role": "", "Rules": [rule]})
+    wait_until(lambda: set(expected) <= set(keys_in(site.s3, "replica")), "the replicas")
+    assert keys_in(site.s3, "replica") == expected
 
 
 def test_a_public_bucket_warns_of_hidden_files_until_the_flag_excludes_them(start_server, root):
@@ -148,6 +170,8 @@ def test_commands_write_nothing_into_an_origin(site, root, tmp_path):
     ):
         assert "inside the origin nas" in command(site.server, *words, status=2, **unconfigured)[1]
     assert "inside the origin" in command(site.server, "migrate", "http://x", "--journal", root / "db", status=2)[1]
+    checked = command(site.server, "config", "check", "--backup.repository", root / "scheduled")
+    assert "inside the origin nas" in "".join(checked)
     assert sorted(root.rglob("*")) == before
 
     with (root / "redirected").open("w") as file:

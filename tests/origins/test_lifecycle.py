@@ -139,6 +139,10 @@ def test_after_a_rename_scans_add_keys_but_hold_the_copies_until_that_is_accepte
         bucket.server.restart()
         assert "--accept-deletions" in bucket.refusal("take-over")
         assert "--accept-skipped" in bucket.refusal("take-over", scan="none")
+        bucket.call("PUT", origin=bucket.bucket, scan_every_s=0, copy="never")
+        bucket.call("PUT", origin=bucket.bucket, copy="all")  # this starts a round
+        uncopied = bucket.wait_for(lambda status: not status["activity"])["uncopied"]
+        assert uncopied == len(new) or count > 1  # the reads below copy what they get
         bucket.assert_serves(pages | new | {"readme": b"old"})
 
     assert bucket.run("scan", accept_deletions=True)["removed"] == 12

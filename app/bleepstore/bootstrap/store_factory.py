@@ -35,7 +35,7 @@ SALVAGED = (
 )
 
 
-def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> Store:
+def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, is_command: bool = False) -> Store:
     """Build the store for a configuration, without opening its metadata engine or storage backends.
 
     If `counters` is given, the engine and the backends record their metrics in it. Raises: ConfigError.
@@ -111,7 +111,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         do_nodes_observe_findings=_upgrade_check(config, "FINDINGS"),
         refills_replicas=config.feed.refill_replicas,
         client_certificate=config.client,
-        origins=cache(partial(_origins, config)),
+        origins=cache(partial(_origins, config, is_command)),
         startup_origins={each.attach_as: each.name for each in config.storage.origins if each.attach_as},
     )
 
@@ -198,10 +198,10 @@ def if_enabled(counters: Metrics | NoMetrics | None) -> Metrics | None:
     return None if isinstance(counters, NoMetrics) else counters
 
 
-def _origins(config: Config) -> OriginAccess:
+def _origins(config: Config, is_command: bool) -> OriginAccess:
     from bleepstore.origins.access import Origins
 
-    return Origins(config)
+    return Origins(config, is_command=is_command)
 
 
 def _tiered(config: Config, metadata: MetadataStore, metrics: Metrics | None) -> TwoTiers | None:

@@ -26,6 +26,7 @@ from bleepstore.bootstrap.store_factory import (
 from bleepstore.cli import config_show
 from bleepstore.cli.failures import reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
+from bleepstore.cli.origin_guard import origin_around
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.queue_target import target_of
 from bleepstore.core.import_state import require_finished
@@ -109,7 +110,9 @@ def _warn_about_origins(config: Config) -> None:
 
 def _warn_about_backups(config: Config) -> None:
     repository, scratch_dir = config.backup.repository, config.backup.scratch_dir
-    if repository.startswith("/") and not os.path.isdir(repository):
+    if repository and (origin := origin_around(config, None, repository, config.backup.endpoint_url)):
+        _warn(f"backup.repository: {repository} is inside the origin {origin}, so backups would fail")
+    elif repository.startswith("/") and not os.path.isdir(repository):
         _warn(f"backup.repository: {repository} is not a directory. Is its disk mounted?")
     if repository:
         from bleepstore.cli.backup.repo_factory import shared_disk_warning

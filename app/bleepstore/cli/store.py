@@ -260,7 +260,7 @@ def opened(config: Config) -> Iterator[Store]:
         setting = METADATA_PATHS[config.metadata.engine]
         raise ConfigError(f"{setting}: {path} does not exist; specify the data directory with --data-dir")
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
-    store = build_store(config)
+    store = build_store(config, is_command=True)
     if isinstance(store.delete_gate, OwnershipMonitor):
         store.delete_gate.forbid_takeover()
     in_memory = [name for name, backend in store.storage.members().items() if not backend.shared]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from functools import partial
 from typing import Final, cast
 
@@ -16,7 +17,7 @@ from bleepstore.core.integrity.expected import expected_of
 from bleepstore.core.integrity.readers import verifying
 from bleepstore.core.objects.read import Chunks
 from bleepstore.core.store import L, Store
-from bleepstore.domain.config.origins import attachment_of, origin_and_token
+from bleepstore.domain.config.origins import attachment_of, findings_of, origin_and_token
 from bleepstore.domain.errors import DamagedData, S3Error, SlowDown
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import NULL_VERSION, BlobRef, Body, Bucket, Listed, Page, Version
@@ -34,7 +35,8 @@ UPDATES_AT_ONCE: Final = 16
 class Origins:
     """Implements `core.store.OriginAccess`."""
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: Config, *, is_command: bool = False) -> None:
+        self._is_command = is_command
         self.configured = {each.name: each for each in config.storage.origins}
         self.scratch_dir = config.data_dir
         self._config = config
@@ -48,6 +50,12 @@ class Origins:
             store_id = lookup.store_id(store) or ""
             self._sources.setdefault(name, source_for(self._settings(name), self._config, store_id))
         return self._sources[name]
+
+    def source_excluding(self, store: Store, name: str, patterns: tuple[str, ...]) -> Source:
+        """Return a source with other patterns than the configured ones. Raises: OriginUnavailable."""
+        if (source := self.source(store, name)).settings.exclude == patterns:
+            return source
+        return source_for(replace(source.settings, exclude=patterns), self._config, lookup.store_id(store) or "")
 
     def location(self, name: str) -> str:
         """Raises: OriginUnavailable."""
@@ -86,7 +94,12 @@ class Origins:
 
     def screen(self, bucket: Bucket) -> Screen | None:
         attachment = attachment_of(bucket)
-        return attachment and screen_of(bucket, self.configured.get(attachment.origin))
+        settings = attachment and self.configured.get(attachment.origin)
+        if settings and self._is_command:  # it may lack the server's flags
+            settings = replace(
+                settings, exclude=tuple(dict.fromkeys((*findings_of(bucket).patterns, *settings.exclude)))
+            )
+        return attachment and screen_of(bucket, settings)
 
     def page(self, store: Store, bucket: Bucket, query: Query, read: Callable[[], Page[L]]) -> Page[L]:
         if screen := self.screen(bucket):

@@ -32,6 +32,7 @@ COPY_PASSES_MAX: Final = 3  # a row that changes during its copy needs another
 def scan(round_: OriginRound, request: Request) -> None:
     """Scan the origin or, after the take-over, only count what is left to copy."""
     round_.record(lambda old: old._replace(has_started=True))
+    _record_patterns(round_)
     if round_.attachment.is_scanned and request.depth is not Depth.NONE:
         with round_.recording("scan_error"):
             _check_location(round_, request)
@@ -131,6 +132,14 @@ def _source(round_: OriginRound) -> Source:
     return origins_of(round_.store).source(round_.store, round_.attachment.origin)
 
 
+def _record_patterns(round_: OriginRound) -> None:
+    """Tell commands, and servers that lack the origin's settings, what is excluded."""
+    settings, known = origins_of(round_.store).configured.get(round_.attachment.origin), findings_of(round_.bucket)
+    if settings is not None and settings.exclude != known.patterns:
+        is_searched = known.is_searched and not known.has_excluded_rows  # no scan has examined the hidden rows
+        round_.note(patterns=settings.exclude, has_excluded_rows=bool(settings.exclude), is_searched=is_searched)
+
+
 def _check_location(round_: OriginRound, request: Request) -> None:
     known, name = round_.attachment, round_.bucket.name
     location = origins_of(round_.store).location(known.origin)
@@ -191,8 +200,9 @@ def _removal(round_: OriginRound, row: Version) -> tuple[Removal, None, str] | N
 
 
 def _check_late_writes(round_: OriginRound) -> None:
+    store, patterns = round_.store, findings_of(round_.confirm()).scanned_without
     try:
-        LateWrites(round_, _source(round_)).refuse()
+        LateWrites(round_, origins_of(store).source_excluding(store, round_.attachment.origin, patterns)).refuse()
     except OriginUnavailable as error:
         raise Refused(
             f"Everything is copied, but the origin cannot be checked for writes since the take-over: {error.reason}. "

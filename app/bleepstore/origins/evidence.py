@@ -23,6 +23,9 @@ from bleepstore.origins.scan import REQUESTS_AT_ONCE, including
 from bleepstore.origins.sources.base import Entry, OriginUnavailable, Source, Unreadable
 from bleepstore.origins.status import Problem, log_skipped
 
+RETAGGED_MAX: Final = 10_000  # keys in the log
+EXAMPLES_MAX: Final = 3
+
 _REMEDY: Final = "Repeat the changes that you need here, and then add --accept-skipped."
 
 
@@ -58,7 +61,8 @@ class LateWrites:
     def __init__(self, round_: OriginRound, source: Source) -> None:
         self._round, self._source, self._now_ms = round_, source, round_.store.now_ms()
         self._listed, self._tags_digest = Fingerprint(), 0
-        self._changed, self._changed_example, self._retagged_example = 0, "", ""
+        self._changed, self._changed_example = 0, ""
+        self._retagged: list[str] = []
 
     def refuse(self) -> None:
         """Raises: Refused; OriginUnavailable if the origin cannot be checked."""
@@ -77,10 +81,14 @@ class LateWrites:
                 f"with `rclone check`. {_REMEDY}"
             )
         # If the origin's tags are still those of the take-over, the differences are the work of our own clients.
-        if self._retagged_example and self._tags_digest != findings_of(self._round.confirm()).tags_digest:
+        if self._retagged and self._tags_digest != findings_of(self._round.confirm()).tags_digest:
+            for key in self._retagged:
+                log_skipped(self._round.bucket, Problem.of(key, "its tags were changed here or in the origin"))
+            examples = ", ".join(map(repr, sorted(self._retagged)[:EXAMPLES_MAX]))
             raise Refused(
-                "Everything is copied, but the origin's tags are not those that were taken over. They differ from the "
-                f"bucket's, for example for {self._retagged_example!r}. {_REMEDY}"
+                "Everything is copied, but the origin's tags have changed since the take-over. The server's log names "
+                f"the objects whose tags differ, such as {examples}. Your clients may have changed some of them here. "
+                f"{_REMEDY}"
             )
 
     def _read_origin(self, known: Fingerprint) -> None:
@@ -115,7 +123,7 @@ class LateWrites:
             if (ours.headers, ours.user_metadata) != (theirs.headers, theirs.user_metadata):
                 self._report(entry.key, "its metadata was changed after the take-over")
             elif sorted(row.tags) != sorted(found.tags):
-                self._retagged_example = self._retagged_example or entry.key
+                self._retagged += [entry.key] if len(self._retagged) < RETAGGED_MAX else []
 
     def _report(self, key: str, reason: str) -> None:
         problem = Problem.of(key, reason)

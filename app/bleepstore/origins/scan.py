@@ -45,14 +45,13 @@ class Pair(NamedTuple):
 class Scan:
     def __init__(self, round_: OriginRound, source: Source, request: Request, scratch_dir: str | None) -> None:
         self._round, self._source, self._request = round_, source, request
-        self._store, self._known = round_.store, findings_of(round_.bucket)
+        self._store, self._known = round_.store, findings_of(round_.confirm())
         self._listing = SortedListing(scratch_dir)
         self._counts = Counter[str]()
         self._skipped: list[Problem] = []
         self._fingerprint = Fingerprint()
         self._excluded, self._missing = Excluded(source.settings, self._known), Missing(self._known)
-        may_reveal_rows = self._known.has_excluded_rows and self._known.patterns != source.settings.exclude
-        self._is_searched = self._known.is_searched and not (may_reveal_rows or source.settings.include_backups)
+        self._is_searched = self._known.is_searched and not source.settings.include_backups
         self._is_held = False
         self._dot_file = ""
         self._last_skipped: Problem | None = None
@@ -80,6 +79,7 @@ class Scan:
             is_searched=is_upgraded and not self._source.settings.include_backups,
             held=held if doubt else (),
             dot_file=self._dot_file,
+            scanned_without=self._source.settings.exclude,
         )
         self._record_result()
         if doubt:

@@ -24,7 +24,7 @@ Query = ListQuery | VersionQuery
 
 
 def screen_of(bucket: Bucket, settings: Origin | None) -> Screen | None:
-    """Return None if no row needs hiding. A server that lacks the origin's settings uses those of the last scan."""
+    """Return None if no row needs hiding. A server that lacks the origin's settings uses the recorded patterns."""
     found = findings_of(bucket)
     patterns = found.patterns if settings is None else settings.exclude
     own_names = () if settings and settings.include_backups else found.own_names

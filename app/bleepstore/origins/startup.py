@@ -23,7 +23,6 @@ from bleepstore.origins import commands, status
 from bleepstore.origins.sources.base import OriginUnavailable
 from bleepstore.origins.sources.factory import source_for
 from bleepstore.util import extras
-from bleepstore.util.mounts import contains
 
 RETRY_S: Final = 1.0
 
@@ -32,7 +31,6 @@ _PACKAGES: Final = {"aws": "botocore", "gcp": "google.cloud.storage", "azure": "
 
 def check(config: Config, store: Store) -> Iterator[str]:
     """Yield warnings. The state of an origin that a bucket already has never stops a server. Raises: ConfigError."""
-    yield from _backup_warnings(config)
     in_use = {attachment.origin for _, attachment in attached_buckets(store)}
     for origin in config.storage.origins:
         _check_client(origin, config)
@@ -45,13 +43,6 @@ def check(config: Config, store: Store) -> Iterator[str]:
             )
         elif origin.path and origin.name not in in_use:
             _check_directory(origin)
-
-
-def _backup_warnings(config: Config) -> Iterator[str]:
-    repository = config.backup.repository
-    for origin in config.storage.origins if repository.startswith("/") else ():
-        if origin.path and contains(origin.path, repository):
-            yield f"backup.repository is inside the origin {origin.name}, so every backup fails. Choose another place"
 
 
 def probe(config: Config) -> Iterator[str]:

@@ -11,7 +11,7 @@ from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.durable_jobs.rounds import Superseded
 from bleepstore.core.durable_jobs.runner import DurableJob, JobKind
 from bleepstore.core.store import Store
-from bleepstore.domain.config.origins import Attachment, Copy, State
+from bleepstore.domain.config.origins import Attachment, Copy, State, findings_of
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket
@@ -45,7 +45,7 @@ class OriginJob(DurableJob):
         with suppress(NoSuchBucket):
             bucket = self.store.metadata.bucket(self._bucket.name)
             if bucket.id == self._bucket.id and (attachment := rules_of(bucket).attachment):
-                return self._wait_s(attachment, status.read(self.store, bucket))
+                return self._wait_s(attachment, status.read(self.store, bucket), _is_held(bucket))
         return inf
 
     def work(self) -> None:
@@ -59,7 +59,7 @@ class OriginJob(DurableJob):
     def log_postponed(self, error: S3Error) -> None:
         log.warning("origin.failed", extra={"bucket": self._bucket.name, "reason": status.reason_of(error)})
 
-    def _wait_s(self, attachment: Attachment, found: Status) -> float:
+    def _wait_s(self, attachment: Attachment, found: Status, is_held: bool) -> float:
         now_s, seen, self._seen = self.store.monotonic(), self._seen, found
         if seen is not None and (seen.round != found.round or seen.activity):
             self._idle_since_s = now_s
@@ -67,7 +67,7 @@ class OriginJob(DurableJob):
             return 0.0
         if found.is_suspended(attachment) or attachment.origin not in origins_of(self.store).configured:
             return inf
-        if found.activity or (found.copy_after and attachment.copy is Copy.ALL and not found.failures):
+        if found.activity or (found.copy_after and attachment.copy is Copy.ALL and not (found.failures or is_held)):
             return 0.0
         return self._idle_since_s + self._pause_s(attachment, found) - now_s
 
@@ -89,7 +89,7 @@ class OriginJob(DurableJob):
                     round_.await_cold_tier()
                 log.info("origin.done", extra={"bucket": self._bucket.name, "action": asked.action.value})
                 round_.record(lambda old: old._replace(request=None))
-            if round_.attachment.copy is Copy.ALL:
+            if round_.attachment.copy is Copy.ALL and not _is_held(round_.confirm()):
                 self._copy(round_)
         except (Superseded, NoSuchBucket):
             raise
@@ -117,6 +117,12 @@ KIND: Final = JobKind(
     properties.ORIGINS_CHANGED,
     lambda store: (OriginJob(store, each) for each, _ in attached_buckets(store)),
 )
+
+
+def _is_held(bucket: Bucket) -> bool:
+    """Return whether the origin may be the wrong disk, whose files are not worth copying."""
+    attachment = rules_of(bucket).attachment
+    return bool(attachment and attachment.is_scanned and findings_of(bucket).held)
 
 
 def _scans_by_itself(attachment: Attachment) -> bool:

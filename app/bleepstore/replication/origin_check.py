@@ -46,6 +46,7 @@ def prefix_at(location: str, endpoint: str, name: str) -> str | None:
 def _service(url: str) -> str:
     parts = urlsplit(url)
     host, port = parts.hostname or "", None if parts.port in (80, 443) else parts.port
+    host = "localhost" if host in ("127.0.0.1", "::1") else host
     return next((each for each in _CLOUDS.values() if host.endswith(f".{each}")), f"{host}:{port}")
 
 

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final, TypeVar
 
 from bleepstore import runtime
-from bleepstore.core import replication_progress as progress
+from bleepstore.core import lookup, replication_progress as progress
 from bleepstore.core.lifecycle.rules import versions_of
 from bleepstore.core.replication_progress import Counts, Pause, Witness
 from bleepstore.core.store import Store
@@ -101,6 +101,8 @@ class Sender:
         return None
 
     def rule_of(self, version: Version) -> Rule | None:
+        if lookup.is_hidden(self._store, self.bucket, version):
+            return None
         return self.rules.rule_of(self.id, version, State.of(version))
 
     def copy_of(self, version: Version) -> Copy | None:

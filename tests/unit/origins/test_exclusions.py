@@ -35,6 +35,11 @@ def test_a_pattern_that_would_not_do_what_it_seems_to_is_refused(pattern, tmp_pa
         load_config({"origin_flags": f"share={tmp_path}", "exclude_flags": pattern}, environ={})
 
 
+def test_a_path_of_the_machine_is_no_pattern(tmp_path):
+    with pytest.raises(ConfigError, match="Write /private, or"):
+        load_config({"origin_flags": f"share={tmp_path}", "exclude_flags": f"{tmp_path}/private"}, environ={})
+
+
 def test_the_flag_needs_an_origin():
     with pytest.raises(ConfigError, match="there is no origin"):
         load_config({"exclude_flags": ".*"}, environ={})

@@ -173,7 +173,7 @@ def _conclude(report: Report, options: Options) -> None:
     _print(report, options)
     is_running = report["pending"] or report["state"] == "indexing"
     if report["skipped"] and not is_running:
-        warning = f"the bucket lacks {report['skipped']:,} of the origin's objects. The server's log names them all."
+        warning = f"the bucket lacks {report['skipped']:,} of the origin's objects. The server's log names them, or their folders."
         print(f"warning: {warning}", file=sys.stderr)
     elif report["objects"] == 0 and report["state"] == "following" and not is_running:
         print("warning: the origin is empty. Is its location right, and is it mounted?", file=sys.stderr)

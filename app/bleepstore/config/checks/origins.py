@@ -34,9 +34,12 @@ def merged(
             raise ConfigError(f"{given[SETTING].source}: two origins are named {origin.name}")
     if len(found) > ORIGINS_MAX:
         raise ConfigError(f"{given[SETTING].source}: expected at most {ORIGINS_MAX} origins")
+    result = tuple(found.values())
     if EXCLUDE_FLAGS in overrides:
-        return _excluding(tuple(found.values()), overrides[EXCLUDE_FLAGS].split("\0"))
-    return tuple(found.values())
+        result = _excluding(result, overrides[EXCLUDE_FLAGS].split("\0"))
+    for each in result:
+        _check_patterns(each)
+    return result
 
 
 def check_buckets(config: Config, given: Mapping[str, Given]) -> None:
@@ -82,6 +85,15 @@ def _excluding(origins: tuple[Origin, ...], flags: list[str]) -> tuple[Origin, .
             raise ValueError("there is no origin; add --origin or storage.origins")
         added = [pattern for each in flags for pattern in Patterns().parse(each)]
         return tuple(replace(each, exclude=Patterns().parse([*each.exclude, *added])) for each in origins)
+
+
+def _check_patterns(origin: Origin) -> None:
+    for pattern in origin.exclude if origin.path else ():
+        if pattern.startswith(f"{origin.path}/"):
+            raise ConfigError(
+                f"the origin {origin.name} excludes {pattern}, but a pattern starts at the origin's directory. Write "
+                f"{pattern.removeprefix(origin.path)}, or .{pattern} if you do mean that path below the directory"
+            )
 
 
 def _absolute(origin: Origin, search_dirs: SearchDirs | None) -> Origin:

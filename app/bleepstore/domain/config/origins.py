@@ -61,12 +61,13 @@ class Findings(NamedTuple):
     It is apart from the attachment, because earlier releases reject fields that they do not know.
     """
 
-    patterns: tuple[str, ...] = ()  # the origin's `exclude` at the last scan
+    patterns: tuple[str, ...] = ()  # the origin's `exclude` in the server's last round
     has_excluded_rows: bool = False  # the patterns may still match some rows
     own_names: tuple[str, ...] = ()  # the parts of backup repositories, and the exports, that have rows
     is_searched: bool = False  # no other row is that of an export
     held: tuple[str, ...] = ()  # a sample of the missing keys. While the origin lacks one, removals need consent
     dot_file: str = ""  # one of the keys that a file manager would hide
+    scanned_without: tuple[str, ...] = ()  # the patterns of the last scan, and so of its fingerprint
     tags_digest: int = 0  # at the take-over
 
     def dump(self) -> str:
