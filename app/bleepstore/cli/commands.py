@@ -255,7 +255,7 @@ def _settings_parser(explained: Collection[str] = (), usage: str | None = None) 
     parser.add_argument("--data-dir", metavar="DIR", help="data directory, for DIR/metadata.db and DIR/objects")
     text = "serve an existing directory as a read-only bucket; may be repeated" if explained else argparse.SUPPRESS
     parser.add_argument("--origin", action="append", dest=ORIGIN_FLAGS, metavar="BUCKET=DIRECTORY", help=text)
-    text = "serve no such name from any origin, as in '.*'; may be repeated" if explained else argparse.SUPPRESS
+    text = "names to hide in origins, like '.*'; may be repeated" if explained else argparse.SUPPRESS
     parser.add_argument("--origin-exclude", action="append", dest=EXCLUDE_FLAGS, metavar="PATTERN", help=text)
     parser.add_argument(
         "--help-settings", action=_ExplainSettings, nargs=0, help="list all settings with their flags, and exit"
