@@ -38,7 +38,9 @@ class AttachedRules(DetachedRules):
 
     def require_deletable(self) -> None:
         if self._found.is_scanned:
-            raise InvalidBucketState(f"The bucket follows an origin. To delete it, run {self._command('discard')}.")
+            raise InvalidBucketState(
+                f"The bucket follows an origin. To delete it, run `bleepstore admin origin discard {self._name}`."
+            )
 
     def require_versioning_allowed(self) -> None:
         self._require_taken_over("versioning")
@@ -48,18 +50,21 @@ class AttachedRules(DetachedRules):
 
     def require_locks_allowed(self) -> None:
         raise InvalidBucketState(
-            f"Object Lock cannot protect the bytes in the bucket's origin. Run {self._command('detach')} first."
+            "Object Lock cannot protect the bytes in the bucket's origin. "
+            f"Run `bleepstore admin origin detach {self._name}` first."
         )
 
     def require_encryption_allowed(self) -> None:
         if self._found.copy is not Copy.NEVER:
             raise InvalidBucketState(
                 "The bucket copies objects from its origin, and these copies would not be encrypted. Attach it again "
-                f"with --copy never, or run {self._command('detach')} first."
+                f"with --copy never, or run `bleepstore admin origin detach {self._name}` first."
             )
 
     def require_history_allowed(self) -> None:
-        raise InvalidBucketState(f"The bucket {self._name} needs its origin. Run {self._command('detach')} first.")
+        raise InvalidBucketState(
+            f"The bucket {self._name} needs its origin. Run `bleepstore admin origin detach {self._name}` first."
+        )
 
     def may_be_stale(self, version: Version) -> bool:
         return self._found.is_scanned and bool(version.content.origin_ref or not version.size_bytes)
@@ -67,8 +72,6 @@ class AttachedRules(DetachedRules):
     def _require_taken_over(self, setting: str) -> None:
         if self._found.is_scanned:
             raise InvalidBucketState(
-                f"A bucket that follows an origin cannot have {setting}. Run {self._command('take-over')} first."
+                f"A bucket that follows an origin cannot have {setting}. "
+                f"Run `bleepstore admin origin take-over {self._name}` first."
             )
-
-    def _command(self, action: str) -> str:
-        return f"`bleepstore admin origin {action} {self._name}`"
