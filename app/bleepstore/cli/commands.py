@@ -277,9 +277,8 @@ def _unknown(arguments: Sequence[str]) -> str:
     known = ["--config", "--data-dir", *SHORT_FLAGS.values(), *(setting.flag for setting in all_settings().values())]
     if not flag.startswith("-"):
         return f"unrecognized arguments: {flag}; a command must come before its options"
-    advice = {
-        each[2:]: each for each in (*known, "--origin", "--origin-exclude", "--help")
-    }  # the dashes would make short flags look alike
+    known += ["--origin", "--origin-exclude", "--help"]
+    advice = {each[2:]: each for each in known}  # the dashes would make short flags look alike
     advice["version"] = "`bleepstore --version`"  # no command has this flag
     near = nearest(flag[2:], list(advice)) if flag.startswith("--") else None
     return f"unrecognized arguments: {flag}" + (f"; did you mean {advice[near]}?" if near else "")

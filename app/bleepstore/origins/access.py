@@ -84,7 +84,7 @@ class Origins:
         attachment = attachment_of(bucket)
         assert attachment is not None
         with self._logging_outage(store, attachment.origin), suppress(Unreadable):  # its GET gives that error
-            if _has_changed(self.source(store, attachment.origin), version):
+            if has_changed(self.source(store, attachment.origin), version):
                 self._on_failure(store, version, error := ObjectChanged())
                 raise error
 
@@ -170,7 +170,7 @@ class Origins:
         return self.configured[name]
 
 
-def _has_changed(source: Source, version: Version) -> bool:
+def has_changed(source: Source, version: Version) -> bool:
     """Raises: OriginUnavailable, Unreadable."""
     if (ref := version.content.origin_ref) is None:
         found = source.describe(version.key)

@@ -3,27 +3,25 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from functools import partial
-from itertools import chain
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.core import bodies, iterate
+from bleepstore.core import iterate
 from bleepstore.core.buckets.crud import delete_bucket
 from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.feed.describe import removal_op_id
 from bleepstore.domain.config.names import ORIGIN, READ_ONLY
-from bleepstore.domain.config.origins import State, findings_of, origin_and_token
+from bleepstore.domain.config.origins import State, findings_of
 from bleepstore.domain.errors import PreconditionFailed, S3Error
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import NULL_VERSION, Guard, ListQuery, Removal, Version, VersionQuery
 from bleepstore.origins import fill
-from bleepstore.origins.access import origins_of
+from bleepstore.origins.access import has_changed, origins_of
 from bleepstore.origins.evidence import LateWrites, digest_of_tags, require_copies
 from bleepstore.origins.rounds import OriginRound
 from bleepstore.origins.rows import Rows, is_copy
 from bleepstore.origins.scan import Scan
-from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.base import OriginUnavailable, Source, Unreadable
 from bleepstore.origins.status import Action, Depth, Problem, Request, ScanResult
 
 COPY_PASSES_MAX: Final = 3  # a row that changes during its copy needs another
@@ -168,15 +166,14 @@ def _drop_excluded(round_: OriginRound, request: Request) -> None:
     store, bucket = round_.store, round_.confirm()
     if (screen := origins_of(store).screen(bucket)) is None:
         return
-    pages = partial(iterate.pages, store.metadata.list_versions, VersionQuery(bucket.name))
     if not request.accepts_deletions:
-        for row in chain.from_iterable(pages()):
+        for row in iterate.versions_of(store.metadata, bucket.name):
             if is_copy(row) and screen.hides(row):
                 raise Refused(
                     f"The bucket keeps copies of excluded objects, such as {row.key!r}, and can no longer hide them "
                     "afterwards. To delete them, add --accept-deletions. To serve them, stop excluding them."
                 )
-    for page in pages():
+    for page in iterate.pages(store.metadata.list_versions, VersionQuery(bucket.name)):
         removals = [each for row in page if screen.hides(row) and (each := _removal(round_, row))]
         for outcome in store.metadata.remove_all(removals) if removals else ():
             if isinstance(outcome, PreconditionFailed):
@@ -214,9 +211,8 @@ def _is_solved(round_: OriginRound, problem: Problem) -> bool:
     row = round_.store.metadata.look_up(round_.bucket.name, problem.key, NULL_VERSION).version
     if row is None or not row.content.origin_ref:
         return True
-    with suppress(ObjectChanged, Unreadable, OriginUnavailable):
-        bodies.close(_source(round_).read(row.key, origin_and_token(row.content.origin_ref)[1], 0, 1).body)
-        return True
+    with suppress(Unreadable, OriginUnavailable):
+        return not has_changed(_source(round_), row)
     return False
 
 

@@ -11,6 +11,7 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.config.origins import Origin
+from bleepstore.core.iterate import PAGE_ROWS
 from bleepstore.domain.config.origins import findings_of
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, ListQuery, Page, Version, VersionQuery
@@ -18,7 +19,6 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.origins.exclusions import exclusions
 
 SPARE_ROWS: Final = 50  # are read beyond a page's limit, to make up for hidden ones
-PAGE_ROWS_MAX: Final = 1_000
 
 Query = ListQuery | VersionQuery
 
@@ -57,7 +57,7 @@ class Screen:
 
     def _visible(self, metadata: MetadataStore, query: Query) -> Iterator[Version | str]:
         """Yield the rows, and the common prefixes that have a visible row, in order."""
-        query = replace(query, limit=min(query.limit + SPARE_ROWS, PAGE_ROWS_MAX))
+        query = replace(query, limit=min(query.limit + SPARE_ROWS, PAGE_ROWS))
         while True:
             page = metadata.list_current(query) if isinstance(query, ListQuery) else metadata.list_versions(query)
             entries: list[Version | str] = [each for each in page.entries if not self.hides(each)]

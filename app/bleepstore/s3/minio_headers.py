@@ -54,9 +54,7 @@ def require_plain_delete(request: S3Request) -> None:
         raise _unsupported(FORCE_DELETE, "Delete each version, as `mc rm --versions --force` does.")
     if request.enforces_access and not access.may_list(request.principal, bucket, folder, PolicyContext(request)):
         raise AccessDenied(f"The header {FORCE_DELETE} also needs the permission s3:ListBucket.")
-    if versions.list_current(
-        request.store, request.bucket, ListQuery(bucket.name, folder, after=request.key, limit=1)
-    ).entries:
+    if versions.list_current(request.store, bucket, ListQuery(bucket.name, folder, after=request.key, limit=1)).entries:
         raise _unsupported(FORCE_DELETE, "Delete each object in the folder, as `mc rm --recursive --force` does.")
 
 

@@ -5,6 +5,7 @@ The admin action is the only Allow that these need. The functions raise AccessDe
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def before_deleting_bucket(request: S3Request, bucket: Bucket) -> None:
-    _require(request, bucket, "s3:DeleteBucket", None)
+    _require(request, bucket, "s3:DeleteBucket")
     before_deleting_objects(request, bucket)
 
 
@@ -31,18 +32,18 @@ def before_deleting_objects(request: S3Request, bucket: Bucket) -> None:
     policies = [access.bucket_policy(bucket), *(member.own_policies.all_policies() if member else ())]
     statements = (each for policy in policies if policy for each in policy.statements)
     if any(each.denies and each.actions.holds("s3:deleteobject") for each in paced(statements)):
-        for row in paced(iterate.versions_of(request.store.metadata, bucket.name)):
-            _require(request, bucket, "s3:DeleteObject", row.key)
+        rows = iterate.versions_of(request.store.metadata, bucket.name)
+        _require(request, bucket, "s3:DeleteObject", (each.key for each in paced(rows)))
 
 
 def before_making_writable(request: S3Request, bucket: Bucket) -> None:
     """Unrestricted root is exempt, because it could remove the bucket's policy and put it back."""
     if not (request.principal.is_root and request.principal.member is None):
-        _require(request, bucket, "s3:PutBucketPolicy", None)
+        _require(request, bucket, "s3:PutBucketPolicy")
         before_deleting_bucket(request, bucket)
 
 
-def _require(request: S3Request, bucket: Bucket, action: str, key: str | None) -> None:
+def _require(request: S3Request, bucket: Bucket, action: str, keys: Iterable[str | None] = (None,)) -> None:
     context = PolicyContext(replace(request, looked_up=Lookup(bucket, None)))
-    if request.enforces_access and access.denies(request.principal, action, bucket, key, context):
+    if request.enforces_access and any(access.denies(request.principal, action, bucket, key, context) for key in keys):
         raise AccessDenied(f"{request.principal.name} is not allowed to do {action} in the bucket {bucket.name}.")
