@@ -19,9 +19,8 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from bleepstore.observe.metrics.cached_responses import PACKED_PER_S
 from bleepstore.observe.metrics.registry import Metrics
-from bleepstore.s3.outcome import HandledOutcome
+from bleepstore.s3.outcome import Outcome
 from loadtests.support import wrk
 from loadtests.support.cases import Case, chosen
 from loadtests.support.conditions import settle
@@ -98,21 +97,16 @@ def _alone() -> dict[str, float]:
     """Return the seconds that one call of each counting function takes, as the lowest of several measurements."""
     requests = Metrics().requests
     requests.begun()
-    get = HandledOutcome("", "GET", "GetObject", "bucket", "key", status=200, has_bucket=True)
-    put = HandledOutcome(
+    get = Outcome("", "GET", "GetObject", "bucket", "key", status=200, has_bucket=True)
+    put = Outcome(
         "", "PUT", "PutObject", "bucket", "key", status=200, bytes_in=1024, has_bucket=True, object_bytes=1024
     )
-    place, values = requests.cached_offset(get, 1024), requests.values
-
-    def repeat() -> None:
-        values[place] += 1.0 + 0.00003 * PACKED_PER_S
 
     def wait() -> None:
         requests.begun()
         requests.over()
 
     return {
-        "answered whole from memory": _least(repeat),
         "answered whole, GET": _least(lambda: requests.whole(get, 0.00006, 1024)),
         "answered whole, PUT": _least(lambda: requests.whole(put, 0.0003, 0)),
         "begun and over": _least(wait),

@@ -243,10 +243,9 @@ def test_get_object_attributes_also_needs_get_object_permission(crowd: Crowd, bu
         ("Deny", {"StringEquals": {"aws:Referer": "foe"}}),
     ],
 )
-def test_conditions_are_evaluated_on_every_request_despite_the_response_cache(
+def test_conditions_are_evaluated_on_every_request(
     crowd: Crowd, bucket: str, effect: str, condition: dict[str, Any]
 ) -> None:
-    """The second read could be served from the response cache, which does not inspect headers."""
     if effect == "Deny":
         crowd.alice.s3.put_object_acl(Bucket=bucket, Key="k", ACL="public-read")
     put(crowd.alice, bucket, statement(bucket, "s3:GetObject", Effect=effect, Condition=condition))

@@ -9,13 +9,6 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore import create_app
-from bleepstore.config import load_config
-from bleepstore.s3.fast_path import FastPath
-from bleepstore.s3.routing.routed import Incoming
-from bleepstore.server.http.body import NO_BODY
-from bleepstore.server.http.limits import WireLimits
-from bleepstore.server.http.parser import parse_head
 from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
@@ -23,8 +16,8 @@ from tests.s3.naming import fresh_name
 from tests.s3.test_post_object import BOUNDARY, form, signed as signed_form
 from tests.s3.test_preflight import PAGE, VARY, cors_headers, rule
 from tests.server.wire import Wire
-from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer
-from tests.support.signing import Draft, Keys, presign, sign
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, presign
 
 ORIGIN = {"Origin": PAGE}
 STRANGER = {"Origin": "https://other.example.com"}
@@ -308,59 +301,3 @@ def test_form_upload_response_has_cors_headers(crowd: Crowd) -> None:
     assert (reply.status, cors_headers(reply)) == (201, ALLOWED)
     reply = crowd.request("POST", f"/{name}", form([("key", "k")]), headers=headers)
     assert (reply.status, cors_headers(reply)) == (403, ALLOWED)
-
-
-# -- Cached responses --------------------------------------------------------------------------------------------
-
-
-@pytest.fixture
-def short_way(start_server: StartServer) -> Iterator[FastPath]:
-    """The application's fast path, running in this process on the data of a stopped server."""
-    server = start_server()
-    s3 = server.client()
-    for bucket in ("ruled", "plain"):
-        s3.create_bucket(Bucket=bucket)
-        s3.put_object(Bucket=bucket, Key="k", Body=b"body")
-    put(s3, "ruled", RULE)
-    server.terminate()
-    options = {
-        "data_dir": str(server.data_dir),
-        "auth.access_key": server.access_key,
-        "auth.secret_key": server.secret_key,
-        "observability.metrics": "false",
-    }
-    lifecycle = create_app(load_config(options, {})).lifecycle
-    lifecycle.store.metadata.open()
-    lifecycle.store.storage.open()
-    yield lifecycle.short_way
-    lifecycle.close()
-
-
-def is_repeated(short_way: FastPath, target: str, headers: dict[str, str], times: int = TIMES) -> bool:
-    """Return whether a read is served without its view, after the view has served it a number of times."""
-    keys = Keys(ACCESS_KEY, SECRET_KEY)
-    head = parse_head(sign(Draft("GET", target, list(headers.items())), keys).head()[:-4], WireLimits())
-    routed = short_way.route(head.method, head.target, head.fields)
-    assert routed is not None
-    for _ in range(times):
-        incoming = Incoming(head.method, head.target, head.fields, NO_BODY, "127.0.0.1", is_secure=False)
-        body = short_way.respond(incoming, lambda _status, _headers: None, routed)
-        assert b"".join(body)
-        body.close()
-    found = short_way.look_up(routed)
-    assert found is not None
-    answer = short_way.repeat(found, head.fields, "127.0.0.1", is_secure=False)
-    assert answer is None or (b"Vary" in answer.described.before) == target.startswith("/ruled")
-    return answer is not None
-
-
-@pytest.mark.ci
-@pytest.mark.needs_sqlite
-def test_only_cross_origin_requests_to_buckets_with_rules_bypass_the_response_cache(short_way: FastPath) -> None:
-    assert is_repeated(short_way, "/ruled/k", {}, times=0)
-    for query in ("", "?tagging"):
-        assert is_repeated(short_way, f"/plain/k{query}", {})
-        assert is_repeated(short_way, f"/plain/k{query}", ORIGIN)
-        assert is_repeated(short_way, f"/ruled/k{query}", {})
-        assert not is_repeated(short_way, f"/ruled/k{query}", ORIGIN)
-        assert not is_repeated(short_way, f"/ruled/k{query}", STRANGER)

@@ -28,7 +28,7 @@ FLAGS = (STALL_TIMEOUT, str(NEVER_S), "--server.domain", DOMAIN)
 PIPELINED = 12
 FUZZ_SEED = 20
 AGAIN = 3  # a request head is noted the first time, cached the second time, and a cache hit the third time
-ONE_BY_ONE = AGAIN + 2  # From the fourth time on, a request that is not pipelined gets a cached response.
+ONE_BY_ONE = AGAIN + 2  # requests that are not pipelined take their steps together (lockstep.py)
 
 
 class Scenes:

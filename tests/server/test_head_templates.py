@@ -51,7 +51,7 @@ def learned(short_way: FastPath, request: Signed) -> TemplateMatcher:
     head = parse_head(block, LIMITS)
     routed = short_way.route(head.method, head.target, head.fields)
     assert routed is not None
-    samples.learn(block, head, routed, short_way.alike)
+    samples.learn(block, head, routed, short_way.template_router)
     return samples
 
 

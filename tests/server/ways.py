@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.server.wire import Answer, Truncated, Wire
-from tests.support.servers import RunningServer
+from tests.support.servers import GUARD, RunningServer
 from tests.support.signing import Draft, Keys, presign
 from tests.support.waiting import eventually
 
@@ -114,21 +114,27 @@ class Ways:
 
 
 @contextlib.contextmanager
-def both_ways(home: Path, seed: Any, *flags: str, certificate: Path | None = None) -> Iterator[Ways]:
+def both_ways(
+    home: Path, seed: Any, *flags: str, certificate: Path | None = None, release: Path | None = None
+) -> Iterator[Ways]:
     """Start one server for each path, on the same data.
 
-    `seed(server)` fills the first server beforehand, without TLS. The `certificate` file also contains the key.
+    `seed(server)` fills one server beforehand, without TLS. The `certificate` file also contains the key. With the
+    source of an earlier `release`, that release takes the place of the WSGI path.
     """
     settings = ["--server.log_format", "json", "--server.log_level", "debug", *flags]
     same = {"PYTHONHASHSEED": "0"}  # Flask lists a path's methods in set order
     short = RunningServer(home / "short", settings, same | {"BLEEPSTORE_SERVER_SHORT_WAY": "true"})
     long = RunningServer(home / "long", settings, same | {"BLEEPSTORE_SERVER_SHORT_WAY": "false"})
+    if release is not None:
+        long.environ, long.cwd = same | {"PYTHONPATH": f"{release}:{GUARD}"}, release
     ways = Ways(short, long, None if certificate is None else ssl.create_default_context(cafile=str(certificate)))
     try:
-        seed(short.start())
-        short.terminate()
-        short.log_path.unlink()
-        shutil.copytree(home / "short", home / "long")
+        first, second = (short, long) if release is None else (long, short)
+        seed(first.start())
+        first.terminate()
+        first.log_path.unlink()
+        shutil.copytree(first.data_dir, second.data_dir)
         for server in ways.servers:
             if certificate is not None:
                 server.scheme = "https"

@@ -53,7 +53,7 @@ class DisabledAuthenticator:
         _, payload, seed, in_query = self.authenticate(method, raw_path, raw_query, headers)
         return ParsedSignature(None, b"", payload, -math.inf, math.inf, in_query) if seed is None else None
 
-    def alike(self, _method: str, _headers: Mapping[str, str], _parsed_signature: ParsedSignature) -> None:
+    def signature_template(self, _method: str, _headers: Mapping[str, str], _parsed_signature: ParsedSignature) -> None:
         """Return None, because this authenticator parses no signatures.
 
         With authentication enabled, `alike()` returns a `SignatureTemplate`, which speeds up parsing for later requests

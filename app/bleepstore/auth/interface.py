@@ -18,7 +18,7 @@ class Authenticates(Protocol):
         self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
     ) -> ParsedSignature | None: ...
 
-    def alike(
+    def signature_template(
         self, method: str, headers: Mapping[str, str], parsed_signature: ParsedSignature
     ) -> SignatureTemplate | None: ...
 

@@ -13,6 +13,7 @@ from bleepstore.auth.payload_mode import PayloadMode
 from bleepstore.auth.signature_parser import SKEW_MAX_S, Claim
 from bleepstore.auth.signer_cache import TOKEN
 from bleepstore.domain.principals import Principal
+from bleepstore.util.frozen import new_tuple
 
 
 class Authenticated(NamedTuple):
@@ -112,8 +113,8 @@ class SignatureTemplate:
         text = f"{self._text}{sha256(request).hexdigest()}".encode("latin-1")
         claim, moment_s = self._claim, self._moment_s
         claim = Claim(claim.scope, timestamp, claim.signed, signature, claim.payload_hash, query)
-        return ParsedSignature(
-            claim, text, self._mode, moment_s - SKEW_MAX_S, moment_s + SKEW_MAX_S, False, self._token
+        return new_tuple(
+            ParsedSignature, (claim, text, self._mode, moment_s - SKEW_MAX_S, moment_s + SKEW_MAX_S, False, self._token)
         )
 
     def _set_time(self, timestamp: str) -> bool:

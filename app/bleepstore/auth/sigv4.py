@@ -57,6 +57,7 @@ from bleepstore.domain.errors import (
     SignatureDoesNotMatch,
 )
 from bleepstore.domain.principals import ANONYMOUS, Principal
+from bleepstore.util.frozen import new_tuple
 
 SIGNING_KEYS_MAX = 16_384  # signing keys to cache, at about 400 bytes each; more than the maximum number of users
 
@@ -253,7 +254,7 @@ class Authenticator:
         if not hmac.compare_digest(sign(key, text), signature) or credential is None:
             return None
         seed = ChunkSigner(key, timestamp, scope.text, signature) if mode.has_signatures else None
-        return Authenticated(credential.principal, mode, seed)
+        return new_tuple(Authenticated, (credential.principal, mode, seed, False))
 
     def parse_signature(
         self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
@@ -291,7 +292,7 @@ class Authenticator:
         _, text = _signed_texts(method, canonical_path(raw_path), headers, claim)
         return ParsedSignature(claim, text, mode, since_s, until_s, authorization is None, headers.get(TOKEN))
 
-    def alike(
+    def signature_template(
         self, method: str, headers: Mapping[str, str], parsed_signature: ParsedSignature
     ) -> SignatureTemplate | None:
         """Return a `SignatureTemplate`, which speeds up signature parsing for later requests with similar headers.
@@ -320,7 +321,7 @@ class Authenticator:
             return None
         if credential is None or not _is_signature(self._key_of(credential, claim), text, claim):
             return None
-        return Authenticated(credential.principal, mode, None, is_presigned)
+        return new_tuple(Authenticated, (credential.principal, mode, None, is_presigned))
 
     def authenticate_form(self, fields: Mapping[str, str]) -> Principal:
         """Return the user who signed the policy of a POST form. `fields` has lower-case names.

@@ -7,7 +7,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from bleepstore.core.store import Store
-from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.names import ORIGIN, READ_ONLY
 from bleepstore.domain.errors import BucketReadOnly
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Lookup, Version
@@ -34,6 +34,12 @@ def version(store: Store, bucket_name: str, key: str, version_id: str | None, *,
     the version includes the object's bytes. Raises: NoSuchBucket.
     """
     return _as_served(store, store.metadata.look_up(bucket_name, key, version_id, inline=with_bytes))
+
+
+def version_at_once(store: Store, bucket_name: str, key: str, with_bytes: bool) -> Lookup | None:
+    """Return the result of `version` for the current version, or None if that would wait or fail."""
+    found = store.metadata.look_up_at_once(bucket_name, key, inline=with_bytes)
+    return found if found is None or ORIGIN not in found.bucket.documents else _as_served(store, found)
 
 
 def current_versions(
@@ -95,4 +101,5 @@ __all__ = [
     "require_writable",
     "store_id",
     "version",
+    "version_at_once",
 ]

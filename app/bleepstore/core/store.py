@@ -117,9 +117,6 @@ class OriginAccess(Protocol):
     def open(self, store: Store, version: Version, ref: BlobRef, start: int, length: int, is_copy: bool) -> Body:
         """Open a range, as `read.open_content` does. After BlobMissing, the key may have a new row."""
 
-    def read_at_once(self, store: Store, version: Version, ref: BlobRef) -> bytes | None:
-        """Return all the bytes, or None if that would block or fail."""
-
     def copy_in(self, store: Store, version: Version) -> None:
         """Copy the bytes into the store, and point the row at them unless it has changed. Raises: S3Error."""
 

@@ -69,14 +69,6 @@ class Origins:
             self._copies.offer(store, ref, version)
         return body
 
-    def read_at_once(self, store: Store, version: Version, ref: BlobRef) -> bytes | None:
-        name, token = origin_and_token(ref)
-        source = self._sources.get(name)
-        body = None if source is None else source.read_at_once(version.key, token, version.size_bytes)
-        if body is not None:
-            self._copies.offer(store, ref, version)
-        return body
-
     def copy_in(self, store: Store, version: Version) -> None:
         fill.copy_in(store, version)
 

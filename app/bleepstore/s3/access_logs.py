@@ -26,7 +26,7 @@ from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.runtime import paced
 from bleepstore.s3.access import authorize
-from bleepstore.s3.outcome import PLAIN, HandledOutcome, Protocols
+from bleepstore.s3.outcome import PLAIN, Outcome, Protocols
 from bleepstore.s3.request import Headers, S3Request
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
 from bleepstore.s3.xml.results import Deleted, NotDeleted
@@ -89,7 +89,7 @@ class RequestLog:
     _first_byte_s: float | None = None
     _is_stored: bool = False
 
-    def begin(self, outcome: HandledOutcome, whole_bytes: int | None) -> None:
+    def begin(self, outcome: Outcome, whole_bytes: int | None) -> None:
         if self._first_byte_s is not None:
             return
         self._first_byte_s = time.perf_counter()
@@ -98,20 +98,20 @@ class RequestLog:
         else:
             self._store(outcome, whole_bytes)
 
-    def end(self, outcome: HandledOutcome) -> None:
+    def end(self, outcome: Outcome) -> None:
         if not self._is_stored:
             self._store(outcome, outcome.bytes_out)
 
-    def _store(self, outcome: HandledOutcome, sent_bytes: int) -> None:
+    def _store(self, outcome: Outcome, sent_bytes: int) -> None:
         self._is_stored = True
         record = self._record(outcome, sent_bytes, time.perf_counter() - outcome.started)
         self._spool.add([self._waiting(outcome, record)])
 
-    def _waiting(self, outcome: HandledOutcome, record: Record) -> SpooledRecord:
+    def _waiting(self, outcome: Outcome, record: Record) -> SpooledRecord:
         source = source_of(self._bucket, self._bucket.documents[DOCUMENT])
         return SpooledRecord(source, record.time_ms, outcome.request_id, record.line())
 
-    def _record(self, outcome: HandledOutcome, sent_bytes: int | None, seconds: float | None) -> Record:
+    def _record(self, outcome: Outcome, sent_bytes: int | None, seconds: float | None) -> Record:
         headers, request, protocols = self._headers, self._request, self._protocols
         client = Client(outcome.remote_address, outcome.principal, outcome.request_id, headers, self._raw_target)
         time_ms = int((time.time() - time.perf_counter() + outcome.started) * 1_000)
@@ -131,7 +131,7 @@ class RequestLog:
             acl_required="Yes" if request is not None and outcome.status < 400 and _needed_acl(request) else None,
         )
 
-    def _turn_around_ms(self, outcome: HandledOutcome) -> int | None:
+    def _turn_around_ms(self, outcome: Outcome) -> int | None:
         """Return the log's turn-around time: the milliseconds from the end of the request to the first response byte.
 
         Return None if the request had a body, or if the response was never started.
@@ -247,7 +247,7 @@ def _store(request: S3Request, bucket: Bucket, records: Iterable[Record]) -> Non
         )
 
 
-def operation(outcome: HandledOutcome, raw_target: str, headers: Headers) -> str:
+def operation(outcome: Outcome, raw_target: str, headers: Headers) -> str:
     """Return the name that AWS access logs use for the request's operation, such as REST.GET.OBJECT.
 
     This also works for a request that was rejected before it was routed to an operation.
@@ -294,7 +294,7 @@ def _signature(headers: Headers, raw_target: str) -> tuple[str | None, str | Non
     return ("SigV2", "QueryString") if "signature" in names else (None, None)
 
 
-def _object_size(outcome: HandledOutcome, request: S3Request | None) -> int | None:
+def _object_size(outcome: Outcome, request: S3Request | None) -> int | None:
     if outcome.object_bytes is not None:
         return outcome.object_bytes
     version = None if request is None else request.version

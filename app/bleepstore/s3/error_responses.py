@@ -21,7 +21,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import ERROR_HEADER, HOST_ID
 from bleepstore.domain.principals import Principal
 from bleepstore.s3 import awaited_rebuild, xml
-from bleepstore.s3.outcome import HandledOutcome, Outcome
+from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.request import Headers, S3Response
 from bleepstore.s3.routing.routed import Api, Incoming
 from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS
@@ -53,7 +53,7 @@ class ErrorResponder:
         self._store = store
         self._failures = failures
 
-    def respond(self, error: S3Error, incoming: Incoming, outcome: HandledOutcome, api: Api | None) -> S3Response:
+    def respond(self, error: S3Error, incoming: Incoming, outcome: Outcome, api: Api | None) -> S3Response:
         """Record an error in `outcome` and return the error response.
 
         The response uses the error format of `api`, or S3's format if `api` is None.
@@ -69,7 +69,7 @@ class ErrorResponder:
         region = "" if error.status == 304 else self._region(error, outcome, incoming)
         return render_error(error, incoming, outcome.request_id, region)
 
-    def _region(self, error: S3Error, outcome: HandledOutcome, incoming: Incoming) -> str:
+    def _region(self, error: S3Error, outcome: Outcome, incoming: Incoming) -> str:
         """Return the region that clients must sign for, to be included in an error response.
 
         This lets a client that is configured for the wrong region learn the right one. Return "" unless the request

@@ -16,7 +16,6 @@ from bleepstore.s3.access.authorize import PolicyContext, may
 from bleepstore.s3.parsing import replica_headers
 from bleepstore.s3.parsing.headers import FORCE_DELETE, RDMA_TOKEN, is_true
 from bleepstore.s3.request import S3Request
-from bleepstore.s3.routing.routed import EXTRACT
 
 _REPLICA_ACTIONS: Final = ("s3:ReplicateObject", "s3:ReplicateDelete")
 _ONLY_FOR_REPLICAS: Final = (
@@ -25,6 +24,8 @@ _ONLY_FOR_REPLICAS: Final = (
     replica_headers.DELETE_MARKER,
     "x-minio-source-replication-check",
 )
+
+EXTRACT = "x-minio-extract"
 
 
 def reject_unsupported(request: S3Request) -> None:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from time import perf_counter
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.principals import ANONYMOUS, Principal
-from bleepstore.domain.types import Described
 
 if TYPE_CHECKING:
     from bleepstore.observe.metrics.filters import FilterCounts
@@ -46,10 +45,10 @@ def over_tls(
 class AccessLog(Protocol):
     """Writes one request's record to its bucket's access log. See `bleepstore.s3.access_logs`."""
 
-    def begin(self, outcome: HandledOutcome, whole_bytes: int | None) -> None:
+    def begin(self, outcome: Outcome, whole_bytes: int | None) -> None:
         """Record the start of the response. `whole_bytes` is the body's size, or None if the body is streamed."""
 
-    def end(self, outcome: HandledOutcome) -> None: ...
+    def end(self, outcome: Outcome) -> None: ...
 
 
 @dataclass(slots=True)
@@ -70,20 +69,10 @@ class Outcome:
     code: str = ""
     bytes_in: int = 0
     bytes_out: int = 0
-    started: float = field(default_factory=time.perf_counter)
+    started: float = field(default_factory=perf_counter)
     broken_by: str = ""  # "server" or "client" if the response was not sent to its end
-
-
-@dataclass(slots=True)
-class HandledOutcome(Outcome):
-    """The outcome of a request that was not served from the response cache, with extra fields for metrics and traces.
-
-    The field `has_bucket` is true if the request's bucket was looked up and exists. If the request wrote an object, the
-    field `object_bytes` is the object's size.
-    """
-
-    has_bucket: bool = False
-    object_bytes: int | None = None
+    has_bucket: bool = False  # the request's bucket was looked up and exists
+    object_bytes: int | None = None  # the size of the object that the request wrote
     traceparent: str = ""  # the traceparent header, if tracing is enabled
     access_log: AccessLog | None = None  # set if the bucket has access logging
     # Set if the bucket has metrics configurations. Given `key`, it returns the ids of those that select the request.
@@ -99,31 +88,27 @@ class Counts(Protocol):
     Its methods are documented in the implementation, `bleepstore.observe.metrics.requests.RequestCounts`.
     """
 
-    values: memoryview[float]
-
     @property
     def by_filter(self) -> FilterCounts: ...
     def begun(self) -> None: ...
     def over(self) -> None: ...
-    def whole(self, request: HandledOutcome, seconds: float, sent_bytes: int) -> None: ...
-    def first(self, request: HandledOutcome, seconds: float) -> int: ...
+    def whole(self, request: Outcome, seconds: float, sent_bytes: int) -> None: ...
+    def first(self, request: Outcome, seconds: float) -> int: ...
     def last(self, offset: int, seconds: float, sent_bytes: int) -> None: ...
-    def cached_offset(self, request: HandledOutcome, sent_bytes: int) -> int: ...
-    def again(self, cached_offset: int, seconds: float, sent_bytes: int) -> None: ...
 
 
 class RequestTracker:
     """Updates metrics and logs when a response starts and when it ends.
 
     Call `tracker.begin()` before sending the first byte, so that the request appears in the metrics before its client
-    has the complete response. Call `tracker(sent_bytes)` when sending has ended.
+    has the complete response. Call `tracker.end(sent_bytes)` when sending has ended.
 
     If `counts` is None, no metrics are collected.
     """
 
     __slots__ = ("_counts", "_filter_labels", "_is_begun", "_offset", "_record", "outcome")
 
-    def __init__(self, outcome: HandledOutcome, counts: Counts | None, record: Recorder) -> None:
+    def __init__(self, outcome: Outcome, counts: Counts | None, record: Recorder) -> None:
         self.outcome = outcome
         self._counts = counts
         self._record = record
@@ -138,19 +123,19 @@ class RequestTracker:
         Call this just before sending the first byte. `whole_bytes` is the size of the body if it is sent in one piece,
         or None if it is streamed.
         """
-        if self.outcome.access_log is not None:
-            self.outcome.access_log.begin(self.outcome, whole_bytes)
-        counts = self._counts
+        outcome, counts = self.outcome, self._counts
+        if outcome.access_log is not None:
+            outcome.access_log.begin(outcome, whole_bytes)
         if counts is None or self._is_begun:
             return
         self._is_begun = True
-        seconds = time.perf_counter() - self.outcome.started
-        if self.outcome.filters is not None:
-            self._filter_labels = counts.by_filter.first(self.outcome, self.outcome.filters(self.outcome.key), seconds)
+        seconds = perf_counter() - outcome.started
+        if outcome.filters is not None:
+            self._filter_labels = counts.by_filter.first(outcome, outcome.filters(outcome.key), seconds)
         if whole_bytes is None:
-            self._offset = counts.first(self.outcome, seconds)
+            self._offset = counts.first(outcome, seconds)
         else:
-            counts.whole(self.outcome, seconds, whole_bytes)
+            counts.whole(outcome, seconds, whole_bytes)
 
     def fail(self, broken_by: str, error: S3Error | None) -> None:
         """Record that the response cannot be sent to its end. The first cause counts."""
@@ -158,46 +143,23 @@ class RequestTracker:
         if not outcome.broken_by:
             outcome.broken_by, outcome.code = broken_by, outcome.code if error is None else error.code
 
-    def __call__(self, sent_bytes: int) -> None:
+    def end(self, sent_bytes: int) -> None:
         """Record the end of the response, complete or not. `sent_bytes` is the number of body bytes sent."""
-        outcome = self.outcome
+        outcome, counts = self.outcome, self._counts
         outcome.bytes_out = sent_bytes
-        seconds = time.perf_counter() - outcome.started
-        if self._counts is not None:
-            self._count_end(self._counts, seconds, sent_bytes)
+        seconds = perf_counter() - outcome.started
+        if counts is not None:
+            if not self._is_begun:
+                # The response could not be sent, so the server sends InternalError instead.
+                outcome.status, outcome.code = InternalError.status, InternalError.code
+                counts.whole(outcome, seconds, 0)
+            elif outcome.filters is not None:
+                counts.by_filter.last(self._filter_labels, seconds, sent_bytes)
+            if self._offset:
+                counts.last(self._offset, seconds, sent_bytes)
+            counts.over()
         if outcome.access_log is not None:
             outcome.access_log.end(outcome)
         self._record(outcome, seconds)
 
-    def _count_end(self, counts: Counts, seconds: float, sent_bytes: int) -> None:
-        if self._offset:
-            counts.last(self._offset, seconds, sent_bytes)
-        elif not self._is_begun:
-            # The response could not be sent, so the server sends InternalError instead.
-            self.outcome.status, self.outcome.code = InternalError.status, InternalError.code
-            counts.whole(self.outcome, seconds, 0)
-        if self.outcome.filters is not None and self._is_begun:
-            counts.by_filter.last(self._filter_labels, seconds, sent_bytes)
-        counts.over()
-
-
-class CachedResponse(NamedTuple):
-    """A complete 200 response from the cache, already counted in the metrics. Call `finish` after sending it."""
-
-    described: Described
-    body: bytes
-    outcome: Outcome
-    record: Recorder
-    seconds: float  # from the start of the request until the response was ready
-
-    def finish(self, sent_bytes: int, *, has_waited: bool = False) -> None:
-        """Record the end of the response. `sent_bytes` is the number of body bytes sent.
-
-        Set `has_waited` if the socket did not accept the whole response at once, so that the server had to wait to send
-        the rest. The request's recorded duration then includes that wait.
-        """
-        outcome = self.outcome
-        outcome.bytes_out = sent_bytes
-        if has_waited and sent_bytes < len(self.body):
-            outcome.broken_by = "client"
-        self.record(outcome, time.perf_counter() - outcome.started if has_waited else self.seconds)
+    __call__ = end

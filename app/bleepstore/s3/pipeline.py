@@ -16,10 +16,10 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from bleepstore.auth import payload_mode
-from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature
+from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.core.feed.describe import REQUEST
-from bleepstore.core.lookup import NEEDS_CURRENT, require_writable, store_id
+from bleepstore.core.lookup import NEEDS_CURRENT, require_writable, store_id, version_at_once
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import (
@@ -30,19 +30,18 @@ from bleepstore.domain.errors import (
     S3Error,
 )
 from bleepstore.domain.names import READER_HEADER, bucket_of_host, check_key, new_request_id
-from bleepstore.domain.types import Bucket
+from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.s3 import awaited_rebuild
 from bleepstore.s3.access.authorize import authorise, look_up_target, require_served
 from bleepstore.s3.error_responses import ErrorResponder, with_admin_hint
-from bleepstore.s3.outcome import Counts, HandledOutcome, Recorder, RequestTracker
+from bleepstore.s3.outcome import Counts, Outcome, Recorder, RequestTracker
 from bleepstore.s3.parsing.body import RequestPayload
-from bleepstore.s3.parsing.headers import MINIO_HEADERS, reject_write_offset
-from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
-from bleepstore.s3.response import OBJECT_DATA_OPERATIONS, add_encrypted_at_rest, add_vary, finalise
-from bleepstore.s3.response_cache import ResponseCache
-from bleepstore.s3.routing.routed import Api, Incoming, Routed, TemplateRouter, form_of
+from bleepstore.s3.parsing.headers import reject_write_offset
+from bleepstore.s3.request import MINIO_HEADERS, Headers, Query, S3Request, S3Response, Target
+from bleepstore.s3.response import OBJECT_DATA_OPERATIONS, VARY, add_encrypted_at_rest, finalise
+from bleepstore.s3.routing.routed import Api, Incoming, Routed, TemplateRouter
 from bleepstore.s3.routing.router import Router
-from bleepstore.s3.routing.rule import Rule
+from bleepstore.s3.routing.rule import Needs, Rule
 from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS
 from bleepstore.s3.routing.target import ACCOUNT_ID, is_control, parse_target
 from bleepstore.s3.settings import Settings
@@ -66,14 +65,14 @@ _CONTROL = Api(
     LazyModule("bleepstore.s3.routing.control"),
 )
 
+_WITH_BYTES = {Needs.VERSION: False, Needs.CONTENT: True}
+_READS = ("GET", "HEAD")
+
 _log = logging.getLogger("bleepstore.s3")
 
 
 class Pipeline:
-    """Runs S3 requests through routing, authentication, authorisation and their views.
-
-    `handle()` serves any request. `repeat()` is faster, but only serves plain reads of a whole object or its tags.
-    """
+    """Runs S3 requests through routing, authentication, authorisation and their views."""
 
     def __init__(
         self,
@@ -108,9 +107,6 @@ class Pipeline:
         self._record = record
         self._counts = counts
         self._unhashed: UnhashedBodies | None = None
-        self._responses = ResponseCache(self._authenticate, store, settings, record, counts, limits)
-        self.look_up = self._responses.look_up
-        self.repeat = self._responses.repeat
 
     @property
     def authenticator(self) -> Authenticates:
@@ -140,10 +136,9 @@ class Pipeline:
                 check_key(target.key)
         except S3Error:
             return None
-        # Traced requests cannot use cached responses, because `repeat` does not read the traceparent header.
-        return Routed(target, query, rule, None if self._settings.traces else form_of(rule, query, headers))
+        return Routed(target, query, rule)
 
-    def prove(self, routed: Routed, headers: Headers) -> Routed | None:
+    def with_parsed_signature(self, routed: Routed, headers: Headers) -> Routed | None:
         """Return a copy of the routed request that includes its parsed signature.
 
         The HTTP server can keep the result, and skip parsing when a byte-identical request arrives. Return None if the
@@ -160,7 +155,7 @@ class Pipeline:
             return None
         return routed._replace(parsed_signature=parsed_signature)
 
-    def alike(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
+    def template_router(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
         """Return a `TemplateRouter`, which quickly routes later GET or HEAD requests that resemble this one.
 
         They may differ from this request only in their path, query, x-amz-date header, SDK invocation id and signature.
@@ -172,34 +167,46 @@ class Pipeline:
         except S3Error:
             return None
         signed = (
-            None if parsed_signature is None else self._authenticator.alike(method, headers.values, parsed_signature)
+            None
+            if parsed_signature is None
+            else self._authenticator.signature_template(method, headers.values, parsed_signature)
         )
         if signed is None:
             return None
         read_target = partial(parse_target, host=headers.get("host") or "", domains=self._settings.domains)
         return TemplateRouter(signed, partial(self.route, method, headers=headers), read_target)
 
+    def look_up(self, routed: Routed) -> Lookup | None:
+        """Look up the object of a read in advance, if that needs no waiting. Pass the result in `Incoming.looked_up`."""
+        target, query, rule, _, _ = routed
+        with_bytes = _WITH_BYTES.get(rule.needs)
+        # A request above its rate limit must not cost a read of the database.
+        if with_bytes is None or self._limits is not None or query.get("versionId") is not None:
+            return None
+        try:
+            return version_at_once(self._store, target.bucket or "", target.key or "", with_bytes)
+        except Exception:  # `handle` repeats the lookup, and reports the error
+            return None
+
     def handle(self, incoming: Incoming, routed: Routed | None = None) -> tuple[S3Response, RequestTracker]:
         """Handle a request. Return the response, and a `RequestTracker` that records the request's outcome.
 
         The HTTP server must notify the tracker when it begins and finishes sending the response. If the server has
-        already routed the request, it passes the result of `route()` or `prove()` as `routed`.
+        already routed the request, it passes the result of `route()` or `with_parsed_signature()` as `routed`.
         """
-        remote_address = incoming.remote_address
+        method, headers, remote_address = incoming.method, incoming.headers, incoming.remote_address
         if self._proxies is not None:
-            remote_address = self._proxies.client(incoming.headers, remote_address)
-        outcome = HandledOutcome(new_request_id(), incoming.method, remote_address=remote_address)
+            remote_address = self._proxies.client(headers, remote_address)
+        outcome = Outcome(new_request_id(), method)
+        outcome.remote_address = remote_address
         if self._settings.traces:
-            outcome.traceparent = incoming.headers.get("traceparent") or ""
+            outcome.traceparent = headers.get("traceparent") or ""
         tracker = RequestTracker(outcome, self._counts, self._record)
-        api = None if routed is not None else next((each for each in self._apis if each.matches(incoming)), None)
-        is_cross_origin = incoming.headers.get("origin") and incoming.method != "OPTIONS"
-        page = (
-            cors_headers.CrossOriginRequest(incoming.method, incoming.headers, self._origins)
-            if is_cross_origin
-            else None
-        )
-        token = NEEDS_CURRENT.set(api is not None or incoming.method not in ("GET", "HEAD"))
+        api = None if routed is not None else self._api_of(incoming)
+        page = None
+        if not headers.is_ordinary and headers.get("origin") and method != "OPTIONS":
+            page = cors_headers.CrossOriginRequest(method, headers, self._origins)
+        token = NEEDS_CURRENT.set(api is not None or method not in _READS)
         try:
             try:
                 if self._limits is not None:
@@ -225,89 +232,95 @@ class Pipeline:
         if page is not None:
             page.allow(response)
         outcome.status = response.status
-        finalise(response, incoming.method, outcome.request_id)
+        finalise(response, method, outcome.request_id)
         return response, tracker
 
     def _dispatch(
         self,
         incoming: Incoming,
-        outcome: HandledOutcome,
+        outcome: Outcome,
         routed: Routed | None,
         page: cors_headers.CrossOriginRequest | None,
     ) -> S3Response:
-        headers = incoming.headers
-        if READER_HEADER in headers.values and headers.get(READER_HEADER) == store_id(self._store):
+        headers, store = incoming.headers, self._store
+        if not headers.is_ordinary and READER_HEADER in headers and headers.get(READER_HEADER) == store_id(store):
             raise OriginIsThisStore  # before authentication, because the keys may be those of the former service
-        rule: Rule | None
-        routing_error: S3Error | None = None
-        if routed is not None:
-            target, query, rule, _, parsed_signature, services = routed
-            outcome.bucket, outcome.key = target.bucket or "", target.key or ""
-        else:
-            parsed_signature, services = None, ()
-            target, query = parse_target(incoming.raw_target, headers.get("host") or "", self._settings.domains)
-            outcome.bucket, outcome.key = target.bucket or "", target.key or ""
-            if incoming.method == "OPTIONS":
-                outcome.operation = preflight.OPERATION
-                on_bucket = partial(self._on_bucket, outcome, incoming=incoming, page=None)
-                return preflight.respond(self._store, target, headers, on_bucket, self._origins)
-            # Authenticate before reporting a routing error, so that unauthenticated callers get no details.
-            rule, routing_error = self._match(incoming.method, target, query, headers)
-        authenticated = self._authenticate(incoming.method, target, headers, parsed_signature, services)
-        outcome.principal = authenticated.principal
-        if self._limits is not None:
-            self._limits.check_user(authenticated.principal)
-        headers = headers.without_unset()  # after authentication, because the signature covers empty headers too
-        if authenticated.is_presigned and query.in_headers:
-            headers = headers.added(query.in_headers).without_unset()
-            if "x-amz-copy-source" in headers:
-                rule, routing_error = self._match(incoming.method, target, query, headers)
-        if routing_error is not None or rule is None:
-            raise AccessDenied if authenticated.principal.is_anonymous else routing_error or MethodNotAllowed()
-        outcome.operation = rule.operation
-        if target.key is not None:
-            check_key(target.key)
-        request = S3Request(
-            incoming.method,
-            target,
-            query,
-            headers,
-            partial(RequestPayload, incoming.wire, authenticated, headers),
-            authenticated.principal,
-            outcome.request_id,
-            rule,
-            self._store,
-            remote_address=outcome.remote_address,
-            is_secure=self._is_secure(incoming),
-            is_signed=not authenticated.principal.is_anonymous,
-            enforces_access=self._settings.enforces_access,
-            authenticate_form=self._authenticate_form,
-            protocols=incoming.protocols,
-        )
-        found = request.looked_up = look_up_target(request)
+        if routed is None and incoming.method == "OPTIONS":
+            target, _ = self._parse(incoming, outcome)
+            outcome.operation = preflight.OPERATION
+            on_bucket = partial(self._on_bucket, outcome, incoming=incoming, page=None)
+            return preflight.respond(store, target, headers, on_bucket, self._origins)
+        request = self._request_of(incoming, outcome, routed)
+        rule, found = request.rule, request.looked_up
+        if found is None:
+            found = request.looked_up = look_up_target(request)
         if found is not None:
             self._on_bucket(outcome, found.bucket, incoming, page, request)
         _admit(request)
-        is_read = incoming.method in ("GET", "HEAD") and "iam" not in services  # IAM accepts any action as a GET
+        # IAM accepts any action as a GET.
+        is_read = request.method in _READS and (routed is None or "iam" not in routed.services)
         try:
             response: S3Response = rule.view(request) if is_read else _write(request)
         finally:
-            outcome.bytes_in = request.received_bytes
-            outcome.object_bytes = request.object_bytes
-            outcome.operation = request.operation or outcome.operation
+            outcome.bytes_in, outcome.object_bytes = request.received_bytes, request.object_bytes
+            outcome.operation = request.operation or rule.operation
             if request.posted is not None:
                 outcome.principal, outcome.key = request.posted
-        if self._store.encrypted_at_rest and rule.operation in OBJECT_DATA_OPERATIONS:
+        if store.encrypted_at_rest and rule.operation in OBJECT_DATA_OPERATIONS:
             add_encrypted_at_rest(response)
-        add_vary(response, found, self._origins)
-        response.headers += request.response_headers
-        self._responses.keep(request, None if routed is None else routed.form, response, outcome)
+        if self._origins or (found is not None and documents.CORS in found.bucket.documents):
+            response.headers.append(VARY)
+        if request.response_headers:
+            response.headers += request.response_headers
         return response
+
+    def _parse(self, incoming: Incoming, outcome: Outcome) -> tuple[Target, Query]:
+        target, query = parse_target(incoming.raw_target, incoming.headers.get("host") or "", self._settings.domains)
+        outcome.bucket, outcome.key = target.bucket or "", target.key or ""
+        return target, query
+
+    def _request_of(self, incoming: Incoming, outcome: Outcome, routed: Routed | None) -> S3Request:
+        """Route and authenticate a request."""
+        method, _, headers, wire, peer, is_secure, protocols, looked_up = incoming
+        rule: Rule | None
+        if routed is not None:
+            target, query, rule, parsed_signature, services = routed
+            outcome.bucket, outcome.key, routing_error = target.bucket or "", target.key or "", None
+        else:
+            (target, query), parsed_signature, services = self._parse(incoming, outcome), None, ()
+            # Authenticate before reporting a routing error, so that unauthenticated callers get no details.
+            rule, routing_error = self._match(method, target, query, headers)
+        # A failed check of a parsed signature gives no reason. Authenticating from scratch then raises the right error.
+        authenticated = None if parsed_signature is None else self._authenticator.verify(parsed_signature)
+        authenticated = authenticated or self._authenticate(method, target, headers, services)
+        principal = authenticated.principal
+        require_served(self._store, principal)
+        outcome.principal = principal
+        if self._limits is not None:
+            self._limits.check_user(principal)
+        if not headers.is_ordinary:
+            headers = headers.without_unset()  # after authentication, because the signature covers empty headers too
+        if query.in_headers and authenticated.is_presigned:
+            headers = headers.added(query.in_headers).without_unset()
+            if "x-amz-copy-source" in headers:
+                rule, routing_error = self._match(method, target, query, headers)
+        if routing_error is not None or rule is None:
+            raise AccessDenied if principal.is_anonymous else routing_error or MethodNotAllowed()
+        outcome.operation = rule.operation
+        if target.key is not None:
+            check_key(target.key)
+        if self._proxies is not None:
+            is_secure = self._proxies.is_secure(incoming.headers, peer, is_secure=is_secure)
+        return S3Request(
+            method, target, query, headers, partial(RequestPayload, wire, authenticated, headers), principal,
+            outcome.request_id, rule, self._store, outcome.remote_address, is_secure, looked_up, bool(principal.id),
+            self._settings.enforces_access, self._authenticate_form, protocols,
+        )  # fmt: skip
 
     def _dispatch_unhashed(
         self,
         incoming: Incoming,
-        outcome: HandledOutcome,
+        outcome: Outcome,
         routed: Routed | None,
         page: cors_headers.CrossOriginRequest | None,
         api: Api | None,
@@ -327,7 +340,7 @@ class Pipeline:
 
     def _on_bucket(
         self,
-        outcome: HandledOutcome,
+        outcome: Outcome,
         bucket: Bucket,
         incoming: Incoming,
         page: cors_headers.CrossOriginRequest | None,
@@ -343,33 +356,15 @@ class Pipeline:
         if page is not None:
             page.enter(bucket)
 
-    def _is_secure(self, incoming: Incoming) -> bool:
-        if self._proxies is None:
-            return incoming.is_secure
-        return self._proxies.is_secure(incoming.headers, incoming.remote_address, is_secure=incoming.is_secure)
+    def _api_of(self, incoming: Incoming) -> Api | None:
+        return next((each for each in self._apis if each.matches(incoming)), None)
 
-    def _authenticate(
-        self,
-        method: str,
-        target: Target,
-        headers: Headers,
-        parsed_signature: ParsedSignature | None,
-        services: Collection[str] = (),
-    ) -> Authenticated:
-        """Authenticate the caller, using `parsed_signature` if there is one.
-
-        A failed check of `parsed_signature` gives no reason, so the request is then authenticated from scratch to raise
-        the right error.
-        """
-        authenticated = None if parsed_signature is None else self._authenticator.verify(parsed_signature)
-        if authenticated is None and services:
-            authenticated = self._authenticator.authenticate_for(
+    def _authenticate(self, method: str, target: Target, headers: Headers, services: Collection[str]) -> Authenticated:
+        if services:
+            return self._authenticator.authenticate_for(
                 services, method, target.raw_path, target.raw_query, headers.values
             )
-        elif authenticated is None:
-            authenticated = self._authenticator.authenticate(method, target.raw_path, target.raw_query, headers.values)
-        require_served(self._store, authenticated.principal)
-        return authenticated
+        return self._authenticator.authenticate(method, target.raw_path, target.raw_query, headers.values)
 
     def _match(self, method: str, target: Target, query: Query, headers: Headers) -> tuple[Rule | None, S3Error | None]:
         try:
@@ -380,12 +375,13 @@ class Pipeline:
 
 def _admit(request: S3Request) -> None:
     """Authorise a request, and reject the headers that its operation cannot honour."""
-    if request.headers.beginning_with(MINIO_HEADERS):
+    is_ordinary = request.headers.is_ordinary
+    if not is_ordinary and request.headers.beginning_with(MINIO_HEADERS):
         minio_headers.reject_unsupported(request)  # first, or a file inside a ZIP would be reported as missing
     authorise(request)
     if request.store.tiered is not None:
         awaited_rebuild.check(request)
-    if request.target.key is not None and request.rule.operation != "PutObject":
+    if not is_ordinary and request.target.key is not None and request.rule.operation != "PutObject":
         reject_write_offset(request.headers)
 
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple, Self
 
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError, NoSuchKey
+from bleepstore.domain.names import READER_HEADER
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.payload import CountedPayload
 from bleepstore.domain.principals import Principal
@@ -50,6 +51,10 @@ OBJECT_PROPERTY_PREFIXES = (
 
 # These headers, like x-amz-grant-*, count as absent if their value is empty.
 _OPTIONAL = frozenset({"x-amz-acl", "x-amz-storage-class", "x-amz-tagging"})
+MINIO_HEADERS = ("x-minio-", "x-amz-rdma-token")  # the prefixes of the headers that s3/minio_headers.py checks
+WRITE_OFFSET = "x-amz-write-offset-bytes"
+# The pipeline looks for these headers only if `Headers.is_ordinary` is false.
+_RARE = ("origin", "x-amz-grant-", READER_HEADER, WRITE_OFFSET, *MINIO_HEADERS, *_OPTIONAL)
 
 
 class HeaderNames(NamedTuple):
@@ -62,7 +67,7 @@ class HeaderNames(NamedTuple):
 
     names: tuple[str, ...]
     are_unique: bool
-    amz_names: tuple[str, ...]
+    is_ordinary: bool
     asks_for_all: bool
     may_frame: bool
     by_beginning: dict[str | tuple[str, ...], tuple[str, ...]]
@@ -71,12 +76,12 @@ class HeaderNames(NamedTuple):
     def of(cls, names: Iterable[str]) -> HeaderNames:
         lower = tuple([name.lower() for name in names])
         unique = dict.fromkeys(lower)
-        amz_names = tuple([name for name in unique if name.startswith("x-amz-")])
+        is_ordinary = not any(name.startswith(_RARE) for name in unique)
         asks_for_all, may_frame = (
             _CONDITION_AND_RANGE_HEADERS.isdisjoint(unique),
             not _FRAMING_HEADERS.isdisjoint(unique),
         )
-        return cls(lower, len(unique) == len(lower), amz_names, asks_for_all, may_frame, {})
+        return cls(lower, len(unique) == len(lower), is_ordinary, asks_for_all, may_frame, {})
 
 
 class Headers:
@@ -84,9 +89,12 @@ class Headers:
 
     The attribute `values` maps each name to its value. If a name is repeated, its values are joined with commas, as
     HTTP specifies. The attribute `get` is a shortcut for `values.get`.
+
+    `asks_for_all` is true if there is no Range header and no conditional header. `is_ordinary` is true if there is none
+    of the rare headers that the pipeline itself acts on.
     """
 
-    __slots__ = ("_given", "_names", "get", "values")
+    __slots__ = ("_given", "_names", "asks_for_all", "get", "is_ordinary", "values")
 
     def __init__(self, items: Iterable[tuple[str, str]]) -> None:
         items = tuple(items)
@@ -108,16 +116,7 @@ class Headers:
                 values[name] = f"{values[name]},{value}" if name in values else value
         self.values: Mapping[str, str] = values
         self.get = values.get
-
-    @property
-    def amz_names(self) -> tuple[str, ...]:
-        """The distinct header names that begin with "x-amz-"."""
-        return self._names.amz_names
-
-    @property
-    def asks_for_all(self) -> bool:
-        """Whether the request has no Range header and no conditional headers."""
-        return self._names.asks_for_all
+        self.asks_for_all, self.is_ordinary = names.asks_for_all, names.is_ordinary
 
     def get_all(self, name: str) -> list[str]:
         value = self.values.get(name)
@@ -356,14 +355,25 @@ class S3Response:
 
     `content_length` is normally derived from the body. A view must set it in two cases: if the body is an iterator, and
     in a response to HEAD if the length that GET would return is known.
+
+    `header_lines` holds further headers that are already serialised, each with its line end. They come first.
     """
 
     status: int = 200
     headers: list[tuple[str, str]] = field(default_factory=list)
     body: Body = b""
     content_length: int | None = None
+    header_lines: str = ""
+    request_id: str = ""  # set by the pipeline, and sent after `headers`
+
+    def all_headers(self) -> list[tuple[str, str]]:
+        """Return a new list with the headers in `header_lines` and `headers`."""
+        pairs = [line.partition(": ")[::2] for line in self.header_lines.split("\r\n")[:-1]]
+        return pairs + self.headers
 
 
 def xml_response(document: bytes, status: int = 200, headers: Mapping[str, str] | None = None) -> S3Response:
-    sent = [("Content-Type", "application/xml"), *(headers or {}).items()]
+    sent = [("Content-Type", "application/xml")]
+    if headers:
+        sent += headers.items()
     return S3Response(status, sent, document, len(document))

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from http import HTTPStatus
-from typing import NamedTuple
 
 from bleepstore.core import bodies
 from bleepstore.core.objects import read as content
-from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import S3Error, SlowDown
 from bleepstore.domain.names import HOST_ID
-from bleepstore.domain.types import Body, Described, FileSpan, Lookup
+from bleepstore.domain.types import Body, FileSpan
 from bleepstore.runtime.transfer_memory import BUDGET, SMALL_BYTES, Share
 from bleepstore.s3.outcome import RequestTracker
 from bleepstore.s3.parsing.headers import ENCRYPTED_AT_REST
@@ -20,7 +18,6 @@ from bleepstore.s3.request import S3Request, S3Response
 # Sent with every response from a bucket with CORS rules, even if the request has no Origin. Otherwise an HTTP cache
 # could serve a response without Access-Control headers to a page that needs them.
 VARY = ("Vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
-DOCUMENT_MAX_BYTES = 512  # the largest XML body that is cached; the tags of most objects fit
 # The operations whose responses report how the object is encrypted.
 OBJECT_DATA_OPERATIONS = frozenset(
     {
@@ -35,7 +32,7 @@ OBJECT_DATA_OPERATIONS = frozenset(
         "CompleteMultipartUpload",
     }
 )
-_STATUS_LINES = {status.value: f"{status.value} {status.phrase}" for status in HTTPStatus}
+STATUS_LINES = {status.value: f"{status.value} {status.phrase}" for status in HTTPStatus}
 
 
 class SentBody:
@@ -113,14 +110,6 @@ class SentBody:
             finish(self.sent)
 
 
-class BlobResponse(NamedTuple):
-    """A 200 response with cached headers and an open blob. The server must close `body`."""
-
-    described: Described
-    request_id: str
-    body: SentBody
-
-
 def _do_nothing(whole_bytes: int | None) -> None:
     """Do nothing. This is the default for `SentBody.begin`."""
 
@@ -142,16 +131,9 @@ def add_encrypted_at_rest(response: S3Response) -> None:
         response.headers.append(ENCRYPTED_AT_REST)
 
 
-def add_vary(response: S3Response, found: Lookup | None, origins: tuple[str, ...]) -> None:
-    """Add the Vary header if the server or the bucket has CORS rules."""
-    if origins or (found is not None and documents.CORS in found.bucket.documents):
-        response.headers.append(VARY)
-
-
 def finalise(response: S3Response, method: str, request_id: str) -> None:
-    """Add the request id and host id, and set the content length. For HEAD, drop the body but keep its length."""
-    response.headers.append(("x-amz-request-id", request_id))
-    response.headers.append(("x-amz-id-2", HOST_ID))
+    """Set the request id and the content length. For HEAD, drop the body but keep its length."""
+    response.request_id = request_id
     body = response.body
     # For HEAD, Content-Length is the length that GET would return. If that is unknown, omit the header rather than send
     # 0 (RFC 9110 section 8.6).
@@ -160,41 +142,23 @@ def finalise(response: S3Response, method: str, request_id: str) -> None:
             response.content_length = len(body)
         elif isinstance(body, FileSpan):
             response.content_length = body.length
-    if method == "HEAD":
-        bodies.close(response.body)
+    if method == "HEAD" and body != b"":
+        bodies.close(body)
         response.body = b""
 
 
-def describe(response: S3Response, metric_offset: int, *, has_document: bool = False) -> Described | None:
-    """Serialise the headers of a 200 response, so that the response cache can send them again.
-
-    If `has_document` is true, the result also includes the response's XML body.
-
-    Each cache hit increments a metrics counter. The parameter `metric_offset` is that counter's offset, as returned by
-    `cached_offset()` in observe/metrics/requests.py.
-
-    Return None if the response cannot be cached: the status is not 200, the length is unknown, a header has characters
-    that cannot be sent, or the XML body is too long.
-    """
-    document = response.body if has_document else None
-    if document is not None and not (isinstance(document, bytes) and len(document) <= DOCUMENT_MAX_BYTES):
-        return None
-    if response.status != 200 or response.content_length is None:
-        return None
-    before = "".join([f"{name}: {value}\r\n" for name, value in response.headers])
-    if before.count("\n") != len(response.headers) or before.count("\r") != len(response.headers) or "\0" in before:
-        return None
-    after = f"\r\nx-amz-id-2: {HOST_ID}\r\nContent-Length: {response.content_length}\r\n\r\n"
-    try:
-        head = f"\r\n{before}x-amz-request-id: ".encode("latin-1"), after.encode("latin-1")
-    except UnicodeEncodeError:
-        return None
-    return Described(*head, metric_offset, document)
+def serialised(headers: Sequence[tuple[str, str]]) -> str | None:
+    """Return the headers' lines, each with its line end. Return None if a header contains CR, LF or NUL."""
+    if not headers:
+        return ""
+    fields = [*map(": ".join, headers), ""]
+    text = "".join(fields)
+    return None if "\n" in text or "\r" in text or "\0" in text else "\r\n".join(fields)
 
 
 def start_line(response: S3Response) -> tuple[str, list[tuple[str, str]]]:
     """Return the status and headers for WSGI's start_response. Add Content-Length unless the status forbids it."""
-    headers = response.headers
+    headers = [*response.all_headers(), ("x-amz-request-id", response.request_id), ("x-amz-id-2", HOST_ID)]
     if response.content_length is not None and response.status not in (204, 304):
         headers.append(("Content-Length", str(response.content_length)))
-    return _STATUS_LINES[response.status], headers
+    return STATUS_LINES[response.status], headers

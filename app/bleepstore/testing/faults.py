@@ -12,7 +12,7 @@ from bleepstore import runtime
 from bleepstore.config.kinds import nearest
 from bleepstore.domain import errors
 from bleepstore.domain.errors import S3Error
-from bleepstore.s3.outcome import HandledOutcome
+from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Response
 from bleepstore.s3.response import SentBody
@@ -62,9 +62,11 @@ class FaultyPipeline(Pipeline):
         super().__init__(*arguments)
         self.injections: list[Injection] = []
         self.written: set[str] = set()
-        self.repeat = lambda *_: None  # a cached response would escape the faults
 
-    def _dispatch(self, incoming: Incoming, outcome: HandledOutcome, routed: Routed | None, page: Any) -> S3Response:
+    def look_up(self, routed: Routed) -> None:
+        """A delayed request must see the object as it is after the delay."""
+
+    def _dispatch(self, incoming: Incoming, outcome: Outcome, routed: Routed | None, page: Any) -> S3Response:
         fault = self._fault_for(incoming, routed) if self.injections else None
         if fault is not None:
             fault.hits += 1

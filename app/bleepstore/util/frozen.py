@@ -14,6 +14,9 @@ from typing import Any, NoReturn, TypeVar, dataclass_transform
 
 T = TypeVar("T")
 
+# `new_tuple(SomeNamedTuple, (every, field))` costs a third of the constructor. It is for code that every request runs.
+new_tuple = tuple.__new__
+
 _FROM_FACTORY = object()  # the default of a parameter whose field has a `default_factory`
 
 

@@ -6,10 +6,9 @@ import os
 
 import pytest
 
-from bleepstore.domain.principals import Principal
 from bleepstore.s3.access import rate_counter
 from bleepstore.s3.access.rate_counter import RateCounter
-from bleepstore.s3.access.rate_limits import RequestLimits, network_of
+from bleepstore.s3.access.rate_limits import network_of
 
 
 def taken(rate: RateCounter, name: str, now_s: float, tries: int) -> int:
@@ -34,15 +33,6 @@ def test_a_rejected_request_does_not_count_towards_the_limit() -> None:
     assert taken(rate, "ann", 5.0, 1_000) == 2
     assert rate.wait_s("ann", 5.0) == pytest.approx(0.25, abs=0.26)
     assert rate.take("ann", 5.0 + rate.wait_s("ann", 5.0) + 0.001)
-
-
-def test_cached_responses_are_rate_limited_exactly() -> None:
-    """Cached responses are counted in batches of one hundredth of the limit."""
-    limits, ann = RequestLimits(1_000, 0, str), Principal("a" * 64, "ann", "ann-key")
-    assert sum(limits.admits(ann, "203.0.113.1", 50.0) for _ in range(2_000)) == 1_000
-    limits = RequestLimits(0, 250, str)
-    assert sum(limits.admits(ann, "203.0.113.1", 50.0) for _ in range(2_000)) == 250
-    assert limits.admits(ann, "203.0.113.2", 50.0)
 
 
 def test_each_name_has_its_own_limit() -> None:

@@ -20,7 +20,7 @@ from bleepstore.auth.authz import resource
 from bleepstore.auth.authz.identity_policies import S3_ARN, IdentityPolicies
 from bleepstore.auth.authz.requirements import ALSO_NEEDS
 from bleepstore.auth.authz.resource import RequestContext
-from bleepstore.domain.policy.model import Verdict
+from bleepstore.domain.policy.model import ALLOWED, DENIED, Verdict
 from bleepstore.domain.policy.patterns import Values, no_values
 from bleepstore.domain.policy.replicas import ReplicaSender
 from bleepstore.domain.principals import Principal
@@ -58,10 +58,10 @@ class IamIdentity:
         if also is not None and not self.permits(principal, also, bucket, version, key, context):
             return False
         own = self._verdict(principal, action, bucket, version, key, context)
-        if own is Verdict.DENIED or bucket is None:
-            return own is Verdict.ALLOWED
+        if own is DENIED or bucket is None:
+            return own is ALLOWED
         is_own_bucket = bucket.owner_id == principal.id
-        has_policy = resource.has_policy(bucket)
+        has_policy = resource.POLICY_DOCUMENT in bucket.documents
         if not is_own_bucket and not resource.pays(principal, bucket, context):
             return False
         by_policy = resource.by_policy(principal, action, bucket, version, key, context) if has_policy else None
@@ -69,7 +69,7 @@ class IamIdentity:
             return False
         if by_policy and is_own_bucket:
             return True
-        if own is not Verdict.ALLOWED:
+        if own is not ALLOWED:
             return False
         if by_policy:
             return True
@@ -97,11 +97,11 @@ class IamIdentity:
         def permits(key: str, values: Values) -> bool:
             own = decide(f"{S3_ARN}{bucket.name}/{key}", values)
             allowed = by_policy(key, values)
-            if own is Verdict.DENIED or allowed is False:
+            if own is DENIED or allowed is False:
                 return False
-            if allowed and (is_own_bucket or own is Verdict.ALLOWED):
+            if allowed and (is_own_bucket or own is ALLOWED):
                 return True
-            return own is Verdict.ALLOWED and by_account(key, values)
+            return own is ALLOWED and by_account(key, values)
 
         return permits
 
@@ -118,7 +118,7 @@ class IamIdentity:
         if bucket.owner_id == principal.id:
             return False
         own = self._verdict(principal, action, bucket, None, key, context)
-        return own is Verdict.ALLOWED and resource.permits_with_write(
+        return own is ALLOWED and resource.permits_with_write(
             self._account_of(principal), action, write, bucket, key, context
         )
 
@@ -144,12 +144,12 @@ class IamIdentity:
         """Return whether policies allow `action` for this identity, ignoring ownership and ACLs."""
         own = self._verdict(principal, action, bucket, None, key, context)
         by_policy = resource.policy_verdict(principal, action, bucket, key, context)
-        if Verdict.DENIED in (own, by_policy):
+        if DENIED in (own, by_policy):
             return False
         if bucket.owner_id == principal.id:
-            return Verdict.ALLOWED in (own, by_policy)
-        return own is Verdict.ALLOWED and (
-            by_policy is Verdict.ALLOWED or resource.allows(self._account_of(principal), action, bucket, key, context)
+            return ALLOWED in (own, by_policy)
+        return own is ALLOWED and (
+            by_policy is ALLOWED or resource.allows(self._account_of(principal), action, bucket, key, context)
         )
 
     def is_within_limits(
@@ -162,7 +162,7 @@ class IamIdentity:
         """
         values = resource.values_of(bucket, None, context, on_object=True)
         limits = IdentityPolicies(None, self.own_policies.limits)
-        return limits.verdict(principal, action, _arn(bucket.name, key), values, context.late_keys()) is Verdict.ALLOWED
+        return limits.verdict(principal, action, _arn(bucket.name, key), values, context.late_keys()) is ALLOWED
 
     def might_permit(self, principal: Principal, action: str, bucket: Bucket) -> bool:
         """Return whether the identity's own policies could allow the action on some object of the bucket."""
@@ -186,7 +186,7 @@ class IamIdentity:
 
     def may(self, principal: Principal, action: str, arn: str, values: Values = no_values) -> bool:
         """Return whether the identity may perform a non-S3 action, such as "iam:CreateUser"."""
-        return self.verdict(principal, action, arn, values) is Verdict.ALLOWED
+        return self.verdict(principal, action, arn, values) is ALLOWED
 
     def verdict(self, principal: Principal, action: str, arn: str, values: Values = no_values) -> Verdict:
         """Return the policies' verdict on a non-S3 action, such as an IAM action.
@@ -194,7 +194,7 @@ class IamIdentity:
         Unlike the method `may`, which returns a boolean, this distinguishes an explicit denial from a missing Allow.
         """
         if not self.account.is_root:
-            return Verdict.DENIED  # users defined in the configuration have no access to the account's identities
+            return DENIED  # users defined in the configuration have no access to the account's identities
 
         def lookup(name: str) -> tuple[str, ...] | None:
             lower = name.lower()
@@ -215,14 +215,14 @@ class IamIdentity:
         if own_policies.is_long and context is None:
             # Evaluating long policies yields to other requests, which may be impossible where no request context is
             # passed. After this denial, the calling code retries with a context.
-            return Verdict.DENIED
+            return DENIED
         if bucket is not None and key is not None and own_policies.allow_below(principal, action, bucket.name):
-            return Verdict.ALLOWED
+            return ALLOWED
         name = bucket.name if bucket is not None else "" if context is None else context.bucket_name()
         if not own_policies.asks_request:
             return own_policies.verdict(principal, action, _arn(name, key), no_values)
         if context is None:
-            return Verdict.DENIED  # the calling code retries with the request context
+            return DENIED  # the calling code retries with the request context
         values = resource.values_of(bucket, version, context, on_object=key is not None)
         return own_policies.verdict(principal, action, _arn(name, key), values, context.late_keys())
 

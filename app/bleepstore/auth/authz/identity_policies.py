@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from bleepstore.domain.policy.model import Policy, PolicyEvaluator, Verdict, verdict_of
+from bleepstore.domain.policy.model import ALLOWED, DENIED, SILENT, Policy, PolicyEvaluator, Verdict, verdict_of
 from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.policy.replicas import ReplicaSender
 from bleepstore.domain.principals import Principal
@@ -53,9 +53,9 @@ class IdentityPolicies:
         if self.is_long or (late and self.asks_request):
             return self.ruling(principal, action, values, late)(arn, None)
         for limit in self.limits:
-            if verdict_of(limit, principal, action, arn, values) is not Verdict.ALLOWED:
-                return Verdict.DENIED
-        return Verdict.ALLOWED if self.policies is None else verdict_of(self.policies, principal, action, arn, values)
+            if verdict_of(limit, principal, action, arn, values) is not ALLOWED:
+                return DENIED
+        return ALLOWED if self.policies is None else verdict_of(self.policies, principal, action, arn, values)
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Decide:
         """Return a function that evaluates the policies for `action` on one resource.
@@ -72,11 +72,9 @@ class IdentityPolicies:
         limits = [rule(limit, principal, action, values, late) for limit in self.limits]
 
         def decide(arn: str, late_values: Values | None) -> Verdict:
-            verdict = Verdict.ALLOWED if own is None else own.verdict(arn, late_values)
-            if verdict is not Verdict.DENIED and any(
-                limit.verdict(arn, late_values) is not Verdict.ALLOWED for limit in limits
-            ):
-                return Verdict.DENIED
+            verdict = ALLOWED if own is None else own.verdict(arn, late_values)
+            if verdict is not DENIED and any(limit.verdict(arn, late_values) is not ALLOWED for limit in limits):
+                return DENIED
             return verdict
 
         return decide
@@ -88,9 +86,7 @@ class IdentityPolicies:
         action.
         """
         rule = _YieldingRuling if self.is_long else _ruling
-        return any(
-            rule(policies, principal, action, values, late).verdict(arn) is Verdict.DENIED for policies in self._sets()
-        )
+        return any(rule(policies, principal, action, values, late).verdict(arn) is DENIED for policies in self._sets())
 
     def allow_below(self, principal: Principal, action: str, bucket: str) -> bool:
         """Return whether the action is certainly allowed on every object in the bucket, in any request context."""
@@ -174,7 +170,7 @@ class _YieldingRuling:
 
     def verdict(self, arn: str, late_values: Values | None = None) -> Verdict:
         found = {each.verdict(arn, late_values) for each in paced(self._rulings)}
-        return next((each for each in (Verdict.DENIED, Verdict.ALLOWED) if each in found), Verdict.SILENT)
+        return next((each for each in (DENIED, ALLOWED) if each in found), SILENT)
 
 
 def _allow_below(policies: Iterable[Policy], principal: Principal, action: str, arn: str) -> bool:

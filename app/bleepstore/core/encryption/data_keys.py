@@ -138,19 +138,6 @@ class Keys:
             KeyId=wrapped.key_id,
         )
 
-    @property
-    def has_ring(self) -> bool:
-        return self._ring is not None
-
-    def unwrap_at_once(self, encryption: Encryption) -> bytes | None:
-        """Return the result of `unwrap` if the key ring has it. Otherwise return None, without calling a service."""
-        if self._ring is None:
-            return None
-        try:
-            return self._ring.unwrap(base.Wrapped(encryption.wrapped_key, encryption.key_id), encryption.context)
-        except S3Error:
-            return None
-
     def _call(self, provider: MasterKeys, function: Callable[[], T]) -> T:
         """Call a method of a master key provider, in a thread if the provider is a remote service."""
         if not provider.is_remote:

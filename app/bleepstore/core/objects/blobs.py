@@ -65,16 +65,6 @@ class StoredBlob:
                 raise
         return self._open(start, length, data_key, is_copy)
 
-    def verified_later(self, body: Body) -> OpenBody:
-        """Wrap the open body of a short blob, so that it is verified when it is read, before its first byte."""
-        reader = VerifyingReader(body, expected_of(self._row), self._remember)
-        return OpenBody(reader, self._storage.threads, False, self._repair_or_report)
-
-    def decrypted_later(self, reader: cipher.DecryptingReader) -> OpenBody:
-        """Wrap the reader of an encrypted blob that is already open."""
-        has_chunks = self._row.size_bytes > CHUNK_MAX_BYTES
-        return OpenBody(reader, self._storage.threads, has_chunks, self._repair_or_report, reader.next_at_once)
-
     def verify(self) -> None:
         """Read and verify the whole blob. Concurrent callers share one successful read. Raises: as `open`."""
         ref, verified = self._ref, self._store.verified

@@ -11,14 +11,13 @@ from bleepstore.core.bodies import close, close_iterator
 from bleepstore.core.downloads import Hold
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import is_intact
-from bleepstore.core.integrity.readers import VerifyingReader, is_intact_at_once, is_quick
+from bleepstore.core.integrity.readers import VerifyingReader
 from bleepstore.core.iterate import parts_of
 from bleepstore.core.objects.blobs import OpenBody, StoredBlob
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
-from bleepstore.domain.encryption import Encryption
 from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
-from bleepstore.domain.types import Body, Content, FileSpan, Manifest, Part, Version
+from bleepstore.domain.types import Body, Content, FileSpan, Lookup, Manifest, Part, Version
 from bleepstore.runtime.transfer_memory import BUDGET, SMALL_BYTES, Share
 from bleepstore.util.lazy_import import LazyModule
 
@@ -75,31 +74,23 @@ def open_content(
     return Chunks(next(bodies), bodies)
 
 
-def open_at_once(store: Store, version: Version) -> Body | None:
-    """Open the whole of a version that has one blob, or is encrypted. Return None if that would block, or would fail."""
+def open_found(store: Store, found: Lookup, start: int, length: int, data_key: bytes | None) -> Body:
+    """Do what `open_content` does for a download. Inline bytes are verified once while they stay in memory."""
+    version = found.version
+    assert version is not None
+    inline = version.content.inline
+    if inline is None:
+        return open_content(store, version, start, length, data_key)
     if version.encryption is not None:
-        return _decrypt_at_once(store, version, version.encryption)
-    ref = version.content.blob
-    assert ref is not None
-    if version.content.origin_ref:
-        return store.origins().read_at_once(store, version, ref)
-    storage = store.storage.holder(ref)
-    if storage.verifies_reads:
-        return None
-    is_due = store.verified.is_due(ref) and store.needs_scrub(storage)
-    if is_due and (store.tiered is not None or not is_quick(version)):  # a cold copy would come too late
-        return None
-    try:
-        body = storage.read_at_once(ref, 0, version.size_bytes)
-    except DamagedData:
-        return None
-    if is_due and body is not None:
-        if not is_intact_at_once(body, version):
-            return _body_of(StoredBlob(store, version, ref, version).verified_later(body))
-        store.verified.add(ref)
-    if body is None or isinstance(body, (FileSpan, bytes)):
-        return body
-    return _held(store, version.content, Chunks(OpenBody(body, storage.threads, storage.reads_ahead), iter(())))
+        try:
+            return _plain_inline(version, inline, data_key)[start : start + length]  # decryption verifies the bytes
+        except InternalError:
+            verify_inline(store, version)  # to report damage
+            raise
+    if not found.is_verified and store.verified.is_enabled:
+        verify_inline(store, version)
+        found.is_verified = True
+    return inline[start : start + length]
 
 
 def hold_of(store: Store, content: Content) -> Hold:
@@ -246,22 +237,6 @@ class Chunks:
             self._close_body()
         finally:
             close_iterator(self._rest)
-
-
-def _decrypt_at_once(store: Store, version: Version, encryption: Encryption) -> Body | None:
-    ref, inline, seal = version.content.blob, version.content.inline, encryption.seal
-    if seal is None or (data_key := store.keys.unwrap_at_once(encryption)) is None:
-        return None
-    try:
-        if ref is None:
-            return None if inline is None else cipher.open_inline(data_key, seal, inline)
-        if store.tiered is not None and store.storage.holder(ref).needs_scrub:  # a cold copy would come too late
-            return None
-        reader = cipher.DecryptingReader(data_key, seal, version.size_bytes, 0, version.size_bytes)
-        body = reader.open_at_once(store.storage.holder(ref), ref)
-    except DamagedData:
-        return None
-    return _body_of(StoredBlob(store, version, ref, version).decrypted_later(reader)) if body is reader else body
 
 
 def _held(store: Store, content: Content, body: Body) -> Body:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from bleepstore.domain.policy.conditions import Condition
@@ -21,12 +21,16 @@ from bleepstore.domain.principals import Principal
 # The prefix of an identity provider's name in `Principals.roles`. No role name can start with it.
 PROVIDER: Final = ":provider/"
 SERVICE: Final = ":service/"  # the prefix of an AWS service's name in `Principals.roles`
+ACTIONS_KEPT_MAX: Final = 32  # the most actions for which a policy remembers its statements
 
 
 class Verdict(enum.Enum):
     ALLOWED = enum.auto()
     DENIED = enum.auto()
     SILENT = enum.auto()  # no statement applies
+
+
+ALLOWED, DENIED, SILENT = Verdict  # looking up a member of an enumeration costs as much as a call
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,19 +75,16 @@ class PatternSet:
     contains every string that matches none of them.
     """
 
-    __slots__ = ("_constant_globs", "_heads", "_variable_patterns", "negated", "texts")
+    __slots__ = ("_constant_globs", "_heads", "_variable_patterns", "has_variables", "negated", "texts")
 
     def __init__(self, patterns: Iterable[Pattern], *, negated: bool = False) -> None:
         patterns = tuple(patterns)
         self.negated = negated
         self.texts = tuple(pattern.text for pattern in patterns)
         self._variable_patterns = tuple(pattern for pattern in patterns if pattern.has_variables)
+        self.has_variables = bool(self._variable_patterns)
         self._heads = tuple(pattern.head for pattern in self._variable_patterns)
         self._constant_globs = AnyOf(glob for pattern in patterns if (glob := _plain(pattern)) is not None)
-
-    @property
-    def has_variables(self) -> bool:
-        return bool(self._variable_patterns)
 
     def holds(self, text: str) -> bool:
         """Return whether the set contains `text`, ignoring patterns with policy variables such as ${aws:username}.
@@ -138,14 +139,19 @@ class Statement:
 
     def is_about(self, principal: Principal, action: str) -> bool:
         """Return whether the statement applies to this caller and this action. Pass `action` in lower case."""
-        covers = self.principals.cover(principal, with_account=self.denies and not self.others)
-        return covers != self.others and (
+        return self.covers(principal) and (
             self.actions.holds(action) or (isinstance(principal, ReplicaSender) and self._names_stand_in(action))
         )
 
+    def covers(self, principal: Principal) -> bool:
+        principals = self.principals
+        is_named = principals.everybody or principals.cover(principal, with_account=self.denies and not self.others)
+        return is_named != self.others
+
     def applies_to(self, resource: str, values: Values) -> bool:
         """Return whether the statement covers the resource, and all its conditions are true."""
-        if not self.resources.asked_by(values)(resource):
+        resources = self.resources
+        if not (resources.asked_by(values)(resource) if resources.has_variables else resources.holds(resource)):
             return False
         for condition in self.conditions:  # noqa: SIM110 - most have none, and a generator costs more than the rest
             if not condition.holds(values):
@@ -275,6 +281,17 @@ class Policy:
     asks_request: bool
     is_public: bool  # the policy allows something to everybody, with no condition that restricts the callers
     size_chars: int = 0  # the length of the text without white space, as a measure of the cost of evaluating the policy
+    _by_action: dict[str, tuple[Statement, ...]] = field(default_factory=dict, init=False, compare=False, repr=False)
+
+    def naming(self, action: str) -> tuple[Statement, ...]:
+        """Return the statements whose actions include `action`."""
+        found = self._by_action.get(action)
+        if found is None:
+            if len(self._by_action) >= ACTIONS_KEPT_MAX:
+                self._by_action.clear()
+            lower = action.lower()
+            found = self._by_action[action] = tuple([each for each in self.statements if each.actions.holds(lower)])
+        return found
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> PolicyEvaluator:
         """Return a `PolicyEvaluator` that checks, resource by resource, whether the caller may perform `action`."""
@@ -314,18 +331,18 @@ def verdict_of(policies: Iterable[Policy], principal: Principal, action: str, re
 
     A `PolicyEvaluator` gives the same result, but its preparation pays only for several resources.
     """
-    lower, is_allowed = action.lower(), False
+    verdict, is_sender = SILENT, isinstance(principal, ReplicaSender)
     for policy in policies:
-        for each in policy.statements:
+        for each in policy.statements if is_sender else policy.naming(action):
             if (
-                (each.denies or not is_allowed)
-                and each.is_about(principal, lower)
+                (each.denies or verdict is SILENT)
+                and (each.is_about(principal, action.lower()) if is_sender else each.covers(principal))
                 and each.applies_to(resource, values)
             ):
                 if each.denies:
-                    return Verdict.DENIED
-                is_allowed = True
-    return Verdict.ALLOWED if is_allowed else Verdict.SILENT
+                    return DENIED
+                verdict = ALLOWED
+    return verdict
 
 
 class _RememberedValues(dict[str, tuple[str, ...] | None]):

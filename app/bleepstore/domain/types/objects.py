@@ -232,28 +232,22 @@ class Lookup:
 
     `version` is None if the object key or version id does not exist.
 
-    The field `described` caches the serialised response headers for requests that read this version or its tags. It has
-    one entry for each kind of request, such as GET or HEAD (see `Routed.form` in `s3/routing/routed.py`). The cache
-    lasts as long as this `Lookup`.
+    An engine may return the same instance until the object or its bucket changes. The server keeps two results of a read
+    in it, which later reads then share: the serialised response headers that are the same for every caller
+    (`described`), and whether the inline bytes have matched their digest (`is_verified`).
     """
 
     bucket: Bucket
     version: Version | None
-    described: dict[str, Described] | None = field(default=None, compare=False, repr=False)
+    described: str | None = field(default=None, compare=False, repr=False)
+    is_verified: bool = field(default=False, compare=False, repr=False)
 
 
 class Described(NamedTuple):
-    """Cached, serialised response headers for reading an object version (without a range) or its tags.
-
-    The request id differs in every response, so the headers are stored in two pieces. The full headers are
-    `before + request_id + behind`, including the empty line that ends them.
-
-    For a response that returns tags, `document` holds the XML body.
-    """
+    """Unused. The name remains for programs that import it."""
 
     before: bytes
     behind: bytes
-    # The offset of the metrics counter for this response (observe/metrics/requests.py); 0 if it is not counted.
     place: int
     document: bytes | None = None
 

@@ -29,6 +29,7 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata.sql.mutation import Value
 from bleepstore.metadata.sql.schema import HIDDEN, LISTED
+from bleepstore.util.frozen import new_tuple
 
 DECODED_MAX = 512  # entries in each cache of encoded or decoded values
 REPLICATION_HEADER = "x-bleepstore-replication"
@@ -82,20 +83,20 @@ def version(bucket_name: str, key: str, row: Row, inline: bytes | None = None) -
         upload_id, runs, attributes, tags, acl, algorithm, value, type_, lock, encryption, writer,
     ) = row  # fmt: skip
     if blob is not None:
-        content = _new(Content, (blob, None, False, None))
+        content = new_tuple(Content, (blob, None, False, None))
     elif is_inline:
-        content = Content(None, None, True, inline)
+        content = new_tuple(Content, (None, None, True, inline))
     elif upload_id is not None:
         content = Content(None, Manifest(upload_id, _load_runs(runs)))
     else:
         content = _NO_CONTENT
-    return _new(Version, (
+    return new_tuple(Version, (
         bucket_name, key, version_id, sequence, is_current == 1, is_marker == 1, owner_id, modified_ms, size_bytes,
         etag, content,
         _DEFAULT_ATTRIBUTES if attributes is None else _load_attributes(attributes),
         () if tags is None else _load_pairs(tags),
         None if acl is None else _load_acl(acl),
-        None if algorithm is None else _new(Checksum, (algorithm, value, type_)),
+        None if algorithm is None else new_tuple(Checksum, (algorithm, value, type_)),
         None if lock is None else _load_lock(lock),
         None if encryption is None else encryptions.load(encryption),
         writer,
@@ -193,7 +194,6 @@ _DEFAULT_ATTRIBUTES = Attributes()
 _NO_CONTENT = Content()
 
 
-_new = tuple.__new__  # builds a named tuple without its constructor's call in Python
 _dump = json.JSONEncoder(separators=(",", ":")).encode
 
 

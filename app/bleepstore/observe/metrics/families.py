@@ -98,7 +98,7 @@ BYTES_SENT = Family("bytes_sent_total", "counter", "Bytes sent in S3 response bo
 
 # -- Counted separately ----------------------------------------------------------------------------------------------
 
-S3_IN_FLIGHT = Family("s3_requests_in_flight", "gauge", "S3 requests in progress, excluding cached responses")
+S3_IN_FLIGHT = Family("s3_requests_in_flight", "gauge", "S3 requests in progress")
 BROKEN_RESPONSES = Family(
     "broken_responses_total", "counter",
     "Responses that were not sent to their end, by cause: server (it could not read or verify the data) or client (it "

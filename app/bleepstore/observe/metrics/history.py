@@ -13,7 +13,6 @@ from typing import Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.observe.metrics import worker_files
-from bleepstore.observe.metrics.cached_responses import REPEAT, unpack_record
 from bleepstore.observe.metrics.mmap_values import Key, MmapValues, read
 from bleepstore.observe.metrics.requests import DURATIONS, STREAMED, WHOLE
 
@@ -81,8 +80,8 @@ def _summarise(records: Records) -> tuple[Counts, dict[int, Counts]]:
     for key, values in runtime.paced(records):
         if key in _RING:
             ring[key] = [int(each) for each in values]
-        elif key[0] in (WHOLE, STREAMED, REPEAT) and is_charted(str(key[1])):
-            count = int(unpack_record(values)[0] if key[0] == REPEAT else sum(values[:DURATIONS]))
+        elif key[0] in (WHOLE, STREAMED) and is_charted(str(key[1])):
+            count = int(sum(values[:DURATIONS]))
             requests += count
             errors += count if is_error(int(key[4])) else 0
     slots = zip(*(ring.get(key, ()) for key in _RING), strict=False)

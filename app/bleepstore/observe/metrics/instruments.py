@@ -138,20 +138,14 @@ class Vitals:
         self,
         mmap_values: MmapValues,
         queue_depth: Callable[[], int],
-        settle: Callable[[], None],
         sleep: Callable[[float], object],
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Create the sampler. It calls `queue_depth` and `settle` once per sample.
-
-        * `queue_depth()` returns the number of writes that are waiting for the metadata engine.
-        * `settle()` keeps the counters for cached responses from losing precision.
-        """
+        """Create the sampler. `queue_depth()` returns the number of writes that are waiting for the metadata engine."""
         self._values = mmap_values.values
         self._lag = mmap_values.offset((families.HUB_LAG.name,), HUB_LAG_WIDTH)
         self._set_depth = setter(mmap_values, families.SQLITE_QUEUE)
         self._queue_depth = queue_depth
-        self._settle = settle
         self._sleep = sleep
         self._monotonic = monotonic
         self._worst_s, self._worst_before_s = 0.0, 0.0
@@ -173,9 +167,6 @@ class Vitals:
         self._values[self._lag] = max(self._worst_s, self._worst_before_s)
         self._values[self._lag + 1] = now_s
         self._set_depth(self._queue_depth())
-        # Cache hits are recorded in floats that each hold both a count and a duration. Move their contents into
-        # separate totals before the floats grow large enough to lose precision.
-        self._settle()
         if now_s - self._window_start_s >= LAG_KEPT_S:
             self._worst_before_s, self._worst_s, self._window_start_s = self._worst_s, 0.0, now_s
 

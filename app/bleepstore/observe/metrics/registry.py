@@ -122,7 +122,7 @@ class Metrics:
 
         Call this after the fork.
         """
-        return Vitals(self.mmap_values(), queue_depth, self.requests.settle, sleep)
+        return Vitals(self.mmap_values(), queue_depth, sleep)
 
     # -- where counts are kept -----------------------------------------------------------------------------------
 

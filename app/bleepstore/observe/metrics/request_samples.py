@@ -9,7 +9,6 @@ and path template. These three labels have few combinations.
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections import defaultdict
 from operator import add
 from typing import Final
@@ -17,8 +16,6 @@ from typing import Final
 from bleepstore.domain.errors import SlowDown
 from bleepstore.observe.metrics import families
 from bleepstore.observe.metrics.aggregate import Tally
-from bleepstore.observe.metrics.cached_responses import REPEAT, unpack_record
-from bleepstore.observe.metrics.families import SIZE_BUCKETS_BYTES
 from bleepstore.observe.metrics.mmap_values import Key
 from bleepstore.observe.metrics.requests import (
     DURATIONS,
@@ -53,20 +50,6 @@ class Histograms:
         self.durations, self.first = [0.0] * DURATIONS, [0.0] * DURATIONS
         self.received, self.sent = [0.0] * SIZES, [0.0] * SIZES
         self.seconds = self.first_seconds = self.received_bytes = self.sent_bytes = 0.0
-
-    def add_cached(self, count: float, seconds: float, size_bytes: int) -> None:
-        """Update the histograms with `count` responses that were served from the response cache.
-
-        Each of these responses has the size `size_bytes` and was sent in one chunk. All are counted in the duration
-        histogram's first bucket, which is for the fastest responses.
-        """
-        self.durations[0] += count
-        self.first[0] += count
-        self.seconds += seconds
-        self.first_seconds += seconds
-        self.received[0] += count
-        self.sent[bisect_left(SIZE_BUCKETS_BYTES, size_bytes)] += count
-        self.sent_bytes += count * size_bytes
 
     def add_whole(self, values: Values, count: float, received_class: int, sent_class: int) -> None:
         """Update the histograms with `count` responses, each of which was sent in a single chunk.
@@ -109,9 +92,6 @@ class RequestSamples:
         if kind == WHOLE:
             count = sum(values[:DURATIONS])
             self._histograms[key[1:4]].add_whole(values, count, int(key[7]), int(key[8]))
-        elif kind == REPEAT:
-            count, seconds = unpack_record(values)
-            self._histograms[key[1:4]].add_cached(count, seconds, int(key[7]))
         elif kind == STREAMED:
             count = sum(values[:DURATIONS])
             self._histograms[key[1:4]].add_streamed(values, count, int(key[7]))

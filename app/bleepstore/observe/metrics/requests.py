@@ -3,7 +3,6 @@
 To keep counting cheap, a request updates a single *record*, an array of counters, instead of every metric family. A
 scrape computes the families from the records (request_samples.py). There is one record for each combination of
 operation, method, path, status, S3 error code, bucket, and the size ranges of the request and response bodies.
-Responses served from the response cache are counted separately (cached_responses.py).
 
 A response that is sent in one chunk is recorded in one step. A streamed response is counted with its first chunk, and
 its duration and size are recorded after its last chunk.
@@ -21,7 +20,6 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS, BucketLabels
-from bleepstore.observe.metrics.cached_responses import CachedResponseCounts
 from bleepstore.observe.metrics.counted_request import Request
 from bleepstore.observe.metrics.families import DURATION_BUCKETS_S, OBJECT_SIZE, S3_IN_FLIGHT, SIZE_BUCKETS_BYTES
 from bleepstore.observe.metrics.mmap_values import MmapValues
@@ -62,10 +60,8 @@ IN_BYTES: Final = OUT_BYTES + 1
 STREAMED_WIDTH: Final = IN_BYTES + 1
 
 
-Labels = tuple[str, str, str, int, str, str]  # operation, method, path, status, code, bucket
-RecordKey = tuple[
-    str, str, str, int, str, str, int, int
-]  # the labels, plus the size classes of the request and response
+# operation, method, path, status, code, bucket, and the size classes of the request and the response
+RecordKey = tuple[str, str, str, int, str, str, int, int]
 
 
 class RequestCounts:
@@ -77,7 +73,6 @@ class RequestCounts:
 
     _mmap_values: MmapValues
     values: memoryview[float]
-    _repeats: CachedResponseCounts
     _labels: BucketLabels
     _objects: int
     _in_flight: int
@@ -87,7 +82,6 @@ class RequestCounts:
         self._make_labels = labels
         self._is_open = False
         self._offsets: dict[RecordKey, int] = {}
-        self._slow: dict[int, int] = {}  # offset of a cached response's record -> offset for slow responses
         self._codes = _codes(S3Error) | {""}
 
     @cached_property
@@ -98,7 +92,7 @@ class RequestCounts:
         return FilterCounts(self._make_mmap_values, self._labels.sibling("filters"))
 
     def begun(self) -> None:
-        """Increment the gauge of requests in flight. Requests served from the response cache skip this gauge."""
+        """Increment the gauge of requests in flight."""
         if not self._is_open:
             self._open()
         self.values[self._in_flight] += 1.0
@@ -114,43 +108,12 @@ class RequestCounts:
 
     def whole(self, request: Request, seconds: float, sent_bytes: int) -> None:
         """Count a request whose response is about to be sent in one chunk."""
-        offset = self._offset(request, request.bytes_in, sent_bytes)
+        offset = self._find_record(request, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes))
         self._add(offset, seconds, sent_bytes)
         if request.bytes_in:
             self.values[offset + RECEIVED] += request.bytes_in
         if request.object_bytes is not None:
             self._count_object(request.object_bytes)
-
-    def cached_offset(self, request: Request, sent_bytes: int) -> int:
-        """Return the offset with which the caller can count later hits on a cached 200 response.
-
-        The caller keeps the offset with the response. Any hit can be counted by passing the offset to `again()`.
-
-        It is faster to add directly to `values[offset]` (see cached_responses.py), but that is allowed only for hits
-        that take at most QUICK_S seconds. A negative offset means that no counter was free for direct use, so every hit
-        must go through `again()`.
-        """
-        offset = self._offset(request, 0, sent_bytes)
-        quick = self._repeats.offset(*self._labels_of(request), sent_bytes)
-        if quick is None:
-            # No more hit counters can be allocated. The minus sign makes the caller use `again()` for every hit.
-            return -offset
-        self._slow[quick] = offset
-        return quick
-
-    def again(self, cached_offset: int, seconds: float, sent_bytes: int) -> None:
-        offset = -cached_offset if cached_offset < 0 else self._slow[cached_offset]
-        self._add(offset, seconds, sent_bytes)
-
-    def settle(self) -> None:
-        """Keep the counters for cached responses from losing precision. Called a few times a second.
-
-        Each counter packs a request count and a total duration into one floating-point number (see
-        cached_responses.py). This method unpacks the counters that have grown large, adds their contents to separate
-        totals, and resets those counters to zero.
-        """
-        if self._is_open:
-            self._repeats.settle()
 
     def _add(self, offset: int, seconds: float, sent_bytes: int) -> None:
         values = self.values
@@ -163,7 +126,7 @@ class RequestCounts:
 
         Return the offset to pass to `last()` when it ends.
         """
-        offset = self._find_record(request, -1, bisect_left(SIZE_BUCKETS_BYTES, request.bytes_in))
+        offset = self._find_record(request, -1)
         values = self.values
         values[offset + bisect_left(DURATION_BUCKETS_S, seconds)] += 1.0
         values[offset + FIRST_SECONDS] += seconds
@@ -180,32 +143,24 @@ class RequestCounts:
         values[offset + OUT + bisect_left(SIZE_BUCKETS_BYTES, sent_bytes)] += 1.0
         values[offset + OUT_BYTES] += sent_bytes
 
-    def _offset(self, request: Request, received_bytes: int, sent_bytes: int) -> int:
-        """Return the offset of this request's counters in `values`. Only for responses that are sent in one chunk."""
-        received = bisect_left(SIZE_BUCKETS_BYTES, received_bytes) if received_bytes else 0
-        return self._find_record(request, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes), received)
-
-    def _find_record(self, request: Request, sent_class: int, received_class: int) -> int:
+    def _find_record(self, request: Request, sent_class: int) -> int:
         """Return the offset in `values` of the record that counts this request. Create the record if necessary.
 
         There is one record for each combination of labels and size classes. A size class is the index of a histogram
-        bucket. `received_class` is for the request body. `sent_class` is for the response body, and is -1 if the
-        response is streamed.
+        bucket. `sent_class` is that of the response body, or -1 if the response is streamed.
         """
-        key: RecordKey = (*self._labels_of(request), received_class, sent_class)
-        found = self._offsets.get(key)
-        return self._add_record(key) if found is None else found
-
-    def _labels_of(self, request: Request) -> Labels:
-        code = request.code
-        return (
+        method, code, bucket = request.method, request.code, request.bucket
+        key: RecordKey = (
             request.operation,
-            request.method if request.method in METHODS else OTHER_METHOD,
-            "/{bucket}/{key}" if request.key else "/{bucket}" if request.bucket else "/",
+            method if method in METHODS else OTHER_METHOD,
+            "/{bucket}/{key}" if request.key else "/{bucket}" if bucket else "/",
             request.status,
             code if code in self._codes else OTHER_CODE,
-            self._labels.label(request.bucket) if request.has_bucket else "",
+            self._labels.label(bucket) if request.has_bucket else "",
+            request.bytes_in and bisect_left(SIZE_BUCKETS_BYTES, request.bytes_in),
+            sent_class,
         )
+        return self._offsets.get(key) or self._add_record(key)
 
     def service(self, method: str, path: str, status: int, seconds: float, sent_bytes: int) -> None:
         """Count a request to one of the server's own endpoints, just before its response is sent in one chunk.
@@ -224,7 +179,6 @@ class RequestCounts:
     def _open(self) -> None:
         self._mmap_values, self._labels = self._make_mmap_values(), self._make_labels()
         self.values = self._mmap_values.values
-        self._repeats = CachedResponseCounts(self._mmap_values)
         self._objects = self._mmap_values.offset((OBJECT_SIZE.name,), SIZES + 1)
         self._in_flight = self._mmap_values.offset((S3_IN_FLIGHT.name,), 1)
         self._is_open = True

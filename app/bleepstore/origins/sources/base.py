@@ -92,7 +92,3 @@ class Source(ABC):
 
         Raises: ObjectChanged, Unreadable. An iterator raises them at the latest in place of its last chunk.
         """
-
-    def read_at_once(self, key: str, token: str, length: int) -> bytes | None:
-        """Return a whole object, or None if that would block or fail."""
-        return None

@@ -52,6 +52,7 @@ _CHARGED = (("x-amz-request-charged", "requester"),)
 _OWNER_ONLY_ACLS = (None, "private", "bucket-owner-read", "bucket-owner-full-control")
 _NEEDS_VERSION = frozenset({Needs.VERSION, Needs.CONTENT})
 _CONDITIONAL = frozenset({"PutObject", "CopyObject", "CompleteMultipartUpload", "DeleteObject"})
+_MAY_NEED_MORE = _WRITES | _CONDITIONAL | {"CreateBucket"}  # the operations that `_check_extra_permissions` checks
 _STATE_CONDITIONS = ("if-match", "x-amz-if-match-size", "x-amz-if-match-last-modified-time")
 
 
@@ -93,8 +94,8 @@ def look_up_target(request: S3Request) -> Lookup | None:
     Raises: InvalidArgument (a malformed version id), NoSuchBucket.
     """
     needs, target = request.rule.needs, request.target
-    version_id = request.version_id
-    if target.key is not None and version_id is not None and not is_version_id(version_id):
+    version_id = request.query.get("versionId")
+    if version_id is not None and target.key is not None and not is_version_id(version_id):
         raise InvalidArgument.about("versionId", version_id, "Invalid version id specified")
     if needs is Needs.NOTHING or target.bucket is None:
         return None
@@ -112,36 +113,38 @@ def authorise(request: S3Request) -> None:
     * NoSuchKey or NoSuchVersion if the object does not exist and the caller is allowed to know that.
     * MethodNotAllowed if a policy grants the caller an action that is reserved for the bucket owner.
     """
-    if request.rule.judges:
+    rule, found, principal = request.rule, request.looked_up, request.principal
+    if rule.judges:
         return
-    bucket = None if request.looked_up is None else request.looked_up.bucket
+    bucket, version = (None, None) if found is None else (found.bucket, found.version)
     expected = request.headers.get("x-amz-expected-bucket-owner")
     if expected is not None and bucket is not None and not _is_owner(expected, bucket):
         raise AccessDenied
     if not request.enforces_access:
         _require_version(request)
         return
-    operation = request.rule.operation
-    if operation == "PostObject" and request.target.key is None and is_form(request.headers.get("content-type")):
+    key = request.target.key
+    if key is None and rule.operation == "PostObject" and is_form(request.headers.get("content-type")):
         return  # the form names the signer and the object key, so the view authorises after reading it
     if bucket is not None and access.REQUEST_PAYMENT_DOCUMENT in bucket.documents:
         _require_payment(request, bucket)
-    if operation in SIGNED_ONLY and request.principal.is_anonymous:
+    if rule.operation in SIGNED_ONLY and principal.is_anonymous:
         raise AccessDenied("Anonymous callers cannot do this. Sign the request.")
-    version = request.version
+    context = PolicyContext(request)
     if version is not None and version.is_delete_marker and bucket is not None:
         # Callers who may list the bucket may learn that the object is deleted. The view reports the delete marker.
-        if access.may_list(request.principal, bucket, request.key, PolicyContext(request)):
+        if access.may_list(principal, bucket, request.key, context):
             return
         raise AccessDenied
-    action = request.rule.action_for(request.query)
-    if access.permits(request.principal, action, bucket, version, request.target.key, PolicyContext(request)):
-        _check_extra_permissions(request, bucket)
-        if version is not None or request.rule.needs not in _NEEDS_VERSION:
-            return
-    elif _is_left_to_view(request, action, bucket):
-        return
-    raise _denial(request, action, bucket)
+    action = rule.action if request.query.is_plain and rule.listing is None else rule.action_for(request.query)
+    if access.permits(principal, action, bucket, version, key, context):
+        if rule.operation in _MAY_NEED_MORE:
+            _check_extra_permissions(request, bucket)
+        is_allowed = version is not None or rule.needs not in _NEEDS_VERSION
+    else:
+        is_allowed = _is_left_to_view(request, action, bucket)
+    if not is_allowed:
+        raise _denial(request, action, bucket)
 
 
 def _is_owner(expected: str, bucket: Bucket) -> bool:

@@ -35,19 +35,17 @@ class RateCounter:
         self._step_s = per_s / count
         self._ahead_max_s = per_s - self._step_s / 2  # includes half a step of slack for rounding errors
 
-    def take(self, name: str, now_s: float, count_max: int = 1) -> int:
-        """Reserve up to `count_max` requests for the user or address `name`, and return the number reserved.
+    def take(self, name: str, now_s: float) -> bool:
+        """Count a request of the user or address `name`, unless it is over its limit. Return whether it was counted.
 
-        A result of 0 means that `name` is over its limit. `now_s` is the current time on a monotonic clock.
+        `now_s` is the current time on a monotonic clock.
         """
         slot = self._find(hash(name))
         until_s = max(self._times[slot], now_s)
-        room_s = self._ahead_max_s - (until_s - now_s)
-        if room_s < 0:
-            return 0
-        taken = min(count_max, 1 + int(room_s / self._step_s))
-        self._times[slot] = until_s + taken * self._step_s
-        return taken
+        if until_s - now_s > self._ahead_max_s:
+            return False
+        self._times[slot] = until_s + self._step_s
+        return True
 
     def wait_s(self, name: str, now_s: float) -> float:
         """Return the seconds until `take` will allow another request for this name."""

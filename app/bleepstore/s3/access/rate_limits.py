@@ -19,9 +19,6 @@ from bleepstore.s3.access.rate_counter import RateCounter
 Callback = Callable[[str], object]
 
 NETWORKS_CACHED_MAX: Final = 1_024
-SHARE: Final = 100  # a worker reserves 1/SHARE of a limit at a time
-# The maximum number of reservations that a worker keeps for access keys, and likewise for addresses.
-SHARES_MAX: Final = 4_096
 KEY_LOGINS_PER_MIN: Final = 5  # failed logins from one address with one access key
 ADDRESS_LOGINS_PER_MIN: Final = 30
 
@@ -44,44 +41,12 @@ class RequestLimits:
 
     The counters are in shared memory, so create the instance before the workers are forked. When a request is rejected,
     the callback `on_rejection` is called with the limit that was exceeded: "user" or "address".
-
-    Requests that are served from the response cache take only a few microseconds, so updating shared memory for each
-    would add noticeable overhead. Instead, a worker reserves a batch of requests (1% of the limit) in shared memory,
-    and counts cached responses against that batch locally.
     """
 
     def __init__(self, user_per_s: int, address_per_s: int, on_rejection: Callback) -> None:
         self._users = RateCounter(user_per_s, 1.0) if user_per_s else None
         self._addresses = RateCounter(address_per_s, 1.0) if address_per_s else None
-        self._user_share, self._address_share = max(1, user_per_s // SHARE), max(1, address_per_s // SHARE)
-        self._reserved_by_key: dict[str, int] = {}  # by access key
-        self._reserved_by_address: dict[str, int] = {}
         self._on_rejection = on_rejection
-
-    def admits(self, principal: Principal, address: str, now_s: float) -> bool:
-        """Count a request that the response cache can serve, and return whether it is within the rate limits.
-
-        If the result is False, do not serve the cached response. Handle the request normally, which checks the limits
-        again.
-        """
-        # Check the user first. The full pipeline counts a rejected request again, so checking the address first could
-        # count one request twice against its address.
-        if self._users is not None:
-            left = self._reserved_by_key.get(principal.access_key)
-            if left:
-                self._reserved_by_key[principal.access_key] = left - 1
-            elif principal.id:
-                taken = self._users.take(_name_of(principal), now_s, self._user_share)
-                if not _store_reservation(self._reserved_by_key, principal.access_key, taken):
-                    return False
-        if self._addresses is not None and address:
-            left = self._reserved_by_address.get(address)
-            if left:
-                self._reserved_by_address[address] = left - 1
-            else:
-                taken = self._addresses.take(network_of(address), now_s, self._address_share)
-                return _store_reservation(self._reserved_by_address, address, taken)
-        return True
 
     def check_address(self, address: str) -> None:
         """Count a request against its address, before authentication. Raises: SlowDown."""
@@ -170,20 +135,6 @@ class LoginLimit:
         if not is_correct:
             for counter, name in counted:
                 counter.take(name, now_s)
-
-
-def _store_reservation(shares: dict[str, int], holder: str, taken: int) -> bool:
-    """Use one request from a newly reserved batch, and save the rest in `shares[holder]` for later requests.
-
-    `taken` is the number of requests that this worker has just reserved for `holder`, an access key or address.
-
-    Return whether the current request is allowed. It is not if `taken` is 0, which means that the limit is reached.
-    """
-    if taken > 1:
-        if len(shares) >= SHARES_MAX:
-            shares.clear()
-        shares[holder] = taken - 1
-    return taken > 0
 
 
 def _slow_down(message: str, rate: RateCounter, name: str, now_s: float) -> SlowDown:

@@ -75,7 +75,7 @@ def key_of(request: S3Request, stored: Version | Upload, prefix: str = CUSTOMER)
     policy denies use of the master key), and the errors of `Keys.unwrap`.
     """
     described = stored.encryption
-    if described is None and f"{prefix}algorithm" not in request.headers:
+    if described is None and prefix + "algorithm" not in request.headers.values:
         return None
     customer_key = _customer_key(request, prefix)
     if described is not None and described.kind == SSE_C:

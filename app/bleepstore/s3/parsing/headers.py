@@ -25,14 +25,12 @@ from bleepstore.domain.errors import (
     UnresolvableGrantByEmailAddress,
 )
 from bleepstore.domain.types import Attributes, Restored, Version, Versioning
-from bleepstore.s3.request import Headers, Query
+from bleepstore.s3.request import WRITE_OFFSET, Headers, Query
 
 FORM_TYPE = "multipart/form-data"
-WRITE_OFFSET = "x-amz-write-offset-bytes"
 UNPACK = "x-amz-meta-snowball-auto-extract"
 FORCE_CREATE, FORCE_DELETE = "x-minio-force-create", "x-minio-force-delete"
 RDMA_TOKEN = "x-amz-rdma-token"
-MINIO_HEADERS = ("x-minio-", RDMA_TOKEN)  # the prefixes of the headers that s3/minio_headers.py checks
 USER_METADATA_MAX_BYTES = 2048  # names and values together
 WEBSITE_REDIRECT_MAX = 2048
 USUAL_ATTRIBUTES_MAX = 32  # cached pairs of Content-Type and Content-Encoding

@@ -8,24 +8,23 @@ from typing import NamedTuple, Protocol
 from bleepstore.auth.parsed_signature import ParsedSignature, SignatureTemplate
 from bleepstore.auth.signer_cache import query_signed_in_header
 from bleepstore.domain.errors import S3Error
-from bleepstore.domain.names import READER_HEADER, check_key
+from bleepstore.domain.names import check_key
+from bleepstore.domain.types import Lookup
 from bleepstore.s3.outcome import PLAIN, Protocols
 from bleepstore.s3.parsing.body import Wire
 from bleepstore.s3.request import Headers, Query, S3Response, Target
 from bleepstore.s3.routing.rule import Rule
 from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS, SERVICE_PATHS, SERVICE_PREFIX
+from bleepstore.util.frozen import new_tuple
 
 _OTHER_SERVICES = (SERVICE_PREFIX, *MINIO_ADMIN_PATHS)
-_PLAIN_READS = frozenset({"GetObject", "HeadObject"})
-TAGS_FORM = "GET tagging"
-EXTRACT = "x-minio-extract"
-_PLAIN_READ_HEADERS = frozenset(
-    {"x-amz-date", "x-amz-content-sha256", "x-amz-checksum-mode", "x-amz-security-token", "x-amz-user-agent"}
-)
 
 
 class Incoming(NamedTuple):
-    """A request as the server received it. Nothing in it has been decoded or verified."""
+    """A request as the server received it. Nothing in it has been decoded or verified.
+
+    `looked_up` is the result of `Pipeline.look_up`, if the server has called that.
+    """
 
     method: str
     raw_target: str
@@ -34,17 +33,11 @@ class Incoming(NamedTuple):
     remote_address: str
     is_secure: bool
     protocols: Protocols = PLAIN[1]
+    looked_up: Lookup | None = None
 
 
 class Routed(NamedTuple):
     """A parsed request and the routing rule that it matched.
-
-    The server caches several responses per object, and the field `form` says which of them this request needs:
-
-    * "GET" or "HEAD" for the whole object
-    * "GET ENABLED" or "HEAD ENABLED" for the whole object with its checksum (x-amz-checksum-mode: ENABLED)
-    * "GET tagging" for the object's tags
-    * None for any other request, including a read with other options
 
     The field `parsed_signature` is set only if an earlier request could serve as a template for parsing the signature.
 
@@ -54,7 +47,6 @@ class Routed(NamedTuple):
     target: Target
     query: Query
     rule: Rule
-    form: str | None = None
     parsed_signature: ParsedSignature | None = None
     services: tuple[str, ...] = ()
 
@@ -84,7 +76,7 @@ class TemplateRouter:
         self._signed = signed
         self._route = route
         self._read_target = read_target
-        self._object = route("/bucket/key")  # supplies `rule` and `form` for every object read without a query
+        self._object = route("/bucket/key")  # supplies the rule for every object read without a query
 
     def route(self, target: str, timestamp: str, invocation_id: str, signature: str) -> Routed | None:
         """Route a request, given the parts in which it differs from the request that this router was built from.
@@ -109,34 +101,11 @@ class TemplateRouter:
                 read, parameters = self._read_target(path)
                 if read.key is not None:
                     check_key(read.key)
-                    return Routed(read, parameters, self._object.rule, self._object.form, parsed_signature)
+                    return new_tuple(Routed, (read, parameters, self._object.rule, parsed_signature, ()))
             except S3Error:
                 return None
         routed = self._route(target)
-        return None if routed is None else routed._replace(parsed_signature=parsed_signature)
-
-
-def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
-    """Return which of an object's cached responses the request needs, or None if the request is not cacheable.
-
-    Only reads of a whole object or of its tags, without any options, are cacheable. The result is a cache key such as
-    "GET" or "GET tagging". See `Routed` for the full list.
-    """
-    is_tag_read = rule.operation == "GetObjectTagging" and tuple(query) == ("tagging",)
-    # The SDKs for Go, JavaScript and Rust repeat the operation's name in the parameter x-id.
-    is_object_read = rule.operation in _PLAIN_READS and (query.is_plain or tuple(query) == ("x-id",))
-    if not (is_tag_read or is_object_read) or not headers.asks_for_all:
-        return None
-    if not _PLAIN_READ_HEADERS.issuperset(headers.amz_names) or EXTRACT in headers.values:
-        return None
-    if READER_HEADER in headers.values:
-        return None
-    if is_tag_read:
-        return TAGS_FORM
-    mode = headers.get("x-amz-checksum-mode")
-    if mode is not None and mode.upper() != "ENABLED":
-        return None
-    return rule.method if mode is None else f"{rule.method} ENABLED"
+        return routed and new_tuple(Routed, (*routed[:3], parsed_signature, ()))
 
 
 class OtherApi(Protocol):

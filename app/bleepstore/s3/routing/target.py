@@ -13,6 +13,7 @@ from functools import lru_cache
 from bleepstore.domain.errors import InvalidURI
 from bleepstore.domain.names import bucket_of_host
 from bleepstore.s3.request import Headers, Query, Target
+from bleepstore.util.frozen import new_tuple
 
 ACCOUNT_ID = "x-amz-account-id"
 CONTROL_PREFIX = "/v20180820/"  # the path prefix of S3 Control
@@ -30,18 +31,18 @@ def parse_target(raw: str, host: str, domains: Sequence[str]) -> tuple[Target, Q
     Raises: InvalidURI if the path or a query parameter is not percent-encoded UTF-8, or if the path has an object key
     but no bucket name.
     """
-    raw_path, _, raw_query = _origin_form(raw).partition("?")
-    bucket = bucket_of_host(host, domains)
+    raw_path, _, raw_query = (raw if raw[:1] == "/" else _origin_form(raw)).partition("?")
+    bucket = bucket_of_host(host, domains) if domains else None
     if bucket is not None:
         key = decode(raw_path[1:])
         return Target(raw_path, raw_query, bucket, key or None), parse_query(raw_query)
-    raw_bucket, _, raw_key = raw_path[1:].partition("/")
-    if raw_key and not raw_bucket:
+    bucket, _, key = raw_path[1:].partition("/")
+    if key and not bucket:
         raise InvalidURI("The path has a key but no bucket.")
-    return (
-        Target(raw_path, raw_query, decode(raw_bucket) or None, decode(raw_key) or None),
-        parse_query(raw_query),
-    )
+    if "%" in raw_path or not raw_path.isascii():
+        bucket, key = decode(bucket), decode(key)
+    target = new_tuple(Target, (raw_path, raw_query, bucket or None, key or None))
+    return target, parse_query(raw_query) if raw_query else _NO_QUERY
 
 
 def is_control(raw_target: str, headers: Headers) -> bool:
@@ -106,9 +107,7 @@ _cached_short = lru_cache(maxsize=256)(_read_query)
 
 
 def _origin_form(raw: str) -> str:
-    """Return the path and query of a target. The host of an absolute URL ("http://host/path") is ignored."""
-    if raw.startswith("/"):
-        return raw
+    """Return the path and query of an absolute URL, such as "http://host/path". Its host is ignored."""
     scheme, separator, rest = raw.partition("://")
     if not separator or scheme.lower() not in ("http", "https"):
         raise InvalidURI

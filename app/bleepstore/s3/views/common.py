@@ -33,13 +33,13 @@ def require_object(request: S3Request) -> Version:
     * NoSuchVersion if the requested version does not exist.
     * MethodNotAllowed if the requested version is a delete marker.
     """
-    version, named = request.version, request.version_id
+    version = None if request.looked_up is None else request.looked_up.version
     if version is None:
         raise not_found(request)
     if not version.is_delete_marker:
         return version
     headers = ((DELETE_MARKER, "true"), (VERSION_ID, version.version_id))
-    if named is None:
+    if request.version_id is None:
         raise NoSuchKey(headers=headers, Key=request.key)
     last_modified = ("Last-Modified", http_date(version.modified_ms))
     raise MethodNotAllowed(

@@ -29,14 +29,14 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
     S3Error,
 )
-from bleepstore.domain.names import HOST_ID, bucket_of_host, check_key, new_request_id
+from bleepstore.domain.names import bucket_of_host, check_key, new_request_id
 from bleepstore.domain.principals import ANONYMOUS
-from bleepstore.domain.types import Bucket, FileSpan
+from bleepstore.domain.types import Bucket
 from bleepstore.s3 import access_logs, awaited_rebuild, request_filters
 from bleepstore.s3.access.authorize import authorise, require_served
-from bleepstore.s3.outcome import PLAIN, Counts, HandledOutcome, Protocols, Recorder, RequestTracker
+from bleepstore.s3.outcome import PLAIN, Counts, Outcome, Protocols, Recorder, RequestTracker
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
-from bleepstore.s3.response import VARY, SentBody, start_line
+from bleepstore.s3.response import VARY, SentBody, finalise, start_line
 from bleepstore.s3.routing.service_paths import LISTENER, WEBSITE
 from bleepstore.s3.routing.target import parse_target
 from bleepstore.s3.settings import Settings
@@ -70,7 +70,7 @@ class _Visit:
     raw_path: str
     headers: Headers
     visited: RequestedUrl
-    outcome: HandledOutcome
+    outcome: Outcome
     protocols: Protocols
     is_secure: bool
 
@@ -118,9 +118,7 @@ class Websites:
         if self._proxies is not None:
             client = self._proxies.client(headers, peer)
             is_secure = self._proxies.is_secure(headers, peer, is_secure=is_secure)
-        outcome = HandledOutcome(
-            new_request_id(), method, OPERATIONS.get(method, "Unknown"), bucket, remote_address=client
-        )
+        outcome = Outcome(new_request_id(), method, OPERATIONS.get(method, "Unknown"), bucket, remote_address=client)
         if self._reads_traces:
             outcome.traceparent = headers.get("traceparent") or ""
         tracker = RequestTracker(outcome, self._counts, self._record)
@@ -136,11 +134,11 @@ class Websites:
         if page is not None:
             page.allow(response)
         outcome.status = response.status
-        _finalise(response, outcome)
+        finalise(response, method, outcome.request_id)
         return response, tracker
 
     def _dispatch(
-        self, environ: dict[str, Any], outcome: HandledOutcome, page: CrossOriginRequest | None, *, is_secure: bool
+        self, environ: dict[str, Any], outcome: Outcome, page: CrossOriginRequest | None, *, is_secure: bool
     ) -> S3Response:
         method, bucket_name, raw_target = outcome.method, outcome.bucket, environ["bleepstore.target"]
         require_served(self._store, ANONYMOUS)
@@ -264,8 +262,10 @@ class Websites:
         visit.outcome.code = error.code
         response.status = error.status
         # The error document's ETag, Last-Modified and Accept-Ranges do not apply to the requested URL.
-        described = [item for item in response.headers if item[0] not in ("ETag", "Last-Modified", "Accept-Ranges")]
-        response.headers = [*_headers_of(error), *described]
+        described = [
+            item for item in response.all_headers() if item[0] not in ("ETag", "Last-Modified", "Accept-Ranges")
+        ]
+        response.headers, response.header_lines = [*_headers_of(error), *described], ""
         return response
 
 
@@ -277,7 +277,7 @@ def _redirect(redirect: Redirect, visited: RequestedUrl, matched_prefix: str | N
     return S3Response(redirect.status or 301, [("Location", location(redirect, visited, matched_prefix or ""))])
 
 
-def _error_response(error: S3Error, outcome: HandledOutcome) -> S3Response:
+def _error_response(error: S3Error, outcome: Outcome) -> S3Response:
     outcome.code = error.code
     if error.status == 304:
         return S3Response(304, list(error.headers))
@@ -287,13 +287,3 @@ def _error_response(error: S3Error, outcome: HandledOutcome) -> S3Response:
 
 def _headers_of(error: S3Error) -> list[tuple[str, str]]:
     return [*error.headers, ("x-amz-error-code", error.code), ("x-amz-error-message", error.default)]
-
-
-def _finalise(response: S3Response, outcome: HandledOutcome) -> None:
-    """Add the request id and host id, and set the content length. For HEAD, drop the body."""
-    response.headers += [("x-amz-request-id", outcome.request_id), ("x-amz-id-2", HOST_ID)]
-    if response.content_length is None:
-        body = response.body
-        response.content_length = body.length if isinstance(body, FileSpan) else len(body)  # type: ignore[arg-type]
-    if outcome.method == "HEAD":
-        response.body = b""

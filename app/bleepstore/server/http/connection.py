@@ -2,7 +2,7 @@
 
 An idle connection has no greenlet. When bytes arrive, the event loop calls `_on_readable`. That method must not wait
 for I/O, so it receives the bytes and immediately starts the request in a pooled greenlet, which may wait. Most requests
-never wait, and complete before `_on_readable` returns. A GET or HEAD is first tried without a greenlet, together with the
+never wait, and complete before `_on_readable` returns. A GET or HEAD shares its greenlet with the
 others of its loop iteration (lockstep.py). A connection's requests are served in order, one per loop iteration.
 
 This module knows nothing about S3 operations, but it rejects bad requests with S3 errors (error_responses.py).
@@ -18,9 +18,10 @@ from time import monotonic
 from typing import Any
 
 from bleepstore.domain.errors import InternalError, RequestTimeout, S3Error
-from bleepstore.s3.outcome import PLAIN, CachedResponse, Protocols
-from bleepstore.s3.response import BlobResponse, SentBody
-from bleepstore.s3.response_cache import Found
+from bleepstore.domain.types import Lookup
+from bleepstore.s3.outcome import PLAIN, Protocols, RequestTracker
+from bleepstore.s3.request import S3Response
+from bleepstore.s3.response import SentBody
 from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.server.http.body import NO_BODY, BodyReader, NoBody
 from bleepstore.server.http.environ import make_environ
@@ -31,13 +32,14 @@ from bleepstore.server.http.lockstep import Job
 from bleepstore.server.http.min_rate import TooSlow
 from bleepstore.server.http.parser import HeadReader, RequestHead, check_arriving, method_and_path
 from bleepstore.server.http.receiver import Disconnected, TimedOut
-from bleepstore.server.http.response import Response, render_cached
+from bleepstore.server.http.response import Response, blame, render_head
 from bleepstore.server.http.transport import Transport
 from bleepstore.server.http.worker_state import Service
+from bleepstore.util.frozen import new_tuple
 
 READING_METHODS = frozenset({"GET", "HEAD"})
 _READS = frozenset({b"GET ", b"HEAD"})
-HELD_MAX_BYTES = 1 << 14  # a longer body in memory is sent at once, while it is still in the CPU's cache
+SHORT_MAX_BYTES = 1 << 14  # a body up to this size may wait for its step, and is joined with the headers
 READABLE, WRITABLE = 1, 2  # the events of gevent's watchers
 
 _log = logging.getLogger("bleepstore.server")
@@ -54,7 +56,6 @@ class Connection:
 
     __slots__ = (
         "_base_environ",
-        "_early",
         "_heads",
         "_peer",
         "_protocols",
@@ -84,7 +85,6 @@ class Connection:
         self._transport = Transport(sock, service.next_tick)
         self._heads = HeadReader(service.limits)
         self._templates = TemplateMatcher()
-        self._early: tuple[bytes, CachedHead] | None = None  # a request head parsed before its greenlet started
         self._watcher: Any = None
         self.idle_since: float | None = monotonic()
         self.requests_served = 0
@@ -133,83 +133,6 @@ class Connection:
         else:
             self._transport.put(received)
             self._begin()
-
-    def _read_in_steps(self, received: bytes) -> Job:
-        """Serve a request from the response cache, if possible without a greenlet.
-
-        This works only if `received` is exactly one request that `FastPath.repeat` serves. Any other goes on to
-        `_serve_one`, with its parsed head if there is one.
-        """
-        service, block = self._service, received[:-4]
-        try:
-            read = service.head_cache.find(block) or self._read_single(block)
-            yield
-            found = None if read is None else self._look_up(*read)
-            yield
-            cached = None if read is None else self._cached_response(read.head, found)
-            if read is None or cached is None:
-                yield
-                self._early = None if read is None else (block, read)
-                self._transport.put(received)
-                self._begin()
-                return
-            self.requests_served += 1
-            service.requests_served += 1
-            head = read.head
-            if isinstance(cached, BlobResponse):
-                if cached.body.whole is None:
-                    yield
-                self._finish_in_greenlet(partial(self._send_blob, head, cached))
-                return
-            if is_short := len(cached.body) <= HELD_MAX_BYTES:
-                yield
-            data = render_cached(cached, keeps_alive=head.keeps_alive)
-            sent = self._send_at_once(cached, data)
-            if sent < len(data) or (not head.keeps_alive and self._transport.has_arrived()):
-                self._finish_in_greenlet(partial(self._send_rest, head, cached, data, sent))
-                return
-            if is_short and head.keeps_alive:
-                yield
-            cached.finish(len(cached.body))
-            if head.keeps_alive:
-                self._await_next()
-            else:
-                self._end()
-        except Disconnected as error:
-            self._log_lost(error)
-            self._end()
-        except Exception:
-            self._end()
-            raise
-
-    def _finish_in_greenlet(self, send: Callable[[], bool]) -> None:
-        def finish() -> bool:
-            if not (keeps := send()):
-                self._linger_if_unread()
-            return keeps
-
-        self._service.greenlets.run(partial(self._serve, finish))
-
-    def _read_single(self, block: bytes) -> CachedHead | None:
-        """Parse a GET or HEAD without a body. Return None for any other request, and for an invalid request head."""
-        if b"\r\n\r\n" in block:
-            return None
-        service = self._service
-        templates = self._templates if self.requests_served else service.first_requests
-        read = templates.read(block)
-        if read is not None and read.routed is not None:
-            self._offer_to_cache(block, read.head, read.routed)
-            return read
-        try:
-            head = self._heads.read(block)
-        except S3Error:
-            return None
-        if head.content_length is not None or head.is_chunked:
-            return None
-        routed = self._route(block, head, NO_BODY)
-        if routed is not None and service.fast_path is not None:
-            templates.learn(block, head, routed, service.fast_path.alike)
-        return CachedHead(head, routed)
 
     def _begin(self) -> None:
         """Start serving the next request in a pooled greenlet.
@@ -262,6 +185,58 @@ class Connection:
             else:
                 self._end()
 
+    def _read_in_steps(self, received: bytes) -> Job:
+        """Serve what begins like a GET or HEAD. Unless it is exactly one read on the fast path, `_serve_one` does."""
+        service, block = self._service, received[:-4]
+        try:
+            read, fast_path = service.head_cache.find(block) or self._read_single(block), service.fast_path
+            yield
+            if read is None or read.routed is None or fast_path is None or not fast_path.takes(read.routed):
+                self._transport.put(received)
+                serve: Callable[[], bool] = self._serve_one
+            else:
+                head, routed = read.head, read.routed
+                looked_up = fast_path.look_up(routed)
+                yield
+                response, tracker = fast_path.handle(self._incoming(head, NO_BODY, looked_up), routed)
+                if (response.content_length or 0) <= SHORT_MAX_BYTES:
+                    yield
+                serve = partial(self._finish_read, head, response, tracker)
+        except Exception:
+            self._end()
+            raise
+        self._serve(serve)
+
+    def _read_single(self, block: bytes) -> CachedHead | None:
+        """Parse a GET or HEAD without a body. Return None for any other request, and for an invalid request head."""
+        if b"\r\n\r\n" in block:
+            return None
+        service = self._service
+        templates = self._templates if self.requests_served else service.first_requests
+        read = templates.read(block)
+        if read is not None and read.routed is not None:
+            self._offer_to_cache(block, read.head, read.routed)
+            return read
+        try:
+            head = self._heads.read(block)
+        except S3Error:
+            return None
+        # Some clients send Content-Length: 0 with every request.
+        if head.content_length or head.is_chunked or (head.content_length == 0 and head.expects_continue):
+            return None
+        routed = self._route(block, head, NO_BODY)
+        if routed is not None and service.fast_path is not None:
+            templates.learn(block, head, routed, service.fast_path.template_router)
+        return CachedHead(head, routed)
+
+    def _finish_read(self, head: RequestHead, response: S3Response, tracker: RequestTracker) -> bool:
+        keeps = self._send(head, NO_BODY, response, tracker)
+        self.requests_served += 1
+        self._service.requests_served += 1
+        if not keeps:
+            self._linger_if_unread()
+        return keeps
+
     def _log_lost(self, error: Exception) -> None:
         _log.debug("connection.lost", extra={"remote_address": self._peer[0], "reason": type(error).__name__})
 
@@ -273,9 +248,7 @@ class Connection:
             block = self._receive_head()
             if block is None:
                 return False
-            early, self._early = self._early, None
-            cache_missed = early is not None and early[0] == block  # the response cache has already missed
-            read = early[1] if early is not None and cache_missed else self._service.head_cache.find(block)
+            read = self._service.head_cache.find(block)
             head = self._heads.read(block) if read is None else read.head
         except S3Error as error:
             self._reject_head(error)
@@ -283,7 +256,7 @@ class Connection:
         self._transport.take(len(block) + 4)
         has_body = head.content_length is not None or head.is_chunked
         wire = BodyReader(self._transport, head, self._service.limits) if has_body else NO_BODY
-        keeps = self._respond(block, head, wire, read, cache_missed=cache_missed)
+        keeps = self._respond(block, head, wire, read)
         self.requests_served += 1
         self._service.requests_served += 1
         if keeps:
@@ -294,32 +267,31 @@ class Connection:
             self._linger()
         return keeps
 
-    def _respond(
-        self, block: bytes, head: RequestHead, wire: BodyReader | NoBody, read: CachedHead | None, *, cache_missed: bool
-    ) -> bool:
+    def _respond(self, block: bytes, head: RequestHead, wire: BodyReader | NoBody, read: CachedHead | None) -> bool:
         """Run the application and send its response. Return whether the connection can be reused.
 
         `block` is the raw request line and headers, and `head` is their parsed form. The argument `read` is a
-        `CachedHead` that supplies the request's route, or None if the request still has to be routed. `cache_missed` is
-        True if the caller has already checked the response cache and found nothing.
+        `CachedHead` that supplies the request's route, or None if the request still has to be routed.
         """
-        response = Response(self._transport, head, wire, self._service.limits)
+        service = self._service
+        routed = self._route(block, head, wire) if read is None else read.routed
+        if routed is not None and service.fast_path is not None and service.fast_path.takes(routed):
+            handled, tracker = service.fast_path.handle(self._incoming(head, wire, None), routed)
+            return self._send(head, wire, handled, tracker)
+        response = Response(self._transport, head, wire, service.limits)
         body: Any = None
         try:
-            routed = self._route(block, head, wire) if read is None else read.routed
-            if routed is not None and wire is NO_BODY and not cache_missed:
-                cached = self._cached_response(head, self._look_up(head, routed))
-                if isinstance(cached, BlobResponse):
-                    return self._send_blob(head, cached)
-                if cached is not None:
-                    return self._send_cached(head, cached)
-            body = self._run(head, wire, routed, response)
-            return response.send(body, may_keep=not self._service.is_stopping)
+            # NO_BODY is not tied to a connection. Use a real reader, so that long work can detect a client disconnect.
+            reader = BodyReader(self._transport, head, service.limits) if wire is NO_BODY else wire
+            environ = make_environ(self._base_environ, head, reader, self._peer)
+            environ["bleepstore.routed"], environ["bleepstore.protocols"] = routed, self._protocols[head.minor_version]
+            body = service.application(environ, response.start_response)
+            return response.send(body, may_keep=not service.is_stopping)
         except (Disconnected, TooSlow):
             raise
         except Exception as error:
             # The S3 pipeline counts the request when a `SentBody` is closed.
-            return self._send_failure(error, head, response, is_counted=isinstance(body, SentBody))
+            return self._send_failure(error, head, is_begun=response.is_begun, is_counted=isinstance(body, SentBody))
         finally:
             close = getattr(body, "close", None)
             if close is not None:
@@ -343,79 +315,68 @@ class Connection:
         """
         service = self._service
         if service.fast_path is not None and service.fast_path.takes(routed):
-            service.head_cache.note(block, head, routed, service.fast_path.prove)
+            service.head_cache.note(block, head, routed, service.fast_path.with_parsed_signature)
 
-    def _run(self, head: RequestHead, wire: BodyReader | NoBody, routed: Routed | None, response: Response) -> Any:
-        """Run the application and return the response body. Frequent S3 operations bypass WSGI (the fast path)."""
-        service, protocols = self._service, self._protocols[head.minor_version]
-        if routed is not None and service.fast_path is not None and service.fast_path.takes(routed):
-            peer, is_secure = self._peer[0], service.tls is not None
-            incoming = Incoming(head.method, head.target, head.fields, wire, peer, is_secure, protocols)
-            return service.fast_path.respond(incoming, response.start_response, routed)
-        # NO_BODY is not tied to a connection. Use a real reader, so that long work can detect a client disconnect.
-        if wire is NO_BODY:
-            wire = BodyReader(self._transport, head, service.limits)
-        environ = make_environ(self._base_environ, head, wire, self._peer)
-        environ["bleepstore.routed"], environ["bleepstore.protocols"] = routed, protocols
-        return service.application(environ, response.start_response)
+    def _incoming(self, head: RequestHead, wire: BodyReader | NoBody, looked_up: Lookup | None) -> Incoming:
+        is_secure, protocols = self._service.tls is not None, self._protocols[head.minor_version]
+        return new_tuple(
+            Incoming, (head.method, head.target, head.fields, wire, self._peer[0], is_secure, protocols, looked_up)
+        )
 
-    def _look_up(self, head: RequestHead, routed: Routed | None) -> Found | None:
-        """Find the object of a request that may get a cached response. HTTP/1.0 with keep-alive cannot."""
-        fast_path = self._service.fast_path
-        if fast_path is None or routed is None or (head.minor_version == 0 and head.keeps_alive):
-            return None
-        return fast_path.look_up(routed)
-
-    def _cached_response(self, head: RequestHead, found: Found | None) -> CachedResponse | BlobResponse | None:
-        """Return the cached response to this request, or None if there is none."""
-        service = self._service
-        if found is None or service.fast_path is None or service.is_stopping:
-            return None
-        return service.fast_path.repeat(found, head.fields, self._peer[0], service.tls is not None, self._protocols[1])
-
-    def _send_cached(self, head: RequestHead, cached: CachedResponse) -> bool:
-        """Send a cached response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
-        data = render_cached(cached, keeps_alive=head.keeps_alive)
-        return self._send_rest(head, cached, data, self._send_at_once(cached, data))
-
-    def _send_blob(self, head: RequestHead, blob: BlobResponse) -> bool:
-        """Send cached headers and a blob. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
-        response = Response(self._transport, head, NO_BODY, self._service.limits)
+    def _send(
+        self, head: RequestHead, wire: BodyReader | NoBody, response: S3Response, tracker: RequestTracker
+    ) -> bool:
+        """Send the pipeline's response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
+        service, body = self._service, response.body
+        keeps = head.keeps_alive and not service.is_stopping
+        if keeps and wire is not NO_BODY:
+            keeps = wire.can_be_finished(service.limits.rest_max_bytes)
+        rendered = render_head(head, response, keeps_alive=keeps)
+        if (
+            rendered is None
+            or not isinstance(body, bytes)
+            or (size_bytes := len(body)) > SHORT_MAX_BYTES
+            or (size_bytes != response.content_length and head.method != "HEAD")
+        ):
+            return self._send_long(head, wire, response, tracker, rendered, keeps)
+        data, sent_bytes, sent = rendered + body, 0, None
         try:
-            return response.send(response.start_prepared(blob), may_keep=True)
+            tracker.begin(size_bytes)
+            if (sent := self._transport.send_now(data)) < len(data):
+                self._transport.send(memoryview(data)[sent:], service.limits.send_pace())
+            sent_bytes = size_bytes
+            return keeps
+        except Exception as error:
+            tracker.fail(*blame(error))
+            if isinstance(error, Disconnected | TooSlow):
+                raise
+            return self._send_failure(error, head, is_begun=sent is not None, is_counted=True)
+        finally:
+            tracker.end(sent_bytes)
+
+    def _send_long(
+        self,
+        head: RequestHead,
+        wire: BodyReader | NoBody,
+        response: S3Response,
+        tracker: RequestTracker,
+        rendered: bytes | None,
+        keeps: bool,
+    ) -> bool:
+        sender, body = (
+            Response(self._transport, head, wire, self._service.limits),
+            SentBody(response, tracker, tracker.begin),
+        )
+        try:
+            return sender.send_own(response, body, rendered, keeps_alive=keeps)
         except (Disconnected, TooSlow):
             raise
         except Exception as error:
-            return self._send_failure(error, head, response, is_counted=True)
+            return self._send_failure(error, head, is_begun=sender.is_begun, is_counted=True)
         finally:
-            blob.body.close()
+            body.close()
 
-    def _send_at_once(self, cached: CachedResponse, data: bytes) -> int:
-        """Send as much of a cached response as the kernel accepts without waiting. Return the number of bytes sent.
-
-        Raises: Disconnected, after recording the request as finished.
-        """
-        try:
-            return self._transport.send_now(data)
-        except Disconnected:
-            cached.finish(0, has_waited=True)
-            raise
-
-    def _send_rest(self, head: RequestHead, cached: CachedResponse, data: bytes, sent: int) -> bool:
-        """Send the remainder of a cached response, of which `sent` bytes have already been sent.
-
-        Return whether the connection can be reused.
-        """
-        has_waited = sent < len(data)
-        try:
-            if has_waited:
-                self._transport.send(memoryview(data)[sent:], self._service.limits.send_pace())
-                sent = len(data)
-        finally:
-            cached.finish(max(0, sent - (len(data) - len(cached.body))), has_waited=has_waited)
-        return head.keeps_alive and not self._service.is_stopping
-
-    def _send_failure(self, error: Exception, head: RequestHead, response: Response, *, is_counted: bool) -> bool:
+    def _send_failure(self, error: Exception, head: RequestHead, *, is_begun: bool, is_counted: bool) -> bool:
         """Send an error response for an application exception, unless part of another response was already sent.
 
         Always return False, which tells the caller that the connection cannot be reused.
@@ -428,7 +389,7 @@ class Connection:
             error = InternalError()
         if not is_counted:
             self._service.note_rejected("failed")
-        if not response.is_begun:
+        if not is_begun:
             self._reject(error, head.method, head.target.partition("?")[0])
         return False
 

@@ -15,7 +15,7 @@ from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Routed
 from bleepstore.server.http.parser import RequestHead
 
-Prove = Callable[[Routed, Headers], Routed | None]  # FastPath.prove
+ParseSignature = Callable[[Routed, Headers], Routed | None]  # FastPath.with_parsed_signature
 
 GENERATION_MAX_BYTES = 8 << 20  # the memory limit for each of the two generations
 GENERATION_MAX_S = 60.0
@@ -78,7 +78,7 @@ class HeadCache:
         self._hits += 1
         return found
 
-    def note(self, block: bytes, head: RequestHead, routed: Routed, prove: Prove) -> None:
+    def note(self, block: bytes, head: RequestHead, routed: Routed, parse_signature: ParseSignature) -> None:
         """Record a cache miss.
 
         If the same request line and headers (`block`) were seen before, cache their parsed form.
@@ -94,9 +94,9 @@ class HeadCache:
             return
         if len(block) > BLOCK_MAX_BYTES or not self._admits():
             return
-        proved = prove(routed, head.fields)
-        if proved is not None:
-            self._keep(block, CachedHead(head, proved))
+        signed = parse_signature(routed, head.fields)
+        if signed is not None:
+            self._keep(block, CachedHead(head, signed))
 
     def _admits(self) -> bool:
         self._misses += 1

@@ -17,6 +17,7 @@ from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Routed, TemplateRouter
 from bleepstore.server.http.head_cache import CachedHead
 from bleepstore.server.http.parser import RequestHead
+from bleepstore.util.frozen import new_tuple
 
 LINE_MAX_CHARS = 2_048
 MISMATCHES_MAX = 64
@@ -108,7 +109,7 @@ class HeadTemplate:
         head = RequestHead(
             like.method, target, 1, like.names, None, False, like.expects_continue, like.keeps_alive, fields
         )
-        return CachedHead(head, routed)
+        return new_tuple(CachedHead, (head, routed))
 
 
 class TemplateMatcher:
@@ -135,18 +136,22 @@ class TemplateMatcher:
         return None if self._template is None else self._template.read(block)
 
     def learn(
-        self, block: bytes, head: RequestHead, routed: Routed, alike: Callable[[Routed, Headers], TemplateRouter | None]
+        self,
+        block: bytes,
+        head: RequestHead,
+        routed: Routed,
+        make_router: Callable[[Routed, Headers], TemplateRouter | None],
     ) -> None:
         """Report a request that had to be parsed in full. It may become the new template.
 
-        The callback `alike` builds the router for requests that match the new template. Pass `FastPath.alike`.
+        `make_router` is `FastPath.template_router`, which builds the router for requests that match the new template.
         """
         if head.minor_version == 0 or "authorization" not in head.fields:
             return
         self._mismatches += 1
         if self._mismatches & (self._mismatches - 1) and self._mismatches % MISMATCHES_MAX:
             return
-        router = alike(routed, head.fields)
+        router = make_router(routed, head.fields)
         if router is None:
             return
         try:

@@ -16,10 +16,11 @@ from typing import Any
 from bleepstore import runtime
 from bleepstore.domain import dates
 from bleepstore.domain.errors import IncompleteBody, InternalError, RequestTimeout, S3Error
+from bleepstore.domain.names import HOST_ID
 from bleepstore.domain.types import FileSpan
 from bleepstore.runtime.transfer_memory import SMALL_BYTES
-from bleepstore.s3.outcome import CachedResponse
-from bleepstore.s3.response import BlobResponse, SentBody
+from bleepstore.s3.request import S3Response
+from bleepstore.s3.response import STATUS_LINES, SentBody, serialised, start_line
 from bleepstore.server.http.body import BodyReader, NoBody
 from bleepstore.server.http.error_responses import SERVER_NAME
 from bleepstore.server.http.limits import WireLimits
@@ -37,6 +38,7 @@ _log = logging.getLogger("bleepstore.server")
 
 # Headers that only the server sets: framing and identity (RFC 9110 section 7.6.1, PEP 3333 "hop-by-hop").
 _SERVER_HEADERS = frozenset({"date", "server", "connection", "keep-alive", "transfer-encoding"})
+_BODILESS = (204, 304)
 
 
 class BadResponse(Exception):
@@ -74,7 +76,7 @@ class Response:
         self._pace: MinReadRate | None = None
         self._status = ""
         self._headers: Sequence[tuple[str, str]] = ()
-        self._prepared = b""  # the status line and headers, if they come from the response cache
+        self._prepared = b""  # the status line and headers, if `render_head` has built them
         self._declared: int | None = None  # the application's Content-Length
         self._is_chunked = False
         self._left: int | None = None  # bytes that the Content-Length still allows
@@ -93,15 +95,14 @@ class Response:
         self._headers = headers
         return self._write_chunk
 
-    def start_prepared(self, blob: BlobResponse) -> SentBody:
-        """Take the place of `start_response`, and return the body. `render_cached` says for which requests."""
-        (before, after, _, _), request_id, body = blob
-        if not self._request.keeps_alive:
-            after = _closing(after)
-        self._status = "200 OK"
-        self._prepared = b"".join((_opening_bytes(int(time())), before, request_id.encode(), after))
-        self._declared = self._left = body.length
-        return body
+    def send_own(self, response: S3Response, body: SentBody, head: bytes | None, *, keeps_alive: bool) -> bool:
+        """Do what `start_response` and `send` do, for the pipeline's response. `head` comes from `render_head`."""
+        if head is None:
+            self.start_response(*start_line(response))
+        else:
+            self._status, self._prepared = STATUS_LINES[response.status], head
+            self._declared = self._left = None if self._is_bodiless() else body.length
+        return self.send(body, may_keep=keeps_alive)
 
     def send(self, body: Iterable[bytes], *, may_keep: bool) -> bool:
         """Send the whole response. Return whether the connection can be reused.
@@ -123,7 +124,7 @@ class Response:
                 return self.keeps_alive
             self._send_streamed(body)
         except BaseException as error:
-            body.fail(*_blame(error))
+            body.fail(*blame(error))
             raise
         return self.keeps_alive and not self._left
 
@@ -132,7 +133,7 @@ class Response:
     def _send_whole(self, body: SentBody, whole: bytes) -> None:
         """Send the headers and a body that is entirely in memory (`whole`)."""
         if self._is_bodiless():
-            head = self._make_own_head()
+            head = self._prepared or self._make_own_head()
             body.begin(0)
             self._begin(head)
             return
@@ -154,7 +155,7 @@ class Response:
     def _send_streamed(self, body: SentBody) -> None:
         """Send a body that comes in pieces. The headers wait for the first, whose failure can still be a response."""
         if self._is_bodiless():
-            self._begin(self._make_head(None, has_body=False))
+            self._begin(self._prepared or self._make_head(None, has_body=False))
             return
         if body.length is None or body.length > SMALL_BYTES:
             self._transport.size_queue(body.length)
@@ -377,7 +378,7 @@ class Response:
         return self._pace
 
 
-def _blame(error: BaseException) -> tuple[str, S3Error | None]:
+def blame(error: BaseException) -> tuple[str, S3Error | None]:
     """Return who has broken a response, and the error for the logs. A client that has left needs none."""
     if isinstance(error, Disconnected | IncompleteBody):
         return "client", None
@@ -421,21 +422,26 @@ class _DateCache:
 http_date = _DateCache()
 
 
-def render_cached(cached: CachedResponse, *, keeps_alive: bool = True) -> bytes:
-    """Serialise a cached response. It lacks the header with which HTTP/1.0 would keep a connection alive."""
-    before, after, _, _ = cached.described
+def render_head(request: RequestHead, response: S3Response, *, keeps_alive: bool) -> bytes | None:
+    """Serialise the status line and headers of the pipeline's response, with the same result as `Response`.
+
+    Return None if the response needs `Response` to frame a body of unknown length, or to report an invalid header.
+    """
+    status, length, lines = response.status, response.content_length, serialised(response.headers)
+    if lines is None or (length is None and request.method != "HEAD"):
+        return None
+    framing = "" if length is None or status in _BODILESS else f"Content-Length: {length}\r\n"
     if not keeps_alive:
-        after = _closing(after)
-    return b"".join((_opening_bytes(int(time())), before, cached.outcome.request_id.encode(), after, cached.body))
-
-
-def _closing(end_of_head: bytes) -> bytes:
-    return end_of_head[:-2] + b"Connection: close\r\n\r\n"
-
-
-@lru_cache(maxsize=2)
-def _opening_bytes(second: int) -> bytes:
-    return _opening("200 OK", second).encode("latin-1")
+        framing += "Connection: close\r\n"
+    elif not request.minor_version:
+        framing += "Connection: keep-alive\r\n"
+    try:
+        return (
+            f"{_opening(STATUS_LINES[status], int(time()))}\r\n{response.header_lines}{lines}"
+            f"x-amz-request-id: {response.request_id}\r\nx-amz-id-2: {HOST_ID}\r\n{framing}\r\n"
+        ).encode("latin-1")
+    except UnicodeEncodeError:
+        return None
 
 
 @lru_cache(maxsize=32)

@@ -75,7 +75,7 @@ class Service:
         self.greenlets = GreenletPool(gevent.get_hub())
         self.head_cache = HeadCache()
         self.first_requests = TemplateMatcher()  # a new connection has no template of its own
-        self.lockstep = Lockstep(gevent.get_hub())
+        self.lockstep = Lockstep(gevent.get_hub(), self.greenlets)
         self.next_tick = NextTick(gevent.get_hub())
         self._connections: set[ManagedConnection] = set()
         self.is_empty = Event()

@@ -13,13 +13,13 @@ WITHOUT_TARGET = {"bucket": "", "key": "", "has_bucket": False, "code": "", "byt
 
 
 def serve(values: MmapValues, status: int = 200, operation: str = "GetObject") -> None:
-    """Count three requests: a whole response, a streamed one and a cached one."""
+    """Count three requests: two whole responses and a streamed one."""
     counts = RequestCounts(lambda: values, lambda: BucketLabels(None, 1))
     request = SimpleNamespace(method="GET", operation=operation, status=status, **WITHOUT_TARGET)
     counts.begun()
     counts.whole(request, 0.1, 1)
     counts.first(request, 0.1)
-    counts.values[counts.cached_offset(request, 1)] += 1
+    counts.whole(request, 0.0001, 1_000)
 
 
 def test_each_request_stays_in_its_minute_while_workers_die_and_the_ring_wraps(tmp_path) -> None:

@@ -21,7 +21,7 @@ MASTER = """
 import os, signal, sys
 from bleepstore.config import load_config
 from bleepstore.observe.metrics import registry as metrics, worker_files as slots
-from bleepstore.s3.outcome import HandledOutcome
+from bleepstore.s3.outcome import Outcome
 config = load_config({}, {})
 recorder = metrics.for_config(config)
 metrics.setup(config)
@@ -35,7 +35,7 @@ def count(times, operation="GetObject", bucket="b"):
     recorder.requests.begun()
     for _ in range(times):
         recorder.requests.whole(
-            HandledOutcome("", "GET", operation, bucket, "k", status=200, bytes_in=10, has_bucket=True), 0.002, 100
+            Outcome("", "GET", operation, bucket, "k", status=200, bytes_in=10, has_bucket=True), 0.002, 100
         )
     recorder.requests.over()
 def killed():

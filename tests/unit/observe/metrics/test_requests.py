@@ -10,7 +10,7 @@ import pytest
 from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS, BucketLabels
 from bleepstore.observe.metrics.families import FAMILIES
 from bleepstore.observe.metrics.registry import Metrics
-from bleepstore.s3.outcome import HandledOutcome, RequestTracker
+from bleepstore.s3.outcome import Outcome, RequestTracker
 from tests import ROOT
 
 
@@ -21,9 +21,9 @@ def _metrics(labels_max: int = 100) -> Metrics:
     return metrics
 
 
-def _handled(operation: str = "GetObject", **said: object) -> HandledOutcome:
+def _handled(operation: str = "GetObject", **said: object) -> Outcome:
     known: dict[str, object] = {"bucket": "b", "key": "k", "status": 200, "has_bucket": True}
-    return HandledOutcome("", str(said.pop("method", "GET")), operation, **(known | said))  # type: ignore[arg-type]
+    return Outcome("", str(said.pop("method", "GET")), operation, **(known | said))  # type: ignore[arg-type]
 
 
 def _values(metrics: Metrics, family: str) -> dict[str, float]:
@@ -67,32 +67,6 @@ def test_a_streamed_response_is_counted_at_its_first_chunk_and_measured_at_its_l
     assert _values(metrics, "bleepstore_s3_request_duration_seconds_sum") == {operations: 4}
     assert _values(metrics, "bleepstore_s3_time_to_first_byte_seconds_sum") == {operations: 0.001}
     assert _values(metrics, "bleepstore_bytes_sent_total") == {"": 1 << 30}
-
-
-def test_fast_and_slow_cached_responses_add_to_the_same_series() -> None:
-    metrics = _metrics()
-    requests = metrics.requests
-    quick = requests.cached_offset(_handled(), 1_024)
-    requests.values[quick] += 1.0 + 0.0001 / 256
-    requests.again(quick, 0.3, 1_024)
-    labels = 'operation="GetObject"'
-    assert _values(metrics, "bleepstore_s3_request_duration_seconds_count") == {labels: 2}
-    assert _values(metrics, "bleepstore_s3_request_duration_seconds_sum")[labels] == pytest.approx(0.3001)
-    assert _values(metrics, "bleepstore_bytes_sent_total") == {"": 2_048}
-    assert _values(metrics, "bleepstore_s3_requests_total") == {f'bucket="b",code="200",{labels}': 2}
-
-
-def test_cached_responses_are_counted_even_with_too_many_distinct_sizes() -> None:
-    metrics = _metrics()
-    requests = metrics.requests
-    for size in range(2_000):
-        place = requests.cached_offset(_handled(), size)
-        if place > 0:
-            requests.values[place] += 1.0
-        else:
-            requests.again(place, 0.00001, size)
-    assert _values(metrics, "bleepstore_s3_operations_total") == {'operation="GetObject",status="200"': 2_000}
-    assert _values(metrics, "bleepstore_bytes_sent_total") == {"": sum(range(2_000))}
 
 
 def test_errors_are_counted_by_code_and_slow_down_also_as_a_rejection() -> None:

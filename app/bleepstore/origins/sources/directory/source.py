@@ -86,10 +86,6 @@ class DirectorySource(Source):
             return OpenBody(body, self._readers)
         return OpenBody(body, self._readers, next_at_once=body.next_at_once)
 
-    def read_at_once(self, key: str, token: str, length: int) -> bytes | None:
-        body = self._open_at_once(key, token, 0, length) if length <= AT_ONCE_BYTES else None
-        return body if isinstance(body, bytes) else None
-
     def _next_page(self, steps: Iterator[Entry | None]) -> list[Entry | None]:
         def step(count: int) -> list[Entry | None]:
             try:

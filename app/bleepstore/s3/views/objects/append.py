@@ -23,8 +23,7 @@ from bleepstore.domain.types import Condition, Version
 from bleepstore.s3.access.authorize import may, may_compare, policies_apply
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.parsing.encryption import PREFIX, key_of, written_headers
-from bleepstore.s3.parsing.headers import WRITE_OFFSET
-from bleepstore.s3.request import S3Request, S3Response
+from bleepstore.s3.request import WRITE_OFFSET, S3Request, S3Response
 from bleepstore.s3.views.objects.writing import (
     checksum_headers,
     new_object,
