@@ -68,7 +68,7 @@ def main() -> int:
     from bleepstore.s3.access.rate_counter import RateCounter
 
     take, wait_s = RateCounter.take, RateCounter.wait_s
-    RateCounter.take = lambda rate, name, _, count_max=1: take(rate, name, added_s(), count_max)  # type: ignore[method-assign, assignment, misc]
+    RateCounter.take = lambda rate, name, _: take(rate, name, added_s())  # type: ignore[method-assign, assignment]
     RateCounter.wait_s = lambda rate, name, _: wait_s(rate, name, added_s())  # type: ignore[method-assign, assignment]
     issuers.Issuers = partial(issuers.Issuers, added_s)  # type: ignore[misc, assignment]
     local_clock.LocalClock = partial(local_clock.LocalClock, monotonic=monotonic)  # type: ignore[misc, assignment]

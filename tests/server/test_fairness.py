@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import threading
 from collections.abc import Iterator
 from contextlib import ExitStack
 from itertools import pairwise
@@ -53,10 +52,8 @@ def test_one_request_per_connection_is_served_in_each_loop_iteration(app_server:
     """This holds however many requests are waiting. The worker reads more only after it has served those it has."""
     request = get("/turn", "X: " + "a" * 8_000)
     with app_server.wire() as wire:
-        ahead = threading.Thread(target=wire.send, args=(request * AHEAD,))
-        ahead.start()
+        wire.send(request * AHEAD)  # the kernel holds the short responses. Two threads may not share a TLS socket.
         turns = [wire.answer().json for _ in range(AHEAD)]
-        ahead.join()
     assert all(later > earlier for earlier, later in pairwise(turns))
 
 
@@ -84,7 +81,7 @@ def test_pipelining_clients_do_not_starve_a_single_request(
     batches = [[many] * TURNS, [single], [many] * TURNS, [many] * TURNS]
     wires = {opened.enter_context(Wire(server.port)): batch for batch in batches}
     for wire, batch in wires.items():
-        for _ in range(3):  # so that the responses are cached
+        for _ in range(3):  # so that the objects are cached
             wire.send(batch[0])
             assert wire.answer().status == 200
     with paused(*server.worker_pids()):

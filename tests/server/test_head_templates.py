@@ -16,7 +16,7 @@ from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.config import load_config
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.fast_path import FastPath
-from bleepstore.server.http.head_template import MISMATCHES_MAX, TemplateMatcher
+from bleepstore.server.http.head_template import MISMATCHES_MAX, SharedTemplates, TemplateMatcher
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.parser import parse_head
 from tests.server.wire import Answer, Wire
@@ -31,6 +31,7 @@ KEYS = Keys("someaccesskey", "somesecretkey")
 def read(target: str, keys: Keys, *, signs_id: bool = True, **fields: Any) -> Signed:
     """Return a signed GET with the headers that an AWS SDK sends."""
     headers = [("User-Agent", "sdk/1.0 (linux; x86_64)"), (INVOCATION_ID, str(uuid.uuid4()))]
+    headers += [("Range", f"bytes=0-{10 ** len(target)}"), ("Referer", f"100% of {target}"), ("x-amz-te", "%s")]
     unsigned = ["user-agent"] if signs_id else ["user-agent", INVOCATION_ID]
     return sign(Draft("GET", target, headers, **fields), keys, unsigned=unsigned)
 
@@ -47,11 +48,12 @@ def short_way(tmp_path_factory: pytest.TempPathFactory) -> FastPath:
 
 
 def learned(short_way: FastPath, request: Signed) -> TemplateMatcher:
-    samples, block = TemplateMatcher(), request.head()[:-4]
+    samples, block = TemplateMatcher(SharedTemplates()), request.head()[:-4]
     head = parse_head(block, LIMITS)
     routed = short_way.route(head.method, head.target, head.fields)
     assert routed is not None
-    samples.learn(block, head, routed, short_way.template_router)
+    for _ in range(2):
+        samples.learn(block, head, routed, short_way.template_router)
     return samples
 
 
@@ -92,6 +94,7 @@ TARGETS = (
     "/bucket/first",
     "/bucket/second/and/longer",
     "/bucket/~._-",
+    "/bucket/a%20b%C3%A9",
     "/bucket/first?tagging",
     "/bucket?list-type=2&prefix=a%20b%2F&delimiter=%2F",
     "/bucket?location=",
@@ -108,7 +111,7 @@ def test_reads_from_one_client_match_the_same_template(short_way: FastPath, firs
         assert is_read_as_parsed(short_way, samples, signed(target).head()[:-4])
 
 
-@pytest.mark.parametrize("header", [("Connection", "close"), ("Expect", "100-continue")])
+@pytest.mark.parametrize("header", [("Connection", "close"), ("Content-Length", "0"), ("Expect", "100-continue")])
 def test_template_keeps_what_a_header_says_about_the_connection(short_way: FastPath, header: tuple[str, str]) -> None:
     request = sign(Draft("GET", "/bucket/key", [header]), KEYS)
     assert is_read_as_parsed(short_way, learned(short_way, request), request.head()[:-4])
@@ -129,7 +132,7 @@ PIECES = st.sampled_from([b"\r\n", b"\n", b" ", b"\t", b":", b"\0", b"%2F", b"?"
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(
     st.sampled_from(TARGETS),
-    st.lists(st.tuples(st.integers(0, 700), st.booleans(), PIECES | st.binary(min_size=1, max_size=3)), max_size=3),
+    st.lists(st.tuples(st.integers(0, 800), st.booleans(), PIECES | st.binary(min_size=1, max_size=3)), max_size=3),
 )
 def test_template_agrees_with_the_full_parser_on_a_mutated_head_or_does_not_match(
     short_way: FastPath, target: str, mutations: list[tuple[int, bool, bytes]]
@@ -169,7 +172,7 @@ def test_each_of_many_reads_gets_its_own_object(alike: RunningServer) -> None:
     with Wire(alike.port) as wire:
         for turn in range(40):
             answer = ask(wire, read(f"/{BUCKET}/key{turn % 4}", keys(alike), signs_id=turn < 20))
-            assert (answer.status, answer.body) == (200, f"body {turn % 4}".encode())
+            assert (answer.status, answer.body) == (206, f"body {turn % 4}".encode())
 
 
 @pytest.mark.ci
@@ -214,6 +217,6 @@ def test_invalid_request_is_rejected_after_similar_valid_requests(alike: Running
         ):
             for number in range(4):
                 answer = ask(wire, read(f"/{BUCKET}/key{number}", right))
-                assert (answer.status, answer.body) == (200, f"body {number}".encode())
+                assert (answer.status, answer.body) == (206, f"body {number}".encode())
             answer = ask(wire, request)
             assert (answer.status, answer.code) == expected

@@ -131,7 +131,7 @@ def test_user_limit_applies_across_addresses(ask: Ask) -> None:
     assert statuses(ask([read(None, each) for each in addresses])) == [403] * 50
 
 
-def test_cached_responses_count_once_towards_the_limits(limited: RunningServer, ask: Ask, clock: Clock) -> None:
+def test_repeated_reads_count_once_towards_the_limits(limited: RunningServer, ask: Ask, clock: Clock) -> None:
     s3 = boto_client(limited.endpoint, ANN.access_key, ANN.secret_key)
     s3.create_bucket(Bucket="hot")
     s3.put_object(Bucket="hot", Key="k", Body=b"x" * 1_024)

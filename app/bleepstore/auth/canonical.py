@@ -33,7 +33,8 @@ _UNRESERVED = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._
 # These patterns match input that is already in canonical form, as a correct encoder writes it. The quantifiers are
 # possessive, so hostile input cannot cause backtracking.
 _ESCAPED_ANY = r"%(?:[0189A-F][0-9A-F]|2[0-9A-C]|3[A-F]|40|5[B-E]|60|7[BCDF])"
-_CANONICAL_PATH = re.compile(rf"(?:[A-Za-z0-9\-._~/]++|{_ESCAPED_ANY})*+").fullmatch
+CANONICAL_PATH = rf"(?:[A-Za-z0-9\-._~/]++|{_ESCAPED_ANY})*+"
+_CANONICAL_PATH = re.compile(CANONICAL_PATH).fullmatch
 _CANONICAL_PART = re.compile(rf"(?:[A-Za-z0-9\-._~]++|{_ESCAPED_ANY}|%2F)*+").fullmatch
 _BROKEN_ESCAPE = re.compile(r"%(?![0-9A-Fa-f]{2})").search
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from hashlib import sha256
+from operator import itemgetter
 from typing import NamedTuple
 
 from bleepstore.auth.canonical import ALGORITHM, canonical_request
@@ -49,29 +50,24 @@ class ParsedSignature(NamedTuple):
 
 
 INVOCATION_ID = "amz-sdk-invocation-id"  # a new value in each AWS SDK request; some SDKs sign it
-_MARK = "\0"  # a placeholder for the invocation ID; no header can contain it
+# The headers whose values differ between a client's reads. None of them affects routing or names the signer.
+VARYING_HEADERS = frozenset(
+    {
+        "x-amz-date", INVOCATION_ID, "date", "range", "if-match", "if-none-match", "if-modified-since",
+        "if-unmodified-since", "if-range", "referer", "traceparent", "x-amzn-trace-id",
+    }
+)  # fmt: skip
+_MARK = "\0"  # a placeholder for a varying value; no header can contain it
 
 
 class SignatureTemplate:
     """Builds the `ParsedSignature` of a request cheaply, by reusing the work done for an earlier, similar request.
 
-    The two requests may differ only in their path and query, x-amz-date, SDK invocation ID and signature. They must be
-    signed in the Authorization header, and the signature must cover x-amz-date.
+    The two requests may differ only in their path, query and signature, and in the values of VARYING_HEADERS. They must
+    be signed in the Authorization header, and the signature must cover x-amz-date.
     """
 
-    __slots__ = (
-        "_after_id",
-        "_before_id",
-        "_claim",
-        "_headers",
-        "_method",
-        "_mode",
-        "_moment_s",
-        "_signs_id",
-        "_text",
-        "_token",
-        "is_timed",
-    )
+    __slots__ = ("_claim", "_lines", "_method", "_mode", "_scope", "_take_varying", "_token", "is_timed")
 
     def __init__(
         self,
@@ -88,47 +84,29 @@ class SignatureTemplate:
         `Authenticator.authenticate()` instead, which takes the measurement.
         """
         self.is_timed = is_timed
-        self._method = method
-        self._headers = {**headers, INVOCATION_ID: _MARK}
-        self._signs_id = INVOCATION_ID in claim.signed
-        self._claim = claim
-        self._mode = mode
-        self._token = headers.get(TOKEN)
-        self._moment_s, self._before_id, self._after_id, self._text = 0, "", "", ""
-        self._set_time(claim.timestamp)
+        self._method, self._claim, self._mode, self._token = method, claim, mode, headers.get(TOKEN)
+        self._scope = claim.scope.text
+        varying = [name for name in claim.signed if name in VARYING_HEADERS and name in headers]
+        marked = {**headers, **dict.fromkeys(varying, _MARK)}
+        request = canonical_request("", "", "", marked, claim.signed, claim.payload_hash).decode("latin-1")
+        self._lines = request[2:].replace("%", "%%").replace(_MARK, "%s")  # what follows the query, as a format string
+        self._take_varying = itemgetter(*varying)
 
     def parse_signature(
-        self, path: str, query: str, timestamp: str, invocation_id: str, signature: str
+        self, path: str, query: str, headers: Mapping[str, str], signature: str
     ) -> ParsedSignature | None:
-        """Return the `ParsedSignature` of a request that differs from the template's request only in these arguments.
+        """Return the `ParsedSignature` of a request that resembles the template's.
 
-        `path` and `query` must be in canonical form.
-
-        Return None if `timestamp` is malformed, or is not on the same day as the template's request.
+        `path`, `query` and the varying headers' values must be in canonical form. Return None if the timestamp is
+        malformed, or is not on the same day as the template's.
         """
-        if timestamp != self._claim.timestamp and not self._set_time(timestamp):
+        scope, _, signed, _, payload_hash, _, _ = self._claim
+        timestamp = headers["x-amz-date"]
+        if (moment_s := read_timestamp(timestamp)) is None or timestamp[:8] != scope.date:
             return None
-        signed_id = invocation_id if self._signs_id else ""
-        request = f"{self._method}\n{path}\n{query}{self._before_id}{signed_id}{self._after_id}".encode("latin-1")
-        text = f"{self._text}{sha256(request).hexdigest()}".encode("latin-1")
-        claim, moment_s = self._claim, self._moment_s
-        claim = Claim(claim.scope, timestamp, claim.signed, signature, claim.payload_hash, query)
+        request = f"{self._method}\n{path}\n{query}{self._lines % self._take_varying(headers)}".encode("latin-1")
+        text = f"{ALGORITHM}\n{timestamp}\n{self._scope}\n{sha256(request).hexdigest()}".encode("latin-1")
+        claim = new_tuple(Claim, (scope, timestamp, signed, signature, payload_hash, query, ""))
         return new_tuple(
             ParsedSignature, (claim, text, self._mode, moment_s - SKEW_MAX_S, moment_s + SKEW_MAX_S, False, self._token)
         )
-
-    def _set_time(self, timestamp: str) -> bool:
-        """Precompute the parts of the string to sign that all requests with this timestamp share.
-
-        Return False if the timestamp is malformed or its date differs from the date in the credential scope.
-        """
-        claim, moment_s = self._claim, read_timestamp(timestamp)
-        if moment_s is None or timestamp[:8] != claim.scope.date:
-            return False
-        headers = {**self._headers, "x-amz-date": timestamp}
-        request = canonical_request("", "", "", headers, claim.signed, claim.payload_hash)
-        self._before_id, _, self._after_id = request.decode("latin-1")[2:].partition(_MARK)
-        self._text = f"{ALGORITHM}\n{timestamp}\n{claim.scope.text}\n"
-        self._moment_s = moment_s
-        self._claim = claim._replace(timestamp=timestamp)
-        return True

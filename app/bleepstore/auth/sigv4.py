@@ -301,7 +301,12 @@ class Authenticator:
         request is signed in the Authorization header and its signature covers x-amz-date.
         """
         claim = parsed_signature.claim
-        if claim is None or parsed_signature.is_presigned or "x-amz-date" not in claim.signed:
+        if (
+            claim is None
+            or parsed_signature.is_presigned
+            or "x-amz-date" not in claim.signed
+            or "x-amz-date" not in headers
+        ):
             return None
         return SignatureTemplate(method, headers, claim, parsed_signature.payload, self._is_timed)
 

@@ -5,14 +5,16 @@ Source: RFC 9110, section 14; GetObject and UploadPartCopy, AWS S3 API reference
 
 from __future__ import annotations
 
+import re
+from typing import NamedTuple
+
 from bleepstore.domain.errors import InvalidArgument, InvalidRange
-from bleepstore.util.frozen import frozen_dataclass
 
 _HEADER_MAX = 128  # characters; no useful single range needs a longer header
+_SINGLE_RANGE = re.compile(r"bytes=([0-9]*+)-([0-9]*+)", re.ASCII | re.IGNORECASE).fullmatch
 
 
-@frozen_dataclass
-class ByteRange:
+class ByteRange(NamedTuple):
     """A range of `length` bytes that begins at the offset `start`. It contains at least one byte."""
 
     start: int
@@ -23,7 +25,7 @@ class ByteRange:
         return self.start + self.length - 1
 
     def content_range(self, size_bytes: int) -> str:
-        return f"bytes {self.start}-{self.last}/{size_bytes}"
+        return f"bytes {self.start}-{self.start + self.length - 1}/{size_bytes}"
 
 
 def parse_range(header: str | None, size_bytes: int) -> ByteRange | None:
@@ -75,19 +77,9 @@ def _bounds(header: str | None) -> tuple[int | None, int | None] | None:
 
     A bound that the header omits is None, so "bytes=5-" becomes (5, None).
     """
-    if header is None or len(header) > _HEADER_MAX:
-        return None
-    unit, _, span = header.partition("=")
-    first, dash, last = span.partition("-")
-    if unit.lower() != "bytes" or not dash or not (first or last):
-        return None
-    if not _is_number(first) or not _is_number(last):
-        return None
-    return (int(first) if first else None, int(last) if last else None)
-
-
-def _is_number(text: str) -> bool:
-    return not text or (text.isascii() and text.isdigit())
+    found = None if header is None or len(header) > _HEADER_MAX else _SINGLE_RANGE(header)
+    first, last = ("", "") if found is None else found.groups()
+    return (int(first) if first else None, int(last) if last else None) if first or last else None
 
 
 def _unsatisfiable(header: str | None, size_bytes: int) -> InvalidRange:

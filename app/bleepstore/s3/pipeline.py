@@ -158,7 +158,6 @@ class Pipeline:
     def template_router(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
         """Return a `TemplateRouter`, which quickly routes later GET or HEAD requests that resemble this one.
 
-        They may differ from this request only in their path, query, x-amz-date header, SDK invocation id and signature.
         Return None if this request is not signed in the Authorization header.
         """
         method = routed.rule.method

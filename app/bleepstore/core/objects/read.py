@@ -19,6 +19,7 @@ from bleepstore.domain import multipart
 from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
 from bleepstore.domain.types import Body, Content, FileSpan, Lookup, Manifest, Part, Version
 from bleepstore.runtime.transfer_memory import BUDGET, SMALL_BYTES, Share
+from bleepstore.util import syscalls
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -29,6 +30,7 @@ else:
 YIELD_AFTER_BYTES = 4 << 20  # the hub decrypts this much in about 2 ms, and then lets other requests run (I8)
 PARTS_PAGE = 25  # part rows read ahead, which each running download keeps in memory
 READER_BYTES = 128 << 10  # the memory of a reader besides its chunks, such as a frame or a connection to a service
+LOADED_MAX_BYTES = 16 << 10  # copying so much of a file costs less than sending it apart from the headers
 
 T = TypeVar("T")
 _OpenPart = Callable[[Part, int, int], OpenBody]  # takes the start and the length of a range
@@ -71,7 +73,10 @@ def open_content(
         return StoredBlob(store, version, part.blob, part).open(skip_bytes, count, data_key, is_copy)
 
     bodies = _part_bodies(store, content.manifest, start, length, open_part)
-    return Chunks(next(bodies), bodies)
+    first = next(bodies)
+    if isinstance(first.body, FileSpan) and first.body.length == length:  # an open file outlives its deletion
+        return first.body
+    return Chunks(first, bodies)
 
 
 def open_found(store: Store, found: Lookup, start: int, length: int, data_key: bytes | None) -> Body:
@@ -80,7 +85,8 @@ def open_found(store: Store, found: Lookup, start: int, length: int, data_key: b
     assert version is not None
     inline = version.content.inline
     if inline is None:
-        return open_content(store, version, start, length, data_key)
+        body = open_content(store, version, start, length, data_key)
+        return _loaded(body) if length <= LOADED_MAX_BYTES and isinstance(body, FileSpan) else body
     if version.encryption is not None:
         try:
             return _plain_inline(version, inline, data_key)[start : start + length]  # decryption verifies the bytes
@@ -237,6 +243,18 @@ class Chunks:
             self._close_body()
         finally:
             close_iterator(self._rest)
+
+
+def _loaded(span: FileSpan) -> Body:
+    """Return the span's bytes and close it, if the page cache has them all. Otherwise return the span."""
+    buffer = bytearray(span.length)
+    try:
+        if syscalls.read_cached(span.fd, (buffer,), span.offset) < span.length:
+            return span
+    except OSError:
+        return span
+    close(span)
+    return bytes(buffer)
 
 
 def _held(store: Store, content: Content, body: Body) -> Body:

@@ -12,9 +12,9 @@ import apsw
 
 from bleepstore import runtime
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
-from bleepstore.domain.types import Health, Lookup
+from bleepstore.domain.types import Health, Lookup, Part
 from bleepstore.metadata.base import EditNotes
-from bleepstore.metadata.sql import properties, verify
+from bleepstore.metadata.sql import properties, scans, verify
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import GenerationCounters
 from bleepstore.metadata.sql.mutation import Mutation, Params, Read, Step
@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from bleepstore.metadata.sqlite.snapshot import SqliteCopy
 
 INLINE_MAX_BYTES: Final = 131_072  # above this a file is cheaper than a row
+POINT_PARTS_MAX: Final = 32  # so many neighbouring rows cost less than the switch to a thread
 CHECK_WAIT_MAX_S: Final = 0.9
 
 
@@ -249,6 +250,11 @@ class SqliteStore(SqlStore):
 
     def known(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
         return None if self._reader is None else self._reader.known(bucket, key, inline)
+
+    def parts(self, upload_id: str, first: int, last: int, limit: int) -> Sequence[Part]:
+        if min(limit, last - first + 1) > POINT_PARTS_MAX:
+            return super().parts(upload_id, first, last, limit)
+        return scans.parts(self.rows, {"upload_id": upload_id, "first": first, "last": last, "limit": limit})
 
     def progress(self) -> int:
         found = int(self._read(properties.READ_PROGRESS, {})[0][0])

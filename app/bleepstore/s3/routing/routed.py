@@ -54,8 +54,7 @@ class Routed(NamedTuple):
 class TemplateRouter:
     """Routes a GET or HEAD request quickly, by reusing the routing of an earlier, nearly identical request.
 
-    The new request may differ from the earlier one only in its path, query, x-amz-date header, SDK invocation id and
-    signature.
+    The new request may differ from the earlier one only as `SignatureTemplate` allows.
     """
 
     __slots__ = ("_object", "_read_target", "_route", "_signed")
@@ -78,8 +77,8 @@ class TemplateRouter:
         self._read_target = read_target
         self._object = route("/bucket/key")  # supplies the rule for every object read without a query
 
-    def route(self, target: str, timestamp: str, invocation_id: str, signature: str) -> Routed | None:
-        """Route a request, given the parts in which it differs from the request that this router was built from.
+    def route(self, target: str, headers: Headers, signature: str) -> Routed | None:
+        """Route a request that resembles the one that this router was built from.
 
         The path in `target` must already be in the canonical form that is used for signing. Return None if the request
         has to be parsed in full instead.
@@ -91,7 +90,7 @@ class TemplateRouter:
         query = query_signed_in_header(raw_query) if raw_query else ""
         if query is None or path.startswith(_OTHER_SERVICES) or path in SERVICE_PATHS:
             return None
-        parsed_signature = self._signed.parse_signature(path, query, timestamp, invocation_id, signature)
+        parsed_signature = self._signed.parse_signature(path, query, headers.values, signature)
         if parsed_signature is None:
             return None
         if self._signed.is_timed():

@@ -84,7 +84,7 @@ class Connection:
         self._service = service
         self._transport = Transport(sock, service.next_tick)
         self._heads = HeadReader(service.limits)
-        self._templates = TemplateMatcher()
+        self._templates = TemplateMatcher(service.templates)
         self._watcher: Any = None
         self.idle_since: float | None = monotonic()
         self.requests_served = 0
@@ -209,14 +209,13 @@ class Connection:
 
     def _read_single(self, block: bytes) -> CachedHead | None:
         """Parse a GET or HEAD without a body. Return None for any other request, and for an invalid request head."""
-        if b"\r\n\r\n" in block:
-            return None
-        service = self._service
-        templates = self._templates if self.requests_served else service.first_requests
+        service, templates = self._service, self._templates
         read = templates.read(block)
         if read is not None and read.routed is not None:
             self._offer_to_cache(block, read.head, read.routed)
             return read
+        if b"\r\n\r\n" in block:
+            return None
         try:
             head = self._heads.read(block)
         except S3Error:

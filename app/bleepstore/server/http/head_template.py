@@ -1,8 +1,7 @@
 """Parses signed GET and HEAD requests quickly, by matching them against an earlier request.
 
-A client that reads many objects sends nearly the same request each time. Only the target, timestamp and signature
-differ. These values are extracted at known offsets, and the remaining bytes are compared with the earlier request in
-one step.
+A client that reads many objects sends nearly the same request each time. Only the target, the signature and a few
+headers differ (`VARYING_HEADERS`). These values are extracted, and the other lines are compared in one step.
 """
 
 from __future__ import annotations
@@ -11,7 +10,8 @@ import re
 from collections.abc import Callable
 from operator import itemgetter
 
-from bleepstore.auth.parsed_signature import INVOCATION_ID
+from bleepstore.auth.canonical import CANONICAL_PATH
+from bleepstore.auth.parsed_signature import VARYING_HEADERS
 from bleepstore.auth.presigned_parser import SIGNATURE_CHARS
 from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Routed, TemplateRouter
@@ -19,142 +19,136 @@ from bleepstore.server.http.head_cache import CachedHead
 from bleepstore.server.http.parser import RequestHead
 from bleepstore.util.frozen import new_tuple
 
-LINE_MAX_CHARS = 2_048
+HEAD_MAX_BYTES = 6_144  # below every limit of the full parser
 MISMATCHES_MAX = 64
+SHARED_MAX = 64
 
-# A canonical path without escapes, optionally followed by a query of printable ASCII without "#".
-_PLAIN_TARGET = re.compile(r"[A-Za-z0-9\-._~/]++(?:\?[!-\"$-~]*+)?").fullmatch
-_PLAIN_ID = re.compile(r"[A-Za-z0-9\-._~/]++").fullmatch
+# A request line with a canonical path, optionally followed by a query of printable ASCII without "#".
+_PLAIN_LINE = re.compile(rf"(GET|HEAD) (/{CANONICAL_PATH}(?:\?[!-\"$-~]*+)?) HTTP/1\.1").fullmatch
+_PLAIN_VALUE = re.compile(r"[!-~]++(?: [!-~]++)*+").fullmatch  # neither parsing nor signing changes its whitespace
+
+MakeRouter = Callable[[Routed, Headers], TemplateRouter | None]  # FastPath.template_router
 
 
 class HeadTemplate:
     """The request line and headers of one signed GET or HEAD request, as a template for parsing similar requests."""
 
-    __slots__ = (
-        "_authorization", "_before_path", "_constants", "_date", "_head", "_id", "_length", "_router", "_signature",
-        "_take_constants", "_values",
-    )  # fmt: skip
+    __slots__ = ("_constants", "_head", "_router", "_signed", "_take_constants", "_values", "_varying")
 
-    def __init__(self, section: str, head: RequestHead, router: TemplateRouter) -> None:
-        """Build a template from one request, so that similar requests can be parsed by comparing them with it.
-
-        `head` is the parsed request line and headers, and `section` is the raw text of the headers. The headers must
-        include x-amz-date and Authorization.
+    def __init__(self, lines: list[str], head: RequestHead, router: TemplateRouter) -> None:
+        """Build a template from a request's raw `lines` and their parsed form. It must have an Authorization header.
 
         Raises: ValueError if a line has unusual whitespace or a header is repeated.
         """
-        fields = list(head.fields)
-        if "\r\n".join([f"{name}: {value}" for name, value in head.headers]) != section:
+        if [f"{name}: {value}" for name, value in head.headers] != lines[1:]:
             raise ValueError("a header line has unusual whitespace")
-        spans, start = {}, 0
-        for number, (name, value) in enumerate(fields):
-            start += len(name) + 2
-            if name in spans:
-                raise ValueError("a header is repeated")
-            spans[name] = number, slice(start, start + len(value))
-            start += len(value) + 2
+        if len(head.fields.values) != len(head.names):
+            raise ValueError("a header is repeated")
         self._head, self._router = head, router
-        self._values = [value for _, value in fields]
-        self._length = len(section)
-        self._before_path = f"{head.method} /"
-        self._date = spans["x-amz-date"]
-        self._id = spans.get(INVOCATION_ID)
-        number, whole = spans["authorization"]
-        self._signature = number, slice(whole.stop - SIGNATURE_CHARS, whole.stop)
-        self._authorization = self._values[number][:-SIGNATURE_CHARS]
-        end, slices = 0, []
-        for _, hole in sorted(filter(None, (self._date, self._id, self._signature)), key=lambda each: each[1].start):
-            slices.append(slice(end, hole.start))
-            end = hole.stop
-        self._take_constants = itemgetter(*slices, slice(end, None))
-        self._constants = self._take_constants(section)
+        self._values = [value for _, value in head.fields]
+        numbers = {name: number for number, (name, _) in enumerate(head.fields)}
+        # For each header that may differ: its number, and the beginning of its line, which may not.
+        self._varying = [
+            (number, f"{head.names[number]}: ") for name, number in numbers.items() if name in VARYING_HEADERS
+        ]
+        number = numbers["authorization"]
+        self._signed = number, lines[number + 1][:-SIGNATURE_CHARS], self._values[number][:-SIGNATURE_CHARS]
+        others = {*numbers.values()} - {number, *dict(self._varying)}
+        self._take_constants = itemgetter(*sorted(each + 1 for each in others))
+        self._constants = self._take_constants(lines)
 
-    def read(self, block: bytes) -> CachedHead | None:
-        """Parse a request quickly by comparing it with this template.
-
-        `block` is the raw request line and headers, without the final empty line. Return the parsed request and its
-        route. Return None if the request does not match the template, in which case the caller must parse it in full.
-        """
-        line, _, section = block.decode("latin-1").partition("\r\n")
-        if len(section) != self._length or self._take_constants(section) != self._constants:
+    def read(self, lines: list[str]) -> CachedHead | None:
+        """Return the parsed request and its route, or None if its lines do not match the template."""
+        like, values = self._head, self._values.copy()
+        if len(lines) != len(values) + 1 or self._take_constants(lines) != self._constants:
             return None
-        before = self._before_path
-        target = line[len(before) - 1 : -9]
-        if (
-            not line.startswith(before)
-            or not line.endswith(" HTTP/1.1")
-            or len(line) > LINE_MAX_CHARS
-            or not _PLAIN_TARGET(target)
-        ):
+        if (first := _PLAIN_LINE(lines[0])) is None or first[1] != like.method:
             return None
-        values = self._values.copy()
-        number, span = self._date
-        timestamp = values[number] = section[span]
-        invocation_id = ""
-        if self._id is not None:
-            number, span = self._id
-            invocation_id = values[number] = section[span]
-            if not _PLAIN_ID(invocation_id):
+        for number, beginning in self._varying:
+            line = lines[number + 1]
+            value = values[number] = line.removeprefix(beginning)
+            if value == line or not _PLAIN_VALUE(value):
                 return None
-        number, span = self._signature
-        signature = section[span]
-        if not (signature.isascii() and signature.isalnum()):
+        number, beginning, before_signature = self._signed
+        line = lines[number + 1]
+        signature = line[-SIGNATURE_CHARS:]
+        if line[:-SIGNATURE_CHARS] != beginning or not (signature.isascii() and signature.isalnum()):
             return None
-        values[number] = self._authorization + signature
-        routed = self._router.route(target, timestamp, invocation_id, signature)
-        if routed is None:
+        values[number] = before_signature + signature
+        target, fields = first[2], like.fields.with_values(values)
+        if (routed := self._router.route(target, fields, signature)) is None:
             return None
-        like = self._head
-        fields = like.fields.with_values(values)
         head = RequestHead(
-            like.method, target, 1, like.names, None, False, like.expects_continue, like.keeps_alive, fields
-        )
+            like.method, target, 1, like.names, like.content_length, False, like.expects_continue, like.keeps_alive,
+            fields,
+        )  # fmt: skip
         return new_tuple(CachedHead, (head, routed))
 
 
-class TemplateMatcher:
-    """Keeps an earlier request as a template (`HeadTemplate`) for parsing similar requests quickly.
+class SharedTemplates:
+    """A worker's templates, for new connections and for those that mix several kinds of request."""
 
-    Each connection has a matcher, and one more serves the first requests of all connections.
-
-    A request that does not match the template can become the new template. However, if several clients share a
-    matcher, most requests may not match, and building a template from each would be wasteful. The template is therefore
-    replaced only at the 1st, 2nd, 4th, 8th … mismatch, but at least after every MISMATCHES_MAX.
-    """
-
-    __slots__ = ("_mismatches", "_template")
+    __slots__ = ("by_shape", "mismatches")
 
     def __init__(self) -> None:
-        self._template: HeadTemplate | None = None
+        self.by_shape: dict[tuple[int, int, bytes], HeadTemplate] = {}
+        self.mismatches = 0
+
+
+class TemplateMatcher:
+    """Finds the template for each request of one connection: the one that matched last, or a shared one.
+
+    Building a template costs as much as a request, and some clients never repeat themselves. A template is therefore
+    built only at the connection's 2nd, 4th, 8th … mismatch, and at every MISMATCHES_MAX of the worker.
+    """
+
+    __slots__ = ("_last", "_mismatches", "_shared")
+
+    def __init__(self, shared: SharedTemplates) -> None:
+        self._shared = shared
+        self._last: HeadTemplate | None = None
         self._mismatches = 0
 
     def read(self, block: bytes) -> CachedHead | None:
-        """Parse a request's line and headers quickly, by comparing them with an earlier request (the template).
+        """Return the parsed request and its route, or None if the caller must parse the request in full.
 
-        Return the parsed request and its route, or None if there is no template or the request does not match it.
+        `block` is the raw request line and headers, without the final empty line.
         """
-        return None if self._template is None else self._template.read(block)
+        last = self._last
+        if len(block) > HEAD_MAX_BYTES:
+            return None
+        if last is not None and (read := last.read(_lines(block))) is not None:
+            return read
+        shared = self._shared.by_shape.get(_shape(block)) if self._shared.by_shape else None
+        if shared is None or shared is last or (read := shared.read(_lines(block))) is None:
+            return None
+        self._last = shared
+        return read
 
-    def learn(
-        self,
-        block: bytes,
-        head: RequestHead,
-        routed: Routed,
-        make_router: Callable[[Routed, Headers], TemplateRouter | None],
-    ) -> None:
-        """Report a request that had to be parsed in full. It may become the new template.
-
-        `make_router` is `FastPath.template_router`, which builds the router for requests that match the new template.
-        """
-        if head.minor_version == 0 or "authorization" not in head.fields:
+    def learn(self, block: bytes, head: RequestHead, routed: Routed, make_router: MakeRouter) -> None:
+        """Report a request that had to be parsed in full. It may become a template."""
+        if head.minor_version == 0 or "authorization" not in head.fields.values or len(block) > HEAD_MAX_BYTES:
             return
+        shared = self._shared
         self._mismatches += 1
-        if self._mismatches & (self._mismatches - 1) and self._mismatches % MISMATCHES_MAX:
-            return
-        router = make_router(routed, head.fields)
-        if router is None:
+        shared.mismatches += 1
+        is_due = self._mismatches.bit_count() == 1 < self._mismatches or shared.mismatches % MISMATCHES_MAX == 0
+        if not is_due or (router := make_router(routed, head.fields)) is None:
             return
         try:
-            self._template = HeadTemplate(block.decode("latin-1").partition("\r\n")[2], head, router)
+            self._last = HeadTemplate(_lines(block), head, router)
         except ValueError:
             return
+        if len(shared.by_shape) >= SHARED_MAX:
+            shared.by_shape.clear()
+        shared.by_shape[_shape(block)] = self._last
+
+
+def _lines(block: bytes) -> list[str]:
+    return block.decode("latin-1").split("\r\n")
+
+
+def _shape(block: bytes) -> tuple[int, int, bytes]:
+    """Tell kinds of request apart by their method, their number of lines, their signer and their signed headers."""
+    start = block.find(b" Credential=")
+    return block[0], block.count(b"\n"), block[start : block.find(b"Signature=", start)]

@@ -12,7 +12,7 @@ from gevent.event import Event
 
 from bleepstore.runtime.greenlet_pool import GreenletPool
 from bleepstore.server.http.head_cache import HeadCache
-from bleepstore.server.http.head_template import TemplateMatcher
+from bleepstore.server.http.head_template import SharedTemplates
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.lockstep import Lockstep
 from bleepstore.server.http.next_tick import NextTick
@@ -74,7 +74,7 @@ class Service:
         self.loop = gevent.get_hub().loop
         self.greenlets = GreenletPool(gevent.get_hub())
         self.head_cache = HeadCache()
-        self.first_requests = TemplateMatcher()  # a new connection has no template of its own
+        self.templates = SharedTemplates()
         self.lockstep = Lockstep(gevent.get_hub(), self.greenlets)
         self.next_tick = NextTick(gevent.get_hub())
         self._connections: set[ManagedConnection] = set()

@@ -77,7 +77,7 @@ def _select(request: S3Request, version: Version) -> tuple[S3Response, int]:
     if PREFIX in headers.values and (kind := headers.values[PREFIX]):
         raise InvalidArgument.about(PREFIX, kind, f"{PREFIX} header is not supported for this operation.")
     response = _describe(request, version)
-    if not headers.asks_for_all:
+    if not headers.asks_for_all and headers.beginning_with("if-"):
         _check_conditions(request, version, response)
     if not query.is_plain and (number := query.get("partNumber")) is not None:
         if "range" in headers:
