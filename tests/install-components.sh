@@ -8,35 +8,45 @@ umask 022
 
 ALL="strace openssl curl postgres rqlite rqlite-stock redis aws mc minio rclone helm opentofu vault node azurite fake-gcs-server
      chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl axe
-     garage seaweedfs pythons ext4 xfs"
+     garage seaweedfs pythons ext4 xfs bun clickhouse hadoop java-sdk litestream minio-java mountpoint pgbackrest
+     registry s5cmd"
+APPLICATIONS=tests/applications/programs
 
 install() {
   case $1 in
     chromium | curl | docker-compose | iptables | openssl | restic | s3cmd | s3fs | strace | wrk) debian "$1" "$1" ;;
-    aws) aws_cli ;;
+    aws) python_packages aws awscli==1.46.3 'botocore[crt]' ;; # with awscrt, it supports every checksum algorithm
     axe) npm_packages tests/console .tools/axe ;;
     azurite) npm_packages tests/azurite .tools/azurite ;;
+    bun) npm_packages $APPLICATIONS/bun .tools/bun ;;
+    clickhouse) python_packages clickhouse chdb-core==26.12.0 ;;
     ext4) debian mkfs.ext4 e2fsprogs ;;
     fake-gcs-server) go_program fake-gcs-server '' go install github.com/fsouza/fake-gcs-server@v1.55.1 ;;
     garage) conda garage garage=2.2.0 ;;
     grpcurl) conda grpcurl grpcurl=1.9.3 ;;
+    hadoop | java-sdk | minio-java) debian javac default-jdk-headless; java_libraries "$1" "$APPLICATIONS/$1" ;;
     helm) conda helm3 kubernetes-helm=3.19.0; conda helm4 kubernetes-helm=4.2.0 ;;
     ip) debian ip iproute2 ;;
-    kafka) kafka ;;
+    kafka) java_libraries kafka tests/kafka ;;
+    litestream) conda litestream litestream=0.5.10 ;;
     mc) conda mc minio-client=2025.08.13.08.35.41 ;;
     minio) conda minio minio-server=2025.01.20.14.49.07 ;;
+    mountpoint) python_packages mountpoint s3torchconnectorclient==1.5.0 ;;
     nats) unpacked nats-server usr/sbin/nats-server ;;
     nginx) unpacked nginx usr/sbin/nginx ;;
     node) npm_packages tests/clients tests/clients ;;
     opentofu) conda opentofu opentofu=1.11.5 terraform-provider-aws=6.46.0 ;;
-    postgres) postgres ;;
+    pgbackrest) pgbackrest_with_postgres ;;
+    postgres) postgres postgres 17.10 ;;
     prometheus) unpacked prometheus usr/bin/prometheus ;; # with promtool
     pythons) conda python3.12 python=3.12; conda python3.14 python=3.14 python-gil ;;
     rabbitmq) conda rabbitmq rabbitmq-server=4.2.5 ;;
     rclone) conda rclone rclone=1.73.3 ;;
     redis) redis ;;
+    registry) unpacked docker-registry usr/bin/docker-registry; conda skopeo skopeo=1.22.0 ;;
     rqlite) rqlite rqlite rqlite ;;
     rqlite-stock) stock_rqlite ;;
+    s5cmd) conda s5cmd s5cmd=2.3.0 ;;
     seaweedfs) conda seaweedfs seaweedfs=4.18 ;;
     vault) conda vault vault=1.21 ;;
     xfs) debian mkfs.xfs xfsprogs ;;
@@ -106,11 +116,20 @@ conda() {
   fi
 }
 
-# When the tests run as root, PostgreSQL runs as the user nobody, who may be unable to enter the checkout. PostgreSQL
-# cannot be moved after installation, so it is then installed outside the checkout.
+# postgres NAME VERSION: when the tests run as root, PostgreSQL runs as the user nobody, who may be unable to enter the
+# checkout. PostgreSQL cannot be moved after installation, so it is then installed outside the checkout.
 postgres() {
   if [ "$(id -u)" -eq 0 ] && ! setpriv --reuid 65534 --regid 65534 --clear-groups test -x "$PWD/.tools"; then outside=1; fi
-  conda postgres postgresql=17.10
+  conda "$1" "postgresql=$2"
+}
+
+# Debian 12's pgBackRest supports PostgreSQL up to version 15. Unpacking it does not install the libraries that it needs.
+pgbackrest_with_postgres() {
+  unpacked pgbackrest usr/bin/pgbackrest
+  if ! has pgbackrest && ! .tools/pgbackrest/usr/bin/pgbackrest version >/dev/null 2>&1; then
+    apt install -y --no-install-recommends libpq5 libssh2-1 libxml2
+  fi
+  postgres postgres15 15.18
 }
 
 # Debian's redis-server package would start a server. The same binary is in redis-tools, under another name.
@@ -121,23 +140,25 @@ redis() {
   ln -sf "$(command -v redis-check-rdb)" .tools/redis/bin/redis-server
 }
 
-# The AWS CLI pins its own botocore, so it gets its own environment. With awscrt it supports every checksum algorithm.
-aws_cli() {
-  version=awscli==1.46.3
-  if is_current aws "$version"; then return; fi
-  "${PYTHON:-python3}" -m venv .tools/aws
-  .tools/aws/bin/python -m pip install --quiet --disable-pip-version-check "$version" 'botocore[crt]'
-  installed aws "$version"
+# python_packages NAME PACKAGE…: installs packages into an environment of their own, because they pin other versions of
+# our dependencies, or are large.
+python_packages() {
+  name=$1
+  shift
+  if is_current "$name" "$1"; then return; fi
+  "${PYTHON:-python3}" -m venv ".tools/$name"
+  ".tools/$name/bin/python" -m pip install --quiet --disable-pip-version-check "$@"
+  installed "$name" "$1"
 }
 
-# Kafka has no package, so Maven fetches its libraries. They need Java 17 or newer.
-kafka() {
-  source=$(cksum tests/kafka/pom.xml)
-  if is_current kafka "$source"; then return; fi
+# java_libraries NAME FOLDER: copies the dependencies in FOLDER/pom.xml into .tools/NAME/libs. They need Java 17 or newer.
+java_libraries() {
+  source=$(cksum "$2/pom.xml")
+  if is_current "$1" "$source"; then return; fi
   debian mvn maven
-  mvn --quiet --batch-mode --file tests/kafka/pom.xml -DoutputDirectory="$PWD/.tools/kafka/libs" \
+  mvn --quiet --batch-mode --file "$2/pom.xml" -DoutputDirectory="$PWD/.tools/$1/libs" \
     org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
-  installed kafka "$source"
+  installed "$1" "$source"
 }
 
 # npm_packages FROM TO: installs the packages in FROM/package-lock.json into TO/node_modules.
