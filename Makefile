@@ -26,7 +26,7 @@ RUN_GROUPS = exec $(BIN)/python -m tests.groups $(if $(JOBS),--jobs $(JOBS)) $(i
 
 .PHONY: help
 help: ## List the targets
-	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
+	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 22
 
 # Give the console and the administration API their addresses, unless the variables are set or a configuration file is used.
 RUN_ADMIN = $(if $(findstring --config,$(ARGS))$(BLEEPSTORE_CONFIG),,BLEEPSTORE_SERVER_ADMIN_BIND="$${BLEEPSTORE_SERVER_ADMIN_BIND-auto}" \
@@ -96,6 +96,10 @@ bench: $(VENV)/.dev ## Benchmark the server with a few object sizes and operatio
 .PHONY: compare
 compare: $(VENV)/.dev ## Benchmark the server against MinIO as deployed (MINIO_BIN), or other stores with --setup plain
 	@exec $(BIN)/python -m loadtests.compare $(ARGS)
+
+.PHONY: compare-applications
+compare-applications: $(VENV)/.dev ## Benchmark whole jobs of six applications against MinIO (as root, after make test-deps)
+	@exec $(BIN)/python -m loadtests.applications $(ARGS)
 
 .PHONY: compare-cluster
 compare-cluster: $(VENV)/.dev ## Benchmark three nodes against three Garage nodes: GARAGE_BIN

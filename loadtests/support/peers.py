@@ -63,6 +63,7 @@ class Server:
     setup: Setup = PLAIN
     directory: Path | None = None  # holds all of the server's files
     root: Signer | None = None  # set if `signer` is another user
+    certificate: Path | None = None  # set if BleepStore or MinIO uses TLS
 
     def empty_trash(self) -> None:
         """Remove the data of the objects that MinIO has deleted. It would keep them for five minutes."""
@@ -118,6 +119,7 @@ def bleepstore(
         server.wait_until_ready()
         description = " ".join(["BleepStore", __version__ if checkout == ROOT else f"in {checkout}", *flags])
         ours = _local(OURS, description, server.port, server.pid, ACCESS_KEY, secret_key, setup=setup)
+        ours = replace(ours, certificate=setups.certificate(directory)[0] if setup.tls else None)
         yield ours.as_user(*setups.bleepstore_user(server)) if setup.policy else ours
     finally:
         server.kill9()
@@ -143,6 +145,8 @@ def bleepstore_nodes(
             _local(OURS, description, each.port, each.pid, each.access_key, each.secret_key, setup=setup)
             for each in cluster.nodes
         ]
+        if setup.tls:
+            servers = [replace(each, certificate=setups.certificate(directory)[0]) for each in servers]
         user = setups.bleepstore_user(cluster.nodes[0]) if setup.policy else None
         leader = servers[cluster.nodes.index(cluster.leader())]
         servers.sort(key=lambda each: each is not leader)  # so that the first nodes of two clusters are comparable
@@ -184,6 +188,7 @@ def minio(
     with _process(command, directory, environ, port) as pid:
         wait_until(is_ready, "MinIO, which listens before it has read its drives")
         server = _local("minio", f"MinIO {_go_version(program)}", port, pid, ACCESS_KEY, secret_key, setup=setup)
+        server = replace(server, certificate=Path(trusted) if trusted else None)
         yield server.as_user(*setups.minio_user(port, (ACCESS_KEY, secret_key), trusted)) if setup.policy else server
 
 

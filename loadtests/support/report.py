@@ -27,7 +27,7 @@ def markdown(comparisons: Sequence[Comparison]) -> str:
         for cell in each.cells
         if (told := notes(each, cell))
     ]
-    return "\n\n".join([*map(_table, tables), "\n".join(remarks)]).rstrip()
+    return "\n\n".join([*map(table, tables), "\n".join(remarks)]).rstrip()
 
 
 def ratio_text(spread: Spread | None) -> str:
@@ -95,7 +95,7 @@ def _our_ratio(comparison: Comparison, case: str, figure: str) -> str:
     return "failed" if ours.errors or base.errors else _of(comparison, ours, figure).replace(" – ", "–")
 
 
-def _table(rows: Iterator[list[str]]) -> str:
+def table(rows: Iterator[list[str]]) -> str:
     header = next(rows)
     lines = [f"| {' | '.join(row)} |" for row in (header, *rows)]
     return "\n".join([lines[0], "|---|" + "---:|" * (len(header) - 1), *lines[1:]])

@@ -5,10 +5,11 @@ from __future__ import annotations
 import base64
 import json
 import secrets
-from dataclasses import asdict, dataclass
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from tests.server.certificates import LOOPBACK, self_signed
+from tests.server.certificates import LOCALHOST, LOOPBACK, self_signed
 from tests.support.servers import RunningServer
 
 BUCKET_PREFIX, DENIED_FOLDER = "compare-", "private"
@@ -71,11 +72,11 @@ def setup(text: str) -> Setup:
 
 
 def certificate(directory: Path) -> tuple[Path, Path]:
-    """Return the files of a certificate for 127.0.0.1 and of its key, as MinIO names them. Writes them if needed."""
+    """Return the files of a certificate for loopback and of its key, as MinIO names them. Writes them if needed."""
     public, private = directory / "public.crt", directory / "private.key"
     if not public.exists():
         directory.mkdir(exist_ok=True)
-        key, begin, rest = self_signed(directory, LOOPBACK).read_text().partition("-----BEGIN CERTIFICATE")
+        key, begin, rest = self_signed(directory, LOOPBACK, LOCALHOST).read_text().partition("-----BEGIN CERTIFICATE")
         private.write_text(key)
         public.write_text(begin + rest)
     return public, private
@@ -96,23 +97,33 @@ def bleepstore_environ(chosen: Setup, directory: Path) -> dict[str, str]:
 
 
 def bleepstore_user(server: RunningServer) -> tuple[str, str]:
-    """Create the user with POLICY through the IAM API. Return the user's access key and secret key."""
+    """Create the user with POLICY on a BleepStore server. Return the user's access key and secret key."""
+    trusted = server.environ.get("BLEEPSTORE_SERVER_TLS_CERT_FILE")
+    return iam_user(server.endpoint, (server.access_key, server.secret_key), trusted)
+
+
+def iam_user(
+    endpoint: str, root: tuple[str, str], trusted: str | None, name: str = USER, policy: Mapping[str, object] = POLICY
+) -> tuple[str, str]:
+    """Create a user through the IAM API, and return its keys. `trusted` is the TLS certificate."""
     import boto3
 
     iam = boto3.client(
-        "iam", "us-east-1", endpoint_url=server.endpoint, verify=server.environ.get("BLEEPSTORE_SERVER_TLS_CERT_FILE"),
-        aws_access_key_id=server.access_key, aws_secret_access_key=server.secret_key,
+        "iam", "us-east-1", endpoint_url=endpoint, verify=trusted,
+        aws_access_key_id=root[0], aws_secret_access_key=root[1],
     )  # fmt: skip
-    iam.create_user(UserName=USER)
-    policy = iam.create_policy(PolicyName=USER, PolicyDocument=json.dumps(POLICY))["Policy"]
-    iam.attach_user_policy(UserName=USER, PolicyArn=policy["Arn"])
-    key = iam.create_access_key(UserName=USER)["AccessKey"]
+    iam.create_user(UserName=name)
+    created = iam.create_policy(PolicyName=name, PolicyDocument=json.dumps(policy))["Policy"]
+    iam.attach_user_policy(UserName=name, PolicyArn=created["Arn"])
+    key = iam.create_access_key(UserName=name)["AccessKey"]
     iam.close()
     return key["AccessKeyId"], key["SecretAccessKey"]
 
 
-def minio_user(port: int, root: tuple[str, str], trusted: str | None) -> tuple[str, str]:
-    """Create the user with POLICY through MinIO's admin API, and return its keys. `trusted` is the TLS certificate."""
+def minio_user(
+    port: int, root: tuple[str, str], trusted: str | None, name: str = USER, policy: Mapping[str, object] = POLICY
+) -> tuple[str, str]:
+    """Create a user through MinIO's admin API, and return its keys. `trusted` is the TLS certificate."""
     import urllib3
     from minio import MinioAdmin
     from minio.credentials.providers import StaticProvider
@@ -122,7 +133,7 @@ def minio_user(port: int, root: tuple[str, str], trusted: str | None) -> tuple[s
         admin = MinioAdmin(
             endpoint=f"127.0.0.1:{port}", credentials=StaticProvider(*root), secure=bool(trusted), http_client=pool
         )
-        admin.user_add(USER, secret_key)
-        admin.policy_add(USER, policy=POLICY)
-        admin.policy_set(USER, user=USER)
-    return USER, secret_key
+        admin.user_add(name, secret_key)
+        admin.policy_add(name, policy=dict(policy))
+        admin.policy_set(name, user=name)
+    return name, secret_key

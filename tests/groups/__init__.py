@@ -87,6 +87,7 @@ FULL = {
     "history": Group("history"),
     "mutants": Group("mutants"),
     "clients": Group("clients"),
+    "applications": Group("applications", arguments=("--timeout", "1800"), jobs_per_cpu=1),
     "pythons": Group("pythons", arguments=("--timeout", "900"), is_serial=True),
     "helm": Group("helm"),
     "prometheus": Group("prometheus"),

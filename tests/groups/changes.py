@@ -29,12 +29,13 @@ AFFECTED = {
     "app/bleepstore/jobs": "s3 security released reliability clients",
     "app/bleepstore/origins": "origins released s3 console moving-in",
     "app/bleepstore/replication": "s3 security released reliability clients moving-in",
-    "app/bleepstore/select": "s3 server security clients",
+    "app/bleepstore/select": "s3 server security clients applications",
     "app/bleepstore/testing": "moving-in pythons",
     "app/bleepstore/tiering": "contract s3 released power tiering on-tiered",
     "helm": "helm prometheus kubernetes",
-    "loadtests": "helm prometheus",
+    "loadtests": "helm prometheus applications",
     "Dockerfile": "image kubernetes",
+    "tests/applications": "applications",
     "tests/limits": "",
 }
 _IMPORT = re.compile(r"from (tests[\w.]*) import (\([^)]*\)|.*)")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -16,9 +17,9 @@ LOCALHOST = x509.DNSName("localhost")
 LOOPBACK = x509.IPAddress(IPv4Address("127.0.0.1"))
 
 
-def self_signed(directory: Path, host: x509.GeneralName = LOCALHOST) -> Path:
+def self_signed(directory: Path, host: x509.GeneralName = LOCALHOST, *aliases: x509.GeneralName) -> Path:
     """Write a new key and a self-signed certificate for `host` to one file. The certificate is also its own CA."""
-    return signed(directory / "server.pem", host, None)
+    return signed(directory / "server.pem", host, None, aliases=aliases)
 
 
 def signed(
@@ -26,6 +27,7 @@ def signed(
     host: x509.GeneralName,
     authority: Path | None,
     *,
+    aliases: Sequence[x509.GeneralName] = (),
     is_ca: bool = False,
     days: tuple[int, int] = (-1, 2),
     usage: x509.ObjectIdentifier | None = None,
@@ -45,7 +47,7 @@ def signed(
         .serial_number(x509.random_serial_number())
         .not_valid_before(now + timedelta(days=days[0]))
         .not_valid_after(now + timedelta(days=days[1]))
-        .add_extension(x509.SubjectAlternativeName([host]), critical=False)
+        .add_extension(x509.SubjectAlternativeName([host, *aliases]), critical=False)
         .add_extension(x509.BasicConstraints(ca=is_ca or authority is None, path_length=None), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False)

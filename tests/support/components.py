@@ -127,6 +127,13 @@ def require_promtool() -> str:
     return require("promtool", "prometheus/usr/bin")
 
 
+def require_tool(name: str, path: str) -> Path:
+    """Return a file or folder in .tools/`name`, for a component that is useful only as `make test-deps` installs it."""
+    _refuse_in_make_test(name)
+    found = TOOLS / name / path
+    return found if found.exists() else _missing(name, "make test-deps")
+
+
 def require_python(module: str, package: str | None = None) -> ModuleType:
     """Import and return a Python module. `package` is its name for pip, if that differs."""
     try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -49,12 +50,12 @@ def own_bytes(pid: int) -> int:
 
 def cpu_s(pid: int) -> float:
     """Return a process tree's CPU time in seconds, including children that have exited and been waited for."""
-    ticks = 0
-    for each in tree(pid):
-        # The name can contain brackets, as in "4242 (name (with) brackets) S …", so count fields from the last one.
-        fields = Path(f"/proc/{each}/stat").read_text().rpartition(") ")[2].split()
-        ticks += sum(map(int, fields[11:15]))
-    return ticks / TICKS_PER_S
+    return sum(sum(_cpu_ticks(each)) for each in tree(pid)) / TICKS_PER_S
+
+
+def exact_cpu_s(pid: int) -> float:
+    """Like `cpu_s`, but to the nanosecond for living processes, including their threads that have exited."""
+    return sum(time.clock_gettime(_cpu_clock(each)) + _cpu_ticks(each)[1] / TICKS_PER_S for each in tree(pid))
 
 
 def running_s(pid: int) -> float:
@@ -85,6 +86,18 @@ def machine_cpu_s() -> tuple[float, float]:
     # The fields are: cpu user nice system idle iowait irq softirq steal … Guest time is already included in user.
     ticks = [int(field) for field in Path("/proc/stat").read_text().split("\n", 1)[0].split()[1:9]]
     return (sum(ticks) - ticks[3] - ticks[4]) / TICKS_PER_S, sum(ticks) / TICKS_PER_S
+
+
+def _cpu_ticks(pid: int) -> tuple[int, int]:
+    """Return the CPU time of a process, and that of the children that it has waited for."""
+    # The name can contain brackets, as in "4242 (name (with) brackets) S …", so count fields from the last one.
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
+    return sum(map(int, fields[11:13])), sum(map(int, fields[13:15]))
+
+
+def _cpu_clock(pid: int) -> int:
+    """Return the id of a process's CPU clock on Linux, as clock_getcpuclockid(3) does. Python lacks that function."""
+    return ~pid << 3 | 2
 
 
 def _scheduled_s(pid: int, field: int) -> float:
