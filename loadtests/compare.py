@@ -1,6 +1,6 @@
 """Compare BleepStore with its peers: measure each in turn with the same client.
 
-    python -m loadtests.compare                 # beside MinIO, with TLS, a policy and versions; then with SSE-S3 too
+    python -m loadtests.compare                 # beside MinIO, both as deployed; then with SSE-S3 too
     python -m loadtests.compare --setup plain [--cases 'GET-1KiB-*,PUT-1KiB-16' | --all]
     python -m loadtests.compare --quick --setup tls --peers= --checkout ../before --cases GET-8MiB-4-sdk
     python -m loadtests.compare --peer other=http://127.0.0.1:9000,ACCESS,SECRET,PID

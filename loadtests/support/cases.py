@@ -27,11 +27,11 @@ FRESH_MAX_BYTES = 64 * KIB
 CLIENTS_ABOVE_MAX = 16
 
 # The number of keys in the bucket, by listing. "prefixes" uses a delimiter and returns 100 common prefixes.
-# "folder" uses the same bucket, and lists some of the keys below one of those prefixes.
-LISTINGS = {"flat": 1_000, "prefixes": 10_000, "folder": 10_000, "1e5": 100_000, "1e6": 1_000_000}
+# "folder" and "probe" use the same bucket, and list some of the keys below one of those prefixes.
+LISTINGS = {"flat": 1_000, "prefixes": 10_000, "folder": 10_000, "probe": 10_000, "1e5": 100_000, "1e6": 1_000_000}
 PREFIXES = 100
 PAGE_KEYS = 1_000
-FOLDER_KEYS = 30
+SHORT_PAGE_KEYS = {"folder": 30, "probe": 2}  # a probe asks whether a folder exists, as Hadoop does
 
 # The cases measured by default, unless the setup is plain, with their titles.
 DEPLOYED = {
@@ -50,6 +50,10 @@ DEPLOYED = {
     "PUT-8MiB-4-sdk": "PUT 8 MiB, CRC32 trailer",
     "UPLOAD-64MiB-4-sdk": "Upload of 8 parts of 8 MiB, CRC32 trailer",
     "GET-4KiB-4-beside": "GET 4 KiB beside transfers of 8 MiB",
+    "HEAD-bucket-16-fresh": "HeadBucket",
+    "LOCATION-bucket-16-fresh": "GetBucketLocation",
+    "LIST-probe-16-fresh": "Listing of 2 keys, with a delimiter",
+    "LIST-folder-16-fresh": "Listing of 30 keys",
 }
 # The cases measured by default in the plain setup.
 DEFAULT = (
@@ -102,6 +106,10 @@ class Case:
     @property
     def is_uncached(self) -> bool:
         return self.kind in (Kind.UNCACHED, Kind.BATCHED)
+
+    @property
+    def is_about_a_bucket(self) -> bool:
+        return self.operation == "LIST" or self.label == "bucket"
 
     @property
     def is_sdk_read(self) -> bool:
@@ -160,6 +168,7 @@ def every() -> Iterator[Case]:
                 yield Case("LIST", label, clients, Kind.FRESH)
             yield Case("TAGS", "1KiB", clients, Kind.FRESH)
             yield Case("LOCATION", "bucket", clients, Kind.FRESH)
+            yield Case("HEAD", "bucket", clients, Kind.FRESH)
 
 
 def chosen(patterns: Sequence[str] = (), *, everything: bool = False, default: Iterable[str] = DEFAULT) -> list[Case]:

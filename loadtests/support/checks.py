@@ -52,6 +52,8 @@ def check_object(server: Server, answer: Answer, ending: bytes = b"") -> None:
         raise StageFailed(f"{server.name} did not return what was written: {answer.status} {answer.content[:300]!r}")
     if server.setup.versions and answer.headers.get("x-amz-version-id", "null") == "null":
         raise StageFailed(f"{server.name} returned an object without a version")
+    if server.setup.lifecycle and "x-amz-expiration" not in answer.headers:
+        raise StageFailed(f"{server.name} returned an object that no lifecycle rule applies to")
     if server.setup.sse and answer.headers.get("x-amz-server-side-encryption") != "AES256":
         raise StageFailed(f"{server.name} returned an object that is not encrypted")
 

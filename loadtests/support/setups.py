@@ -1,4 +1,4 @@
-"""The setups in which servers are measured: with or without TLS, a user's policy, versioning and encryption."""
+"""The setups in which servers are measured: TLS, a user's policy, a bucket's settings, and how objects were stored."""
 
 from __future__ import annotations
 
@@ -25,10 +25,14 @@ POLICY = {
         },
     ],
 }
-HELP = "plain, or any of tls,policy,versions,sse; 'deployed' stands for the first three"
+HELP = "plain, or any of tls,policy,versions,lifecycle,multipart,sse; 'deployed' stands for all but sse"
 
 _XMLNS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 _VERSIONING = f"<VersioningConfiguration {_XMLNS}><Status>Enabled</Status></VersioningConfiguration>"
+_LIFECYCLE = (
+    f"<LifecycleConfiguration {_XMLNS}><Rule><ID>after-a-year</ID><Status>Enabled</Status>"
+    "<Filter><Prefix></Prefix></Filter><Expiration><Days>365</Days></Expiration></Rule></LifecycleConfiguration>"
+)
 _ENCRYPTION = (
     f"<ServerSideEncryptionConfiguration {_XMLNS}><Rule><ApplyServerSideEncryptionByDefault>"
     "<SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"
@@ -42,6 +46,8 @@ class Setup:
     tls: bool = False  # with an ECDSA P-256 certificate
     policy: bool = False  # the caller is an IAM user with POLICY instead of root
     versions: bool = False
+    lifecycle: bool = False  # each bucket has a rule that applies to all of its objects
+    multipart: bool = False  # the large objects that are read were uploaded in parts
     sse: bool = False  # SSE-S3, as the default of each bucket
 
     @property
@@ -54,13 +60,17 @@ class Setup:
 
     def bucket_settings(self) -> dict[str, bytes]:
         """Return the documents to PUT to a new bucket, by subresource."""
-        wanted = (("versioning", _VERSIONING, self.versions), ("encryption", _ENCRYPTION, self.sse))
+        wanted = (
+            ("versioning", _VERSIONING, self.versions),
+            ("lifecycle", _LIFECYCLE, self.lifecycle),
+            ("encryption", _ENCRYPTION, self.sse),
+        )
         return {name: document.encode() for name, document, is_on in wanted if is_on}
 
 
 PLAIN = Setup()
-DEPLOYED = Setup(tls=True, policy=True, versions=True)
-ENCRYPTED = Setup(tls=True, policy=True, versions=True, sse=True)
+DEPLOYED = Setup(tls=True, policy=True, versions=True, lifecycle=True, multipart=True)
+ENCRYPTED = replace(DEPLOYED, sse=True)
 
 
 def setup(text: str) -> Setup:

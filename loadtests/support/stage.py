@@ -15,13 +15,13 @@ import secrets
 import tarfile
 import time
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import dataclass, replace
 
 from bleepstore.auth.payload_mode import UNSIGNED_PAYLOAD
 from loadtests.support import conditions, sdk
 from loadtests.support.cases import (
     BATCH_KEYS,
-    FOLDER_KEYS,
     HANDSHAKE_KINDS,
     KIB,
     LISTINGS,
@@ -31,6 +31,7 @@ from loadtests.support.cases import (
     RANGE_BYTES,
     RESUMED_KINDS,
     SDK_OBJECTS,
+    SHORT_PAGE_KEYS,
     UNCACHED,
     Case,
     Kind,
@@ -40,6 +41,7 @@ from loadtests.support.measure import Answers, Beside, Job, Work, run_clients
 from loadtests.support.multipart import PART_BYTES, Uploads
 from loadtests.support.peers import FLOOR, Server
 from loadtests.support.setups import BUCKET_PREFIX
+from tests.support.servers import boto_client
 
 # Requests prepared per second of measurement. A faster server runs out early, and its rate covers the shorter time.
 PUTS_PER_S_MAX = {
@@ -69,6 +71,7 @@ FILL_TIMEOUT_S = 3_600.0
 STAMP_BYTES = 16  # each body starts with this many random bytes, so that no server can deduplicate bodies
 TURN_BYTES = 4_099  # large bodies are also rotated by this much, so that all blocks differ; odd, for a long period
 LARGE_BYTES = 8 * MIB
+STORED_PART_BYTES = 5 * MIB  # the smallest that S3 allows, so that an object of LARGE_BYTES has two parts
 BESIDE_CONNECTIONS = 2  # for the large downloads, and as many for the large uploads
 
 
@@ -111,13 +114,13 @@ class Stage:
                 if case.kind == Kind.BATCHED and self.server.description.startswith("BleepStore"):
                     return Prepared(self._batches(bucket, keys, duration_s), bucket, operations=BATCH_KEYS)
                 return Prepared(self._reads(case, [(f"/{bucket}/{key}", []) for key in keys], duration_s), bucket)
+            case "HEAD" | "LOCATION" if case.is_about_a_bucket:
+                bucket, query = self._bucket("idle"), [("location", "")] if case.operation == "LOCATION" else []
+                return Prepared(self._reads(case, [(f"/{bucket}", query)], duration_s), bucket)
             case "GET" | "HEAD" | "TAGS":
                 bucket, keys = self._objects(case.size_bytes)
                 query = [("tagging", "")] if case.operation == "TAGS" else []
                 return Prepared(self._reads(case, [(f"/{bucket}/{key}", query) for key in keys], duration_s), bucket)
-            case "LOCATION":
-                bucket = self._bucket("idle")
-                return Prepared(self._reads(case, [(f"/{bucket}", [("location", "")])], duration_s), bucket)
             case "PUT":
                 per_s = self._per_s(case, PUTS_PER_S_MAX.get(case.size_bytes, PUTS_PER_S_LARGEST))
                 return self._puts(case, self._fresh_keys(case, per_s * duration_s))
@@ -131,7 +134,7 @@ class Stage:
                 chunks = sdk.chunks(body) if case.kind == Kind.SDK else ()
                 return Prepared(Uploads(self.server.signer, bucket, keys, parts, body, chunks), bucket, keys)
             case "LIST":
-                bucket = self._listed("prefixes" if case.label == "folder" else case.label)
+                bucket = self._listed("prefixes" if case.label in SHORT_PAGE_KEYS else case.label)
                 pages = [(f"/{bucket}", page) for page in self._pages(case, bucket)]
                 return Prepared(self._reads(case, pages, duration_s), bucket)
         raise ValueError(case.operation)
@@ -152,11 +155,11 @@ class Stage:
         looks = {
             "RANGE": len(content) == RANGE_BYTES,
             "GET": _sizes(headers, content) == [case.size_bytes] * prepared.operations,
-            "HEAD": headers.get("Content-Length") == str(case.size_bytes),
+            "HEAD": case.is_about_a_bucket or headers.get("Content-Length") == str(case.size_bytes),
             "COPY": b"<ETag>" in content,
             "LIST": content.count(b"<CommonPrefixes>") == PREFIXES
             if case.label == "prefixes"
-            else content.count(b"<Key>") == (FOLDER_KEYS if case.label == "folder" else PAGE_KEYS),
+            else content.count(b"<Key>") == SHORT_PAGE_KEYS.get(case.label, PAGE_KEYS),
             "TAGS": b"<TagSet" in content,
             "LOCATION": b"<LocationConstraint" in content,
         }
@@ -325,15 +328,13 @@ class Stage:
 
     def _pages(self, case: Case, bucket: str) -> list[Sequence[tuple[str, str]]]:
         """Return the queries of a case's listings."""
-        if case.label == "folder":
+        query = [("list-type", "2"), ("max-keys", str(SHORT_PAGE_KEYS.get(case.label, PAGE_KEYS)))]
+        if case.label in ("prefixes", "probe"):
+            query.append(("delimiter", "/"))
+        if case.label in SHORT_PAGE_KEYS:
             folders = sorted({key.partition("/")[0] for key in self._filled[bucket]})
-            return [
-                [("list-type", "2"), ("max-keys", str(FOLDER_KEYS)), ("prefix", f"{folder}/")] for folder in folders
-            ]
-        query = [("list-type", "2"), ("max-keys", str(PAGE_KEYS))]
-        if case.label == "prefixes":
-            return [[*query, ("delimiter", "/")]]
-        if LISTINGS[case.label] <= PAGE_KEYS:
+            return [[*query, ("prefix", f"{folder}/")] for folder in folders]
+        if case.label == "prefixes" or LISTINGS[case.label] <= PAGE_KEYS:
             return [query]
         ordered = sorted(self._filled[bucket])
         last = len(ordered) - PAGE_KEYS - 1
@@ -382,10 +383,30 @@ class Stage:
         return bucket
 
     def _fill(self, bucket: str, keys: Sequence[str], size_bytes: int, *, has_checksums: bool = False) -> None:
+        if self.server.setup.multipart and size_bytes >= LARGE_BYTES:
+            self._fill_in_parts(bucket, keys, size_bytes, has_checksums=has_checksums)
+            return
         connections = FILL_CONNECTIONS if size_bytes <= MIB else 4
         puts = self._checksummed_job if has_checksums else self._put_job
         for at in range(0, len(keys), FILL_KEYS_AT_ONCE):
             self._run_all(puts(bucket, keys[at : at + FILL_KEYS_AT_ONCE], size_bytes), connections)
+
+    def _fill_in_parts(self, bucket: str, keys: Sequence[str], size_bytes: int, *, has_checksums: bool) -> None:
+        """Write objects with boto3's multipart uploads, and check that each has the ETag of such an upload."""
+        from boto3.s3.transfer import TransferConfig
+
+        signer, rest = self.server.signer, _body(size_bytes - STAMP_BYTES)
+        parts = TransferConfig(multipart_threshold=LARGE_BYTES, multipart_chunksize=STORED_PART_BYTES)
+        s3 = boto_client(
+            signer.endpoint, signer.access_key, signer.secret_key, region=signer.region,
+            verify=str(self.server.certificate) if self.server.certificate else None,
+            request_checksum_calculation="when_supported" if has_checksums else "when_required",
+        )  # fmt: skip
+        with closing(s3):
+            for key in keys:
+                s3.upload_fileobj(io.BytesIO(os.urandom(STAMP_BYTES) + rest), bucket, key, Config=parts)
+                if "-" not in s3.head_object(Bucket=bucket, Key=key)["ETag"]:
+                    raise StageFailed(f"{self.server.name} has an object that was not uploaded in parts")
 
     def _send_each(self, method: str, places: Sequence[Place]) -> None:
         requests = [self.server.signer.head(method, path, query=query) for path, query in places]

@@ -13,7 +13,7 @@ from loadtests.support.cases import SYSTEM_KINDS, Case, Kind
 from loadtests.support.checks import StageFailed
 from loadtests.support.client import Target
 from loadtests.support.measure import Answers, Beside, Job, run_clients, watched
-from loadtests.support.peers import Server
+from loadtests.support.peers import FLOOR, Server
 from loadtests.support.results import Cell, Comparison, Round
 from loadtests.support.stage import Prepared, Stage
 from tests.support.process_tree import pss_bytes
@@ -61,6 +61,10 @@ class Turns:
                         stage.leave()
 
     def _case(self, stages: Sequence[Stage], case: Case, comparison: Comparison) -> None:
+        if case.is_about_a_bucket:  # the floor has no buckets
+            stages = [stage for stage in stages if stage.server.name != FLOOR]
+        if not stages:
+            return
         client = "wrk" if self._is_for_wrk(stages[0], case) else "own"
         cells = [Cell(case.name, stage.server.name, client, []) for stage in stages]
         comparison.cells += cells

@@ -54,7 +54,8 @@ def test_minio_runs_in_both_default_setups(tmp_path: Path) -> None:
 
 def test_a_feature_that_is_not_in_force_and_a_wrong_body_are_noticed(tmp_path: Path) -> None:
     with peers.floor(tmp_path, tls=False) as server:
-        for feature, complaint in {"policy": "denies", "versions": "without a version", "sse": "not encrypted"}.items():
+        complaints = {"policy": "denies", "versions": "a version", "lifecycle": "no lifecycle", "sse": "not encrypted"}
+        for feature, complaint in complaints.items():
             with pytest.raises(checks.StageFailed, match=complaint):
                 Stage(replace(server, setup=setups.setup(feature))).few_requests()
         with pytest.raises(checks.StageFailed, match="what was written"):
