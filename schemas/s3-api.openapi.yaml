@@ -1494,6 +1494,37 @@ paths:
         default: {$ref: '#/components/responses/Error'}
       x-errors: [NoSuchBucket]
 
+  /{bucket}?default-storage-class:
+    parameters:
+      - {$ref: '#/components/parameters/Bucket'}
+      - {$ref: '#/components/parameters/ExpectedBucketOwner'}
+    get:
+      operationId: GetBucketDefaultStorageClass
+      tags: [Not configured]
+      summary: GetBucketDefaultStorageClass
+      x-iam-action: s3:GetBucketDefaultStorageClass
+      x-status: unconfigured
+      description: Returns STANDARD, because the default storage class cannot be changed.
+      responses:
+        '200':
+          description: The configuration.
+          content: {application/xml: {schema: {$ref: '#/components/schemas/DefaultStorageClassConfiguration'}}}
+        '404': {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+      x-errors: [NoSuchBucket]
+    put:
+      operationId: PutBucketDefaultStorageClass
+      tags: [Not configured]
+      summary: PutBucketDefaultStorageClass
+      x-iam-action: s3:PutBucketDefaultStorageClass
+      x-status: unconfigured
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
+      responses:
+        '404': {$ref: '#/components/responses/NotFound'}
+        '501': {$ref: '#/components/responses/NotImplemented'}
+        default: {$ref: '#/components/responses/Error'}
+      x-errors: [NoSuchBucket, NotImplemented]
+
   /{bucket}?intelligent-tiering:
     parameters:
       - {$ref: '#/components/parameters/Bucket'}
@@ -4053,6 +4084,10 @@ components:
       type: object
       xml: {name: RequestPaymentConfiguration, namespace: 'http://s3.amazonaws.com/doc/2006-03-01/'}
       properties: {Payer: {type: string, enum: [Requester, BucketOwner]}}
+    DefaultStorageClassConfiguration:
+      type: object
+      xml: {name: DefaultStorageClassConfiguration, namespace: 'http://s3.amazonaws.com/doc/2006-03-01/'}
+      properties: {DefaultStorageClass: {type: string, enum: [STANDARD]}}
     AbacStatus:
       type: object
       xml: {name: AbacStatus, namespace: 'http://s3.amazonaws.com/doc/2006-03-01/'}

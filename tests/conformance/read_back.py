@@ -44,6 +44,7 @@ NOT_STORED = {
     "it is a customer's key, which is never kept": (
         "SSECustomerKey", "CopySourceSSECustomerAlgorithm", "CopySourceSSECustomerKey", "CopySourceSSECustomerKeyMD5",
     ),
+    "it removes a setting that cannot be made": ("ResetMaxSigninSessionDuration",),
     "the name is looked up by the id": (".DisplayName",),
 }  # fmt: skip
 
@@ -155,6 +156,11 @@ def replication() -> Iterator[Example]:
     scopes = [{"Filter": each, "DeleteMarkerReplication": {"Status": "Disabled"}} for each in filters]
     for scope in (*scopes, {"Prefix": "p"}):
         yield Example("PutBucketReplication", {"ReplicationConfiguration": {"Role": "r", "Rules": [{**rule, **scope}]}})
+    excluded = {"Not": {"Prefix": "p", "Tag": TAG, "Or": {"Prefixes": ["q"], "Tags": [TAG]}}}
+    multi_region = {**destination, "EncryptionConfiguration": {"UseSourceMultiRegionKey": on}}
+    for refused in ({"Filter": excluded}, {"Filter": {"And": excluded}}, {"Destination": multi_region}):
+        configuration = {"Role": "r", "Rules": [{**rule, **scopes[0], **refused}]}
+        yield Example("PutBucketReplication", {"ReplicationConfiguration": configuration}, refusal="MalformedXML")
 
 
 def reports() -> Iterator[Example]:
@@ -281,6 +287,10 @@ def change(operation: str, read: str, read_with: Members | None = None, /, **mem
     return Change(Example(operation, members, shown), read, read_with or {})
 
 
+def refused(operation: str, **members: Any) -> Change:
+    return Change(Example(operation, members, refusal="NotImplemented"), "")
+
+
 IAM_NAMES: dict[str, Any] = {
     "NewPath": lambda path: {"Path": path},
     "NewUserName": lambda name: {"UserName": name},
@@ -329,4 +339,12 @@ IAM = [
     change("AddClientIDToOpenIDConnectProvider", "GetOpenIDConnectProvider", **PROVIDER, ClientID="b"),
     change("UpdateOpenIDConnectProviderThumbprint", "GetOpenIDConnectProvider", **PROVIDER, ThumbprintList=["b" * 40]),
     change("TagOpenIDConnectProvider", "ListOpenIDConnectProviderTags", **PROVIDER, Tags=MORE_TAGS),
+    refused("CreateRole", RoleName="other", AssumeRolePolicyDocument=policy("first", **TRUST),
+            MaxSigninSessionDuration=7200),
+    refused("UpdateRole", RoleName="backup", MaxSigninSessionDuration=7200),
+    refused("CreateOpenIDConnectProvider", Url="https://other.example", IdentityCenterInstanceArn=f"{ARN}:instance/a"),
+    refused("CreateOpenIDConnectProvider", Url="https://other.example", ContextProvider={
+        "SubjectSourceKey": "sub", "SubjectTypeValue": "user", "SubjectTypeSourceKey": "type",
+        "KeyDefinitionList": [{"SourceKey": "team", "TargetKey": "team"}],
+    }),
 ]  # fmt: skip

@@ -128,6 +128,9 @@ def test_iam_request_members_read_back(server: RunningServer) -> None:
     iam, key_id = client_of(server, "iam"), ""
     for example, read, read_with in read_back.IAM:
         members = {**example.members, **({"AccessKeyId": key_id} if "AccessKeyId" in example.members else {})}
+        if example.refusal:
+            assert refusal(call, client=iam, operation=example.operation, members=members)[1] == example.refusal
+            continue
         key_id = call(iam, example.operation, members).get("AccessKey", {}).get("AccessKeyId", key_id)
         found = call(iam, read, {**members, **read_with})
         if read == "GetPolicy":

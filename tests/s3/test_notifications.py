@@ -94,14 +94,16 @@ def test_rules_without_an_id_get_one(s3: Any, bucket: str) -> None:
     assert len({each["Id"] for each in stored(s3, bucket)["QueueConfigurations"]} - {""}) == 2
 
 
-def test_every_event_in_the_service_model_is_known(s3: Any) -> None:
-    assert set(s3.meta.service_model.shape_for("Event").enum) == AWS_EVENTS
+def test_every_event_in_the_service_model_is_known_except_those_of_uploads(s3: Any) -> None:
+    names = s3.meta.service_model.shape_for("Event").enum
+    assert {name for name in names if not name.startswith("s3:MultipartUpload:")} == AWS_EVENTS
 
 
 @pytest.mark.parametrize(
     ("rules", "cause"),
     [
         ([rule("s3:ObjectCreated:Nope")], "event is not supported"),
+        ([rule("s3:MultipartUpload:*")], "event is not supported"),
         ([rule("s3:ObjectAccessed:*", CREATED)], "event is not supported"),
         ([{"QueueArn": QUEUE_ARN, "Events": []}], "event is not supported"),
         ([rule("s3:ObjectAccessed:Get", arn=MINIO_ARN)], "Reads cause no events"),

@@ -13,7 +13,7 @@ import pytest
 
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.rule import Level, Rule
-from bleepstore.s3.routing.subresources import OF_BUCKETS, OF_OBJECTS
+from bleepstore.s3.routing.subresources import OF_BUCKETS, OF_OBJECTS, PART, UNIMPLEMENTED
 from bleepstore.s3.views import BLUEPRINTS
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
@@ -25,6 +25,7 @@ from tests.support.waiting import PATIENCE_S
 
 NOT_FOR_US = {
     "CreateSession": "of directory buckets only",
+    "GetPart": "refused by the router",
     "ListDirectoryBuckets": "at the same place as ListBuckets, on another endpoint",
     "WriteGetObjectResponse": "of an Object Lambda endpoint only",
     # One route handles requests with and without an id or name.
@@ -103,7 +104,7 @@ def test_every_subresource_of_the_model_is_known() -> None:
     of_objects = {place(operation)[2] for operation in model()["operations"].values()
                   if place(operation)[1] is Level.OBJECT}  # fmt: skip
     assert of_buckets - {""} == OF_BUCKETS
-    assert of_objects - {""} == OF_OBJECTS
+    assert of_objects - {"", PART} == OF_OBJECTS
 
 
 def test_no_two_routes_conflict() -> None:
@@ -158,6 +159,7 @@ def test_unset_configuration_with_a_default_is_an_empty_document(
 def test_unset_payment_abac_and_list_configurations_return_their_defaults(server: RunningServer, bucket: str) -> None:
     assert raw.request(server, "GET", f"/{bucket}?requestPayment").text("Payer") == "BucketOwner"
     assert raw.request(server, "GET", f"/{bucket}?abac").text("Status") == "Disabled"
+    assert raw.request(server, "GET", f"/{bucket}?default-storage-class").text("DefaultStorageClass") == "STANDARD"
     for name in ("analytics", "metrics", "inventory", "intelligent-tiering"):
         assert raw.request(server, "GET", f"/{bucket}?{name}").text("IsTruncated") == "false"
 
@@ -253,7 +255,7 @@ NOWHERE = [
     for level in (Level.BUCKET, Level.OBJECT)
     for name in sorted(OF_BUCKETS | OF_OBJECTS)
     for method in ("GET", "HEAD", "PUT", "POST", "DELETE")
-    if (method, level, name) not in known_places()
+    if (method, level, name) not in known_places() and name not in UNIMPLEMENTED[level]
 ]
 
 
@@ -285,6 +287,15 @@ def test_unknown_parameters_are_rejected_on_writes_and_ignored_on_reads(
             assert reply.status in (400, 405), (method, target)
     assert raw.request(server, "GET", f"/{bucket}/k?future=1&v=2").body == b"kept"
     assert raw.request(server, "HEAD", f"/{bucket}?future").status == 200
+
+
+def test_the_parameter_part_selects_get_part_only_beside_an_upload_id(
+    server: RunningServer, s3: Any, bucket: str
+) -> None:
+    s3.put_object(Bucket=bucket, Key="k", Body=b"kept")
+    upload = s3.create_multipart_upload(Bucket=bucket, Key="k")["UploadId"]
+    assert raw.request(server, "GET", f"/{bucket}/k?part&partNumber=1&uploadId={upload}").code == "NotImplemented"
+    assert raw.request(server, "GET", f"/{bucket}/k?part=2").body == b"kept"
 
 
 def test_plain_post_to_an_object_is_not_allowed(server: RunningServer, bucket: str) -> None:

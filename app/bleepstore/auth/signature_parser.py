@@ -37,6 +37,8 @@ SKEW_MAX_S = 900
 AUTHORIZATION_MAX_CHARS = 16_384
 
 ECDSA = "AWS4-ECDSA-P256-SHA256"
+# The services that AWS's SDKs name in a signature for S3 features with their own endpoints.
+_OTHER_S3_SERVICES = {"s3express": "Directory buckets", "s3-object-lambda": "Object Lambda access points"}
 
 Pairs = Sequence[tuple[str, str]]
 
@@ -245,6 +247,8 @@ def check_scope(
         and (scope.region == region or not region)
     ):
         return
+    if scope.service in _OTHER_S3_SERVICES:
+        raise S3NotImplemented(f"{_OTHER_S3_SERVICES[scope.service]} are not implemented.")
     if region and scope.region != region:
         rejection = error(f"{where}; the region '{scope.region}' is wrong; expecting '{region}'")
     elif scope.service not in services:

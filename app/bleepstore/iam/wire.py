@@ -37,6 +37,8 @@ NAMESPACES: Final = {
 }
 # Maps S3's authentication error codes to their IAM and STS equivalents.
 CODES: Final = {"InvalidAccessKeyId": "InvalidClientTokenId", "InvalidToken": "InvalidClientTokenId"}
+# These configure AWS Sign-In and IAM Identity Center. Ignoring one would drop a setting silently.
+_UNSUPPORTED_PARAMETERS: Final = frozenset({"ContextProvider", "IdentityCenterInstanceArn", "MaxSigninSessionDuration"})
 
 
 def route(incoming: Incoming) -> Routed:
@@ -73,6 +75,8 @@ def _dispatch(request: S3Request) -> S3Response:
     request.operation = name
     if parameters.get("TokenRevokeType"):
         raise S3NotImplemented("TokenRevokeType is not implemented: this server cannot revoke sessions by type.")
+    if lacking := _UNSUPPORTED_PARAMETERS.intersection(each.partition(".")[0] for each in parameters):
+        raise S3NotImplemented(f"{min(lacking)} is not implemented.")
     call = Call(request, parameters)
     if action.service == "iam" and not request.principal.origin.may_call_iam:
         call.identities.log(call.by, name, "", SessionMayNotCallIam.code)

@@ -32,7 +32,7 @@ QUERY_PROTOCOL = (
     "Clients may also send the action in the form body. Lists are encoded as NAME.member.1, NAME.member.2 and so on. "
     "x-iam-action is the permission that an action requires."
 )
-# Parameters that are accepted and have no effect.
+# Members that are ignored or rejected in a request, or never sent in a response.
 IGNORED = frozenset(
     {
         "CallerArn",
@@ -43,6 +43,13 @@ IGNORED = frozenset(
         "ProvidedContexts",
         "ProviderId",
         "MinimumSessionTokenSize",
+        "ContextProvider",
+        "IdentityCenterInstanceArn",
+        "IdentityStoreArn",
+        "IsTrustedIdentityPropagationEnabled",
+        "MaxSigninSessionDuration",
+        "ResetMaxSigninSessionDuration",
+        "TrustedIdentityPropagationContext",
     }
 )
 OPTIONAL = frozenset({"RoleArn", "RoleSessionName"})  # optional in STS: without a role, the server behaves like MinIO

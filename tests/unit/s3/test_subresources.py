@@ -12,6 +12,7 @@ from bleepstore.s3.routing.subresources import (
     OF_BUCKETS,
     OF_MINIO,
     OF_OBJECTS,
+    PART,
 )
 
 # Parameters that the model puts in the request line with a value. They do not select a sub-resource by themselves.
@@ -30,7 +31,7 @@ def _in_model(is_object: bool) -> set[str]:
 
 def test_every_sub_resource_of_the_service_model_is_known() -> None:
     assert _in_model(is_object=False) == OF_BUCKETS
-    assert _in_model(is_object=True) == OF_OBJECTS
+    assert _in_model(is_object=True) == OF_OBJECTS | {PART}
 
 
 def test_every_sub_resource_is_recognised_on_both_buckets_and_objects() -> None:

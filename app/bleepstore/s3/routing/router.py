@@ -17,7 +17,7 @@ from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, S3Error,
 from bleepstore.domain.names import shown
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.routing.rule import Level, Rule
-from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES, EVENTS, OBJECT_SUBRESOURCES, UNIMPLEMENTED
+from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES, EVENTS, OBJECT_SUBRESOURCES, PART, UNIMPLEMENTED
 
 View = Callable[[S3Request], S3Response]
 
@@ -113,6 +113,8 @@ def _multipart(method: str, query: Query) -> str:
     because they select the operation.
     """
     has_upload, has_part = "uploadId" in query, "partNumber" in query
+    if method == "GET" and has_upload and PART in query:
+        raise S3NotImplemented("GetPart is not implemented.")
     if method == "PUT" and has_upload != has_part:
         missing = "partNumber" if has_upload else "uploadId"
         raise InvalidArgument.about(missing, "", f"This operation needs the {missing} parameter.")

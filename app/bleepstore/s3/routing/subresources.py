@@ -18,6 +18,7 @@ OF_BUCKETS = frozenset(
         "acl",
         "analytics",
         "cors",
+        "default-storage-class",
         "delete",
         "encryption",
         "intelligent-tiering",
@@ -70,10 +71,14 @@ ARCHIVE = "bleepstore-archive"
 OF_MINIO = frozenset({"replication-metrics", "replication-reset", "replication-reset-status"})
 # MinIO's, for listening to the events of one bucket or of all buckets.
 EVENTS = "events"
-# MinIO's clients select further operations with these. A GET must not return a listing or the object instead.
+# AWS's, for GetPart. It counts only beside `uploadId`, so an object's URL may use the name for its own purposes.
+PART = "part"
+# These select operations of MinIO and of AWS's directory buckets. A GET must not return a listing or the object instead.
 UNIMPLEMENTED = {
     Level.SERVICE: frozenset({"max-directory-buckets"}),
-    Level.BUCKET: frozenset({"minio-inventory", "qos", "qos-metrics", "replication-check", "replication-reset-cancel"}),
+    Level.BUCKET: frozenset(
+        {"minio-inventory", "qos", "qos-metrics", "replication-check", "replication-reset-cancel", "session"}
+    ),
     Level.OBJECT: frozenset({"lambdaArn"}),
 }
 

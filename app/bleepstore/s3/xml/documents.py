@@ -51,6 +51,10 @@ def ownership_controls(object_ownership: str) -> bytes:
     return document("OwnershipControls", f"<Rule>{element('ObjectOwnership', object_ownership)}</Rule>")
 
 
+def default_storage_class(name: str) -> bytes:
+    return document("DefaultStorageClassConfiguration", element("DefaultStorageClass", name))
+
+
 def empty_list(root: str) -> bytes:
     """Render an empty list, for example of a bucket's analytics configurations."""
     return document(root, "<IsTruncated>false</IsTruncated>")

@@ -23,6 +23,7 @@ _CHILDREN = {
     },
     "Filter": {"And", "Prefix", "Tag"},
     "And": {"Prefix", "Tag"},
+    "EncryptionConfiguration": {"ReplicaKmsKeyID"},
     "SourceSelectionCriteria": {"ReplicaModifications", "SseKmsEncryptedObjects"},
     "Destination": {
         "AccessControlTranslation", "Account", "Bucket", "EncryptionConfiguration", "Metrics", "ReplicationTime",

@@ -35,6 +35,10 @@ def _no_tiering(request: S3Request) -> S3Response:
     return xml_response(xml.documents.empty_list("ListBucketIntelligentTieringConfigurationsOutput"))
 
 
+def _standard_class(_: S3Request) -> S3Response:
+    return xml_response(xml.documents.default_storage_class("STANDARD"))
+
+
 def gone(_: S3Request) -> S3Response:
     return S3Response(204)
 
@@ -46,6 +50,8 @@ def refused(request: S3Request) -> S3Response:
 # The columns are method, sub-resource, operation, IAM action (without "s3:") and view. Operations that share an IAM
 # action at AWS also share it here.
 _BUCKET_TABLE: tuple[tuple[str, str, str, str, View], ...] = (
+    ("GET", "default-storage-class", "GetBucketDefaultStorageClass", "GetBucketDefaultStorageClass", _standard_class),
+    ("PUT", "default-storage-class", "PutBucketDefaultStorageClass", "PutBucketDefaultStorageClass", refused),
     ("GET", "intelligent-tiering", "GetBucketIntelligentTieringConfiguration", "GetIntelligentTieringConfiguration",
      _no_tiering),
     ("PUT", "intelligent-tiering", "PutBucketIntelligentTieringConfiguration", "PutIntelligentTieringConfiguration",
