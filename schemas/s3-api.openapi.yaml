@@ -3489,6 +3489,7 @@ components:
         Name: {type: string}
         CreationDate: {type: string, format: date-time}
         BucketRegion: {type: string}
+        BucketArn: {type: string}
     LocationConstraint:
       type: string
       xml: {name: LocationConstraint, namespace: 'http://s3.amazonaws.com/doc/2006-03-01/'}

@@ -7,8 +7,10 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
+from tests.s3 import raw
 from tests.s3.conftest import ring
 from tests.s3.naming import fresh_name
+from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.ci
 
@@ -16,9 +18,14 @@ KMS = {"ServerSideEncryption": "aws:kms"}
 
 
 @pytest.fixture
-def s3(shared_server: StartServer) -> Any:
+def server(shared_server: StartServer) -> RunningServer:
     environ = {"BLEEPSTORE_ENCRYPTION_KEYS": ring("main"), "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "true"}
-    return shared_server(environ=environ).client()
+    return shared_server(environ=environ)
+
+
+@pytest.fixture
+def s3(server: RunningServer) -> Any:
+    return server.client()
 
 
 @pytest.fixture
@@ -72,3 +79,15 @@ def test_a_bucket_without_a_configuration_reports_the_servers_default(s3: Any, b
     assert rules() == [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}, "BucketKeyEnabled": False}]
     enable(s3, bucket)
     assert rules() == [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms"}, "BucketKeyEnabled": True}]
+
+
+def test_minio_java_is_told_of_a_bucket_key_only_if_it_is_enabled(server: RunningServer, s3: Any, bucket: str) -> None:
+    """It cannot read a rule with that element."""
+
+    def shown() -> bytes:
+        agent = {"user-agent": "MinIO (Linux; amd64) minio-java/8.5.17"}
+        return raw.request(server, "GET", f"/{bucket}?encryption", headers=agent).body
+
+    assert b"</ApplyServerSideEncryptionByDefault></Rule>" in shown()
+    enable(s3, bucket)
+    assert b"<BucketKeyEnabled>true<" in shown()

@@ -19,6 +19,7 @@ pytestmark = pytest.mark.each_engine
 
 PART = b"one part"
 ZEROS = "0" * 32
+MINIO_JAVA = "MinIO (Linux; amd64) minio-java/8.5.17"
 
 
 @pytest.fixture
@@ -164,3 +165,34 @@ def test_failed_condition_error_names_the_header_or_the_missing_key(crowd: Crowd
     ):
         refused = crowd.request(method, f"/{bucket}/{key}", by=crowd.alice, headers={header: value})
         assert (refused.code, refused.text(field)) == (code, named)
+
+
+def test_the_last_page_of_parts_and_of_uploads_has_next_markers(crowd: Crowd, bucket: str) -> None:
+    """minio-java 8.5 cannot read a page of parts without one."""
+    s3 = crowd.alice.s3
+    empty = s3.list_multipart_uploads(Bucket=bucket)
+    assert (empty["NextKeyMarker"], empty["NextUploadIdMarker"]) == ("", "")
+    upload_id = raw_upload(crowd, crowd.alice, bucket)
+    last = s3.list_multipart_uploads(Bucket=bucket)
+    assert (last["IsTruncated"], last["NextKeyMarker"], last["NextUploadIdMarker"]) == (False, "key", upload_id)
+
+    upload = {"Bucket": bucket, "Key": "key", "UploadId": upload_id}
+    s3.upload_part(**upload, PartNumber=3, Body=PART)
+    assert s3.list_parts(**upload)["NextPartNumberMarker"] == 3
+    assert s3.list_parts(**upload, PartNumberMarker=3)["NextPartNumberMarker"] == 0
+
+
+@pytest.mark.parametrize(
+    ("agent", "algorithm", "has_checksum"),
+    [(MINIO_JAVA, "", False), (MINIO_JAVA, "CRC64NVME", True), ("MinIO (linux; amd64) minio-go/v7.0.90", "", True)],
+)
+def test_only_minio_java_gets_no_checksum_that_it_did_not_ask_for(
+    crowd: Crowd, bucket: str, agent: str, algorithm: str, has_checksum: bool
+) -> None:
+    asked = {"x-amz-checksum-algorithm": algorithm} if algorithm else {}
+    upload_id = crowd.request("POST", f"/{bucket}/key?uploads", by=crowd.alice, headers=asked).text("UploadId")
+    etag = upload_raw(crowd, crowd.alice, bucket, upload_id).headers["etag"]
+    result = complete(crowd, crowd.alice, bucket, upload_id, etag, headers={"user-agent": agent}).xml
+    names = [each.tag.removeprefix(raw.NAMESPACE) for each in result]
+    assert names == ["Location", "Bucket", "Key", "ETag", *(["ChecksumCRC64NVME", "ChecksumType"] * has_checksum)]
+    assert "ChecksumCRC64NVME" in crowd.alice.s3.head_object(Bucket=bucket, Key="key", ChecksumMode="ENABLED")

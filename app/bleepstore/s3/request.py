@@ -303,6 +303,11 @@ class S3Request:
         return self.headers.get("user-agent") or ""
 
     @property
+    def is_from_minio_java(self) -> bool:
+        """Whether the client is minio-java, which cannot read some responses if they have an element it does not know."""
+        return "minio-java/" in self.user_agent
+
+    @property
     def payload(self) -> CountedPayload:
         if self._payload is None:
             self._payload = self.make_payload()

@@ -184,6 +184,7 @@ def test_buckets_are_listed_with_their_owner() -> None:
     assert parsed["Owner"] == {"ID": "alice-id", "DisplayName": "Alice & Co"}
     assert [bucket["Name"] for bucket in parsed["Buckets"]] == ["one", "two"]
     assert parsed["Buckets"][0]["BucketRegion"] == "eu-west-1"
+    assert parsed["Buckets"][0]["BucketArn"] == "arn:aws:s3:::one"
     assert parsed["Buckets"][0]["CreationDate"].timestamp() * 1000 == NOON_MS
     assert (parsed["Prefix"], parsed["ContinuationToken"]) == ("t", "more")
     empty = as_boto3("ListBuckets", xml.listings.list_all_my_buckets_result(Page(()), "alice-id", PEOPLE))
@@ -363,7 +364,7 @@ def test_parts_are_listed_with_their_checksums() -> None:
     empty = xml.listings.list_parts_result(
         UPLOAD, [], after=3, limit=0, is_truncated=False, directory=PEOPLE, encode=False
     )
-    assert "NextPartNumberMarker" not in as_boto3("ListParts", empty)
+    assert as_boto3("ListParts", empty)["NextPartNumberMarker"] == 0
 
 
 @given(

@@ -68,7 +68,7 @@ def list_all_my_buckets_result(
 def _bucket(bucket: Bucket) -> str:
     return (
         f"<Bucket><Name>{bucket.name}</Name><CreationDate>{iso_date(bucket.created_ms)}</CreationDate>"
-        f"{optional('BucketRegion', bucket.region)}</Bucket>"
+        f"{optional('BucketRegion', bucket.region)}<BucketArn>arn:aws:s3:::{bucket.name}</BucketArn></Bucket>"
     )
 
 
@@ -169,14 +169,20 @@ def list_versions_result(
 def list_multipart_uploads_result(
     query: UploadQuery, page: Page[Upload], *, upload_id_marker: str, directory: Directory, encode: bool
 ) -> bytes:
+    """Render the ListMultipartUploads response. As at AWS, the last page has next markers too."""
     owner, initiator = _people("Owner", directory), _people("Initiator", directory)
+    next_key = next_id = ""
+    if page.is_truncated:
+        next_key, next_id = page.last, page.last_id or ""
+    elif page.entries:
+        next_key, next_id = page.entries[-1].key, page.entries[-1].upload_id
     return document(
         "ListMultipartUploadsResult",
         element("Bucket", query.bucket),
         _key("KeyMarker", query.after, encode),
         element("UploadIdMarker", upload_id_marker),
-        _key("NextKeyMarker", page.last, encode) if page.is_truncated else "",
-        optional("NextUploadIdMarker", page.last_id) if page.is_truncated else "",
+        _key("NextKeyMarker", next_key, encode),
+        element("NextUploadIdMarker", next_id),
         _key("Prefix", query.prefix, encode),
         f"<MaxUploads>{query.limit}</MaxUploads>",
         _group(query.delimiter, encode),
@@ -206,7 +212,6 @@ def list_parts_result(
 
     `parts` is one page of parts: at most `limit` of them, with part numbers greater than `after`.
     """
-    following = parts[-1].number if is_truncated and parts else None
     return document(
         "ListPartsResult",
         element("Bucket", upload.bucket),
@@ -216,7 +221,7 @@ def list_parts_result(
         person("Owner", upload.owner_id, directory),
         element("StorageClass", upload.attributes.storage_class),
         f"<PartNumberMarker>{after}</PartNumberMarker>",
-        "" if following is None else f"<NextPartNumberMarker>{following}</NextPartNumberMarker>",
+        f"<NextPartNumberMarker>{parts[-1].number if parts else 0}</NextPartNumberMarker>",
         f"<MaxParts>{limit}</MaxParts>",
         "<EncodingType>url</EncodingType>" if encode else "",
         boolean("IsTruncated", is_truncated),

@@ -17,6 +17,8 @@ def get_bucket_encryption(request: S3Request) -> S3Response:
     configuration = encryption.configuration_in_force(request.store, request.bucket)
     if configuration is None:
         raise ServerSideEncryptionConfigurationNotFoundError(BucketName=request.bucket.name)
+    if request.is_from_minio_java and not configuration.has_bucket_key:
+        configuration = configuration._replace(has_bucket_key=None)
     return xml_response(xml.encryption.encryption_configuration(configuration))
 
 

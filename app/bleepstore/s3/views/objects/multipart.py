@@ -101,17 +101,20 @@ def complete_multipart_upload(request: S3Request) -> S3Response:
     )
     upload = _upload(request)
     require_kms(request, upload, GENERATE, DECRYPT)
+    expected = expected_object(request)
     stored = uploads.complete_upload(
         request.store,
         request.bucket.name,
         request.key,
         _upload_id(request),
         [uploads.ListedPart(part.number, part.etag, part.checksums) for part in listed],
-        expected_object(request),
+        expected,
         write_condition(request),
         object_lock.configuration(request.bucket),
     )
     request.object_bytes = stored.size_bytes
+    if request.is_from_minio_java and not (upload.checksum_algorithm or expected.checksum):
+        stored = stored._replace(checksum=None)
     headers = [
         *version_id_header(stored.published),
         *expiration_header(request, stored.size_bytes, upload.tags, stored.published.modified_ms),
