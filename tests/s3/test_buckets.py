@@ -63,6 +63,14 @@ def test_servers_region_is_a_valid_location_constraint(server: RunningServer) ->
     assert raw.request(server, "GET", f"/{name}?location").text("") == ""
 
 
+def test_the_location_constraint_auto_means_the_servers_region(server: RunningServer, bucket: str) -> None:
+    name = fresh_name()
+    assert raw.request(server, "PUT", f"/{name}", located("auto")).status == 200
+    assert (
+        raw.request(server, "GET", f"/{name}?location").body == raw.request(server, "GET", f"/{bucket}?location").body
+    )
+
+
 def test_empty_location_constraint_is_accepted(server: RunningServer) -> None:
     assert raw.request(server, "PUT", f"/{fresh_name()}", located("")).status == 200
 

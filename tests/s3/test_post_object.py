@@ -15,7 +15,7 @@ from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
-from tests.support.servers import RunningServer
+from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import wait_until
 
 BOUNDARY = "----8f6e3b"
@@ -125,6 +125,13 @@ def test_form_fields_set_the_same_properties_as_headers(crowd: Crowd, bucket: st
     assert crowd.request("GET", f"/{bucket}/k").body == b"the file"
     tags = crowd.alice.s3.get_object_tagging(Bucket=bucket, Key="k")["TagSet"]
     assert tags == [{"Key": "a b", "Value": "c/d"}]
+
+
+def test_a_form_may_be_signed_for_the_region_auto(crowd: Crowd, bucket: str) -> None:
+    signer = boto_client(crowd.server.endpoint, *crowd.alice.keys, region="auto", signature_version="s3v4")
+    fields = signer.generate_presigned_post(bucket, "k")["fields"]
+    assert "/auto/s3/" in fields["x-amz-credential"]
+    assert send(crowd.server, bucket, form(list(fields.items()))).status == 204
 
 
 def test_filename_variable_in_the_key_is_replaced_with_the_files_name(crowd: Crowd, bucket: str) -> None:

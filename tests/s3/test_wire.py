@@ -15,9 +15,10 @@ from tests.s3.conftest import Crowd
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name
 from tests.server.wire import Answer, Wire
+from tests.support.cases import for_each
 from tests.support.exchange import exchange
 from tests.support.servers import RunningServer, boto_client
-from tests.support.signing import Draft, Keys, Sign, anonymous, presign, sign
+from tests.support.signing import STREAMING, Draft, Keys, Sign, anonymous, aws_chunked, presign, sign
 
 
 def ask(server: RunningServer, draft: Draft, by: Sign = sign) -> Answer:
@@ -57,7 +58,31 @@ def test_header_in_the_query_is_rejected_unless_the_upload_is_presigned(server: 
     assert (answer.status, answer.code) == (400, "InvalidArgument")
 
 
+def test_presigned_upload_ignores_response_parameters(server: RunningServer, s3: Any, bucket: str) -> None:
+    """Bun signs the `type` of an upload in this way."""
+    target = f"/{bucket}/k?response-content-disposition=inline&response-content-type=application%2Fjson"
+    assert ask(server, Draft("PUT", target, [("Content-Type", "text/css")], b"{}"), presign).status == 200
+    stored = s3.get_object(Bucket=bucket, Key="k")
+    assert (stored["Body"].read(), stored["ContentType"], stored.get("ContentDisposition")) == (b"{}", "text/css", None)
+    assert ask(server, Draft("PUT", f"/{bucket}/k?response-future=1"), presign).code == "InvalidArgument"
+
+
 # -- The bucket's region
+
+
+@for_each("by", [sign, presign])
+def test_the_region_auto_is_accepted_in_a_signature(server: RunningServer, bucket: str, by: Sign) -> None:
+    assert ask(server, Draft("PUT", f"/{bucket}/k", body=b"hi", region="auto"), by).status == 200
+    for _ in range(3):  # later requests use what the server has cached about the first
+        assert ask(server, Draft("GET", f"/{bucket}/k", region="auto"), by).body == b"hi"
+    assert ask(server, Draft("GET", f"/{bucket}/k", region="automatic"), by).status == 400
+
+
+def test_the_region_auto_is_accepted_in_signed_chunks(server: RunningServer, s3: Any, bucket: str) -> None:
+    draft = Draft("PUT", f"/{bucket}/k", [("x-amz-decoded-content-length", "2")], payload_hash=STREAMING, region="auto")
+    signed = sign(draft, Keys(server.access_key, server.secret_key))
+    assert exchange(server.port, [("PUT", signed.wire(aws_chunked([b"h", b"i"], signed.chain)))])[0].status == 200
+    assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"hi"
 
 
 def test_error_responses_include_the_region_of_an_existing_bucket(crowd: Crowd) -> None:

@@ -32,6 +32,7 @@ from bleepstore.domain.errors import (
     S3Error,
     S3NotImplemented,
 )
+from bleepstore.domain.names import AUTO_REGION
 
 SKEW_MAX_S = 900
 AUTHORIZATION_MAX_CHARS = 16_384
@@ -237,19 +238,15 @@ def check_scope(
 ) -> None:
     """Check the region, service, date and "aws4_request" suffix of a credential scope.
 
-    If `region` is empty, any region is accepted. If a check fails, raise the exception class `error`, with a message
-    that begins with the string `where`.
+    If `region` is empty, any region is accepted. AUTO_REGION always is. If a check fails, raise the exception class
+    `error`, with a message that begins with the string `where`.
     """
-    if (
-        scope.service in services
-        and scope.terminal == TERMINAL
-        and scope.date == timestamp[:8]
-        and (scope.region == region or not region)
-    ):
+    is_in_region = not region or scope.region in (region, AUTO_REGION)
+    if is_in_region and scope.service in services and scope.terminal == TERMINAL and scope.date == timestamp[:8]:
         return
     if scope.service in _OTHER_S3_SERVICES:
         raise S3NotImplemented(f"{_OTHER_S3_SERVICES[scope.service]} are not implemented.")
-    if region and scope.region != region:
+    if not is_in_region:
         rejection = error(f"{where}; the region '{scope.region}' is wrong; expecting '{region}'")
     elif scope.service not in services:
         expected = '" or "'.join(services)

@@ -17,6 +17,7 @@ from bleepstore.domain.errors import InvalidArgument, InvalidBucketName, Invalid
 from bleepstore.domain.types import NULL_VERSION
 
 ACCOUNT_ID = "000000000000"  # the AWS account id; a single account owns the resources of all users
+AUTO_REGION = "auto"  # means the server's region, whatever its name; Bun and clients of Cloudflare R2 use it
 KMS_ARN_PREFIX = "arn:aws:kms:"
 VAULT_MOUNT = "transit/"  # Vault's default mount; it is optional at the start of a master key name
 READER_HEADER = "x-bleepstore-reader"  # has the id of a store that reads its origin (I12)

@@ -44,7 +44,7 @@ from bleepstore.domain.errors import (
     OwnershipControlsNotFoundError,
     S3Error,
 )
-from bleepstore.domain.names import check_account_regional_name, check_bucket_name, new_op_id
+from bleepstore.domain.names import AUTO_REGION, check_account_regional_name, check_bucket_name, new_op_id
 from bleepstore.domain.object_lock import DOCUMENT, Configuration, dump_configuration
 from bleepstore.domain.tags import BUCKET_TAGS_MAX, validate_tags
 from bleepstore.domain.types import Bucket, BucketQuery, NewBucket, Page, Tags, Versioning
@@ -160,7 +160,7 @@ def _region_for(server_region: str, location: str | None) -> str:
         if not _STORABLE_REGION.fullmatch(location):
             raise InvalidLocationConstraint(LocationConstraint=location)
         return location
-    if server_region in (location, _OLD_NAMES.get(location)):
+    if location == AUTO_REGION or server_region in (location, _OLD_NAMES.get(location)):
         return server_region
     if location in _OLD_NAMES or (len(location) <= _REGION_MAX and _REGION.fullmatch(location)):
         raise IllegalLocationConstraintException(

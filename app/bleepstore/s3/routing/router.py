@@ -136,6 +136,13 @@ _COPIED_BY_SIGNERS = frozenset(
         "content-md5",
         "content-type",
         "expires",
+        # Bun adds these to a presigned URL for any method. They affect only GET and HEAD.
+        "response-cache-control",
+        "response-content-disposition",
+        "response-content-encoding",
+        "response-content-language",
+        "response-content-type",
+        "response-expires",
     }
 )
 
