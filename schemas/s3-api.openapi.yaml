@@ -1143,7 +1143,9 @@ paths:
       tags: [Multipart]
       summary: AbortMultipartUpload
       x-iam-action: s3:AbortMultipartUpload
-      description: Abort an upload and discard its parts. The upload's initiator and the bucket owner may do this.
+      description: >-
+        Abort an upload and discard its parts. The upload's initiator and the bucket owner may do this. A repeated
+        request succeeds until garbage collection has deleted the parts.
       parameters: [{$ref: '#/components/parameters/UploadId'}]
       responses:
         '204': {$ref: '#/components/responses/NoContent'}

@@ -332,7 +332,7 @@ def multipart_given_up(call: Call, bucket: str) -> None:
     call("AbortMultipartUpload", **upload)
     refused(call, "NoSuchUpload", "ListParts", **upload)
     refused(call, "NoSuchUpload", "UploadPart", **upload, PartNumber=1, Body=b"x")
-    refused(call, "NoSuchUpload", "AbortMultipartUpload", **upload)
+    call("AbortMultipartUpload", **upload)
     refused(call, 404, "HeadObject", Bucket=bucket, Key="k")
 
 

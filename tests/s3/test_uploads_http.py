@@ -196,3 +196,32 @@ def test_only_minio_java_gets_no_checksum_that_it_did_not_ask_for(
     names = [each.tag.removeprefix(raw.NAMESPACE) for each in result]
     assert names == ["Location", "Bucket", "Key", "ETag", *(["ChecksumCRC64NVME", "ChecksumType"] * has_checksum)]
     assert "ChecksumCRC64NVME" in crowd.alice.s3.head_object(Bucket=bucket, Key="key", ChecksumMode="ENABLED")
+
+
+def test_only_an_aborted_upload_can_be_aborted_again(crowd: Crowd, bucket: str) -> None:
+    """Hadoop's S3A expects the repetition to succeed."""
+
+    def abort(upload_id: str, key: str = "key") -> tuple[int, str]:
+        reply = crowd.request("DELETE", f"/{bucket}/{key}?uploadId={upload_id}", by=crowd.alice)
+        return reply.status, reply.code
+
+    aborted, completed = (raw_upload(crowd, crowd.alice, bucket) for _ in range(2))
+    etag = upload_raw(crowd, crowd.alice, bucket, completed).headers["etag"]
+    assert complete(crowd, crowd.alice, bucket, completed, etag).status == 200
+    assert [abort(aborted) for _ in range(3)] == [(204, "")] * 3
+    assert abort(aborted, "other") == abort(completed) == abort(aborted[::-1]) == (404, "NoSuchUpload")
+    assert upload_raw(crowd, crowd.alice, bucket, aborted).code == "NoSuchUpload"
+    crowd.alice.s3.delete_object(Bucket=bucket, Key="key")
+    assert abort(completed) == (404, "NoSuchUpload")
+
+
+def test_an_abort_can_be_repeated_only_by_those_who_could_abort_the_upload(crowd: Crowd, bucket: str) -> None:
+    def abort(by: Person, upload_id: str) -> int:
+        return crowd.request("DELETE", f"/{bucket}/key?uploadId={upload_id}", by=by).status
+
+    crowd.alice.s3.put_bucket_acl(Bucket=bucket, GrantWrite=f"id={crowd.bob.id}")
+    of_alice, of_bob = raw_upload(crowd, crowd.alice, bucket), raw_upload(crowd, crowd.bob, bucket)
+    assert [abort(crowd.alice, of_alice), abort(crowd.bob, of_alice)] == [204, 404]
+    crowd.alice.s3.put_bucket_acl(Bucket=bucket, ACL="private")
+    assert [abort(by, of_bob) for by in (crowd.bob, crowd.bob, crowd.alice)] == [204, 204, 204]
+    assert abort(crowd.bob, of_alice) == 403

@@ -24,6 +24,7 @@ from bleepstore.domain.types import (
     UploadState,
     Versioning,
 )
+from bleepstore.metadata.base import MetadataStore
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import OTHER, OWNER, Scene, race, task
 
@@ -217,6 +218,21 @@ class UploadContract(Contract):
         assert list(scene.store.stale_uploads(scene.now_ms + 1, 10)) == []
         assert scene.sweep() == blobs
         assert list(scene.store.parts(upload_id, *ALL)) == []
+
+    def test_the_initiator_of_an_aborted_upload_is_known_until_the_sweep(self, scene: Scene) -> None:
+        if type(scene.store).initiator_of_aborted is MetadataStore.initiator_of_aborted:
+            pytest.skip("the engine does not implement initiator_of_aborted")
+        bucket, other, initiator_of = scene.bucket(), scene.bucket(), scene.store.initiator_of_aborted
+        upload_id, (completed, _) = scene.upload(bucket, "k"), scene.multipart(bucket, "k")
+        initiator_id = scene.store.upload(bucket, "k", upload_id).initiator_id
+        assert initiator_of(bucket, "k", upload_id) is None
+        scene.store.abort_upload(bucket, "k", upload_id, scene.op(), scene.now_ms)
+        scene.delete(bucket, "k")
+        assert initiator_of(bucket, "k", upload_id) == initiator_id
+        for wrong in ((other, "k", upload_id), (bucket, "l", upload_id), (bucket, "k", completed.upload_id)):
+            assert initiator_of(*wrong) is None
+        scene.sweep()
+        assert initiator_of(bucket, "k", upload_id) is None
 
     def test_a_completed_upload_is_known_until_its_object_is_gone(self, scene: Scene) -> None:
         bucket = scene.bucket(Versioning.ENABLED)

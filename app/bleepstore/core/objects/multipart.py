@@ -240,6 +240,11 @@ def abort_upload(store: Store, bucket: str, key: str, upload_id: str) -> None:
     store.metadata.abort_upload(bucket, key, upload_id, op_id(store, bucket, upload_id=upload_id), store.now_ms())
 
 
+def initiator_of_aborted(store: Store, bucket: str, key: str, upload_id: str) -> str | None:
+    """Return the id of the user who began an aborted upload, or None. The sweep removes the record of such an upload."""
+    return store.metadata.initiator_of_aborted(bucket, key, upload_id)
+
+
 def list_parts(store: Store, upload: Upload, after: int, limit: int) -> tuple[Sequence[Part], bool]:
     """Return at most `limit` parts with numbers above `after`, and whether there are more."""
     rows = store.metadata.parts(upload.upload_id, after + 1, multipart.PART_NUMBER_MAX, limit + 1)

@@ -136,7 +136,7 @@ def load_listed(value: bytes, *, is_current: bool) -> ListedRow:
 
 # -- uploads and parts -------------------------------------------------------------------------------------------
 
-ABORTED = "aborted"  # visible to the sweep only
+ABORTED = "aborted"  # visible only to the sweep and to a repeated abort
 
 
 @dataclass(frozen=True, slots=True)

@@ -47,13 +47,21 @@ class Uploads(KeyValueBase):
         self._retried(attempt)
 
     def upload(self, bucket: str, key: str, upload_id: str) -> Upload:
-        value = self._value(layout.bucket_scope(self._read_bucket(bucket).id), layout.UPLOAD + upload_id.encode())
-        found = load_upload(value, bucket) if value else None
-        if found is None or found.is_aborted or found.upload.key != key:
+        found = self._upload_row(bucket, key, upload_id)
+        if found is None or found.is_aborted:
             raise NoSuchUpload(UploadId=upload_id)
         if found.upload.state is UploadState.COMPLETED and not self._is_referenced(layout.upload_content(upload_id)):
             raise NoSuchUpload(UploadId=upload_id)
         return found.upload
+
+    def initiator_of_aborted(self, bucket: str, key: str, upload_id: str) -> str | None:
+        found = self._upload_row(bucket, key, upload_id)
+        return found.upload.initiator_id if found is not None and found.is_aborted else None
+
+    def _upload_row(self, bucket: str, key: str, upload_id: str) -> UploadRow | None:
+        value = self._value(layout.bucket_scope(self._read_bucket(bucket).id), layout.UPLOAD + upload_id.encode())
+        found = load_upload(value, bucket) if value else None
+        return found if found is not None and found.upload.key == key else None
 
     def _is_referenced(self, content: bytes) -> bool:
         """Return whether any bucket still refers to a blob or to an upload's parts. `content` is their row key."""

@@ -148,8 +148,9 @@ _VERSIONS = (
     "CREATE TABLE inline_data (sequence INTEGER PRIMARY KEY, bytes BLOB NOT NULL)",
 )
 
-# An upload is open, completed, aborted or condemned (its parts are being deleted). Callers never see aborted or
-# condemned uploads. Uploads that were open when their bucket was deleted stay open, but no request can reach them.
+# An upload is open, completed, aborted or condemned (its parts are being deleted). Only a repeated abort sees an
+# aborted upload, and nothing sees a condemned one. Uploads that were open when their bucket was deleted stay open, but
+# no request can reach them.
 _UPLOADS = (
     """
     CREATE TABLE uploads (

@@ -115,6 +115,10 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
             raise NoSuchUpload(UploadId=upload_id)
         return rows.upload(bucket, found[0][1:])
 
+    def initiator_of_aborted(self, bucket: str, key: str, upload_id: str) -> str | None:
+        found = self._read(uploads.INITIATOR_OF_ABORTED, {"bucket": bucket, "key": key, "upload_id": upload_id})
+        return found[0][0] if found else None
+
     def parts(self, upload_id: str, first: int, last: int, limit: int) -> Sequence[Part]:
         named = {"upload_id": upload_id, "first": first, "last": last, "limit": limit}
         return self._opened.scan(scans.parts, named)

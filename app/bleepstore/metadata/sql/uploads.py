@@ -105,6 +105,11 @@ FROM buckets AS bucket LEFT JOIN uploads AS upload
 WHERE bucket.name = :bucket
 """  # noqa: S608 - constants
 
+INITIATOR_OF_ABORTED: Final = """
+SELECT upload.initiator_id FROM buckets AS bucket JOIN uploads AS upload ON upload.bucket_id = bucket.id
+WHERE bucket.name = :bucket AND upload.upload_id = :upload_id AND upload.key = :key AND upload.state = 'aborted'
+"""
+
 # The join leaves out the uploads of deleted buckets, which are garbage already.
 STALE_UPLOADS: Final = f"""
 SELECT bucket.name, {UPLOAD_COLUMNS} FROM uploads AS upload JOIN buckets AS bucket ON bucket.id = upload.bucket_id

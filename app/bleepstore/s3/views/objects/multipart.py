@@ -133,8 +133,15 @@ def completion_document(request: S3Request, stored: Stored) -> bytes:
 
 @bp.delete("/<bucket>/<key:key>", subresource="uploadId", action="s3:AbortMultipartUpload")
 def abort_multipart_upload(request: S3Request) -> S3Response:
-    uploads.require_open(_upload(request))
-    uploads.abort_upload(request.store, request.bucket.name, request.key, _upload_id(request))
+    named = request.bucket.name, request.key, _upload_id(request)
+    try:
+        uploads.require_open(_upload(request))
+        uploads.abort_upload(request.store, *named)
+    except (NoSuchUpload, AccessDenied):
+        # Whoever was allowed to abort the upload may repeat the request (decision 0082).
+        initiator_id = uploads.initiator_of_aborted(request.store, *named)
+        if initiator_id is None or not (_is_caller(request, initiator_id) or may_use_any_upload(request)):
+            raise
     return S3Response(204)
 
 
@@ -230,7 +237,7 @@ def _upload(request: S3Request) -> Upload:
 
 def require_upload(request: S3Request, upload: Upload) -> None:
     """Check that the caller may use an upload. Raises: AccessDenied."""
-    is_initiator = upload.initiator_id == request.principal.caller_id and not request.principal.is_anonymous
+    is_initiator = _is_caller(request, upload.initiator_id)
     if request.method in ("PUT", "POST") and policies_apply(request):
         # The bucket and identity policies must also allow a PutObject with the upload's properties, such as its tags.
         stored_headers.require(
@@ -238,6 +245,10 @@ def require_upload(request: S3Request, upload: Upload) -> None:
         )
     elif not is_initiator and not may_use_any_upload(request):
         raise AccessDenied
+
+
+def _is_caller(request: S3Request, user_id: str) -> bool:
+    return user_id == request.principal.caller_id and not request.principal.is_anonymous
 
 
 def _require_write(request: S3Request, *, is_initiator: bool) -> None:
