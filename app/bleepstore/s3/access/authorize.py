@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from bleepstore.auth.authz import resource as access
@@ -362,6 +363,35 @@ def not_found(request: S3Request) -> S3Error:
     if request.version_id is not None:
         return NoSuchVersion(Key=request.key, VersionId=request.version_id)
     return NoSuchKey(Key=request.key)
+
+
+def disambiguate_source(request: S3Request) -> None:
+    """Decide whether a bare "+" in x-amz-copy-source means a space or a plus, and escape it in `request.headers`.
+
+    Only objects that the caller may read count, so the result reveals no other key. If there is none, it is a plus.
+
+    Raises: InvalidArgument if both objects count, NoSuchBucket, ServiceUnavailable, and the errors of `authorise`.
+    """
+    if not copy_source.is_ambiguous(request):
+        return
+    sent = request.headers
+    with_plus, with_space = (copy_source.with_plus_as(sent, escape) for escape in ("%2B", "%20"))
+    readable = []
+    for reading in (with_plus, with_space):
+        request.headers = reading  # the source's policy can test s3:x-amz-copy-source too
+        bucket, key, version_id = copy_source.read(reading)
+        with suppress(AccessDenied, InvalidRequest, NoSuchKey, NoSuchVersion):
+            require_source(request, lookup.version(request.store, bucket, key, version_id), key, version_id)
+            readable.append(reading)
+    request.headers = readable[0] if readable else with_plus
+    if len(readable) > 1:
+        raise InvalidArgument.about(
+            copy_source.HEADER,
+            sent.get(copy_source.HEADER) or "",
+            "The copy source matches two objects, because + can mean a space or a plus. "
+            "Write a space as %20, and a plus as %2B.",
+        )
+    reauthorise(request)
 
 
 def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | None) -> Lookup:

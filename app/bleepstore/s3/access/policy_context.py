@@ -78,6 +78,10 @@ def late_keys(request: S3Request) -> tuple[str, ...]:
     The request handler authorises the request a second time when the values are known. See
     `bleepstore.auth.authz.resource.RequestContext`.
     """
+    return (*_late_keys(request), "s3:x-amz-copy-source") if copy_source.is_ambiguous(request) else _late_keys(request)
+
+
+def _late_keys(request: S3Request) -> tuple[str, ...]:
     if request.described is None and request.rule.operation in _STORED_KEYS:
         return _STORED_KEYS[request.rule.operation]
     if request.tag_changes is None and request.rule.operation in _TAGGING_BUCKETS:

@@ -24,10 +24,21 @@ def copies_tags(request: S3Request) -> bool:
     return request.rule.operation == "CopyObject" and directive.upper() != "REPLACE"
 
 
+def is_ambiguous(request: S3Request) -> bool:
+    """Return whether the request is a copy whose source has a bare "+", which may mean a space or a plus."""
+    return request.rule.copies and request.rule.action == "s3:PutObject" and "+" in (request.headers.get(HEADER) or "")
+
+
+def with_plus_as(headers: Headers, escape: str) -> Headers:
+    """Return the headers with each bare "+" in the copy source replaced by `escape`."""
+    return Headers((name, value.replace("+", escape) if name == HEADER else value) for name, value in headers)
+
+
 def read(headers: Headers) -> CopySource:
     """Return the object and version that the x-amz-copy-source header names. Raises: InvalidArgument.
 
     For example, "photos/2024/a%20b.jpg?versionId=null" gives bucket "photos", key "2024/a b.jpg" and version "null".
+    A bare "+" stays a plus.
     """
     raw = headers.get(HEADER) or ""
     # A key can itself contain "?versionId=", so split at the last occurrence, and do so before decoding.

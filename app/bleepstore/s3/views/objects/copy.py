@@ -10,7 +10,7 @@ from bleepstore.domain import conditions, encryption
 from bleepstore.domain.errors import BlobMissing, InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Lookup, Version, Versioning
 from bleepstore.s3 import xml
-from bleepstore.s3.access.authorize import require_tags_of_source
+from bleepstore.s3.access.authorize import disambiguate_source, require_tags_of_source
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.parsing.encryption import PREFIX, SOURCE_CUSTOMER, key_of
@@ -52,6 +52,7 @@ def retrying_replaced_source(view: Callable[[S3Request], S3Response]) -> Callabl
 @bp.put("/<bucket>/<key:key>", action="s3:PutObject", copies=True)
 @retrying_replaced_source
 def copy_object(request: S3Request) -> S3Response:
+    disambiguate_source(request)
     headers = request.headers
     found = source_of(request)
     source = require_source(request, found)

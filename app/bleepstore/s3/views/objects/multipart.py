@@ -12,7 +12,7 @@ from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidReque
 from bleepstore.domain.multipart import replica_id_of
 from bleepstore.domain.types import Checksum, Upload, UploadQuery
 from bleepstore.s3 import xml
-from bleepstore.s3.access.authorize import authorise, may, may_use_any_upload, policies_apply
+from bleepstore.s3.access.authorize import authorise, disambiguate_source, may, may_use_any_upload, policies_apply
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.access.kms import DECRYPT, GENERATE, require_kms
 from bleepstore.s3.parsing.body import read_all
@@ -75,6 +75,7 @@ def upload_part(request: S3Request) -> S3Response:
 @bp.put("/<bucket>/<key:key>", subresource="uploadId", action="s3:PutObject", copies=True)
 @retrying_replaced_source
 def upload_part_copy(request: S3Request) -> S3Response:
+    disambiguate_source(request)  # first, because policies on the upload can test the source
     number = part_number(request.query.get("partNumber") or "")
     upload = uploads.require_open(_upload(request))
     found = source_of(request)
