@@ -49,10 +49,18 @@ def test_names_are_checked_against_the_schema() -> None:
     data = parquet({"\ufeffId": [1], "user": [{"name": "Ann"}]})
     for name in ("other", "x.id", 's."id"', "_3", "s.user.other", "1 IN s.other", "x.id IS MISSING"):
         assert failure(f"SELECT {name} FROM S3Object s", data, ParquetInput()).startswith("MissingHeaderName"), name
-    assert "IS MISSING" in failure("SELECT added IS NULL FROM S3Object", data, ParquetInput())
+    assert "IS MISSING" in failure("SELECT added > 1 FROM S3Object", data, ParquetInput())
     assert failure("SELECT s.id.part FROM S3Object s", data, ParquetInput()).startswith("InvalidKeyPath")
     sql = "SELECT id, COALESCE(s.user.age, 7), added FROM S3Object s WHERE s.added IS MISSING OR added > 1"
     assert run(sql, data, ParquetInput()) == '{"id":1,"_2":7}'
+
+
+def test_is_null_holds_for_a_column_that_the_file_lacks() -> None:
+    data = parquet({"id": [7], "user": [{"name": "Ann"}]})
+    for name in ('s."deleted_at"', "deleted_at", "s.user.age"):
+        assert run(f"SELECT s.id FROM S3Object s WHERE {name} IS NULL", data, ParquetInput()) == '{"id":7}'
+        assert run(f"SELECT s.id FROM S3Object s WHERE {name} IS NOT NULL", data, ParquetInput()) == ""
+    assert failure("SELECT x.id IS NULL FROM S3Object s", data, ParquetInput()).startswith("MissingHeaderName")
 
 
 def test_a_failed_cast_names_the_record(monkeypatch: pytest.MonkeyPatch) -> None:

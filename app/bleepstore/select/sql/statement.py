@@ -82,7 +82,7 @@ class Statement:
         )
 
     def expects_missing(self, path: Path) -> bool:
-        """Return whether the statement tests this field, or one that contains it, with IS MISSING or COALESCE."""
+        """Return whether the statement tests this field, or its parent, with IS MISSING, IS NULL or COALESCE."""
         path = self.without_alias(path)
         return any(path[: length + 1] in self._tested for length in range(len(path)))
 
@@ -220,7 +220,7 @@ def reject(node: Node) -> NoReturn:
 
 def _handles_missing(node: Node) -> bool:
     if isinstance(node, exp.Is):
-        return is_missing(node.expression)
+        return is_missing(node.expression) or isinstance(node.expression, exp.Null)
     return isinstance(node, exp.Anonymous) and node.name.upper() == "COALESCE"
 
 
