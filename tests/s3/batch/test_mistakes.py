@@ -109,8 +109,10 @@ def test_a_generated_manifest_reports_the_objects_that_are_newer_than_the_job(jo
         jobs.s3.put_object(Bucket=bucket, Key=key, Body=b"new")
     jobs.ask(job_id, "Ready")
     job = jobs.wait(job_id)
-    assert (outcome(job), list(snapshot(jobs.s3, target))) == (("Complete", 1, 2), ["kept"])
-    left_out = [row[1] for row in jobs.report(job) if row[5] == "ObjectNewerThanJob"]
+    assert (outcome(job), list(snapshot(jobs.s3, target))) == (("Complete", 1, 0), ["kept"])
+    assert job["ProgressSummary"]["TotalNumberOfTasks"] == 1
+    assert "newer than the job: 2." in job["StatusUpdateReason"]
+    left_out = [row[1] for row in jobs.report(job) if (row[3], row[5]) == ("failed", "ObjectNewerThanJob")]
     assert outcome(jobs.run(copy_to(target), rows(bucket, left_out))) == ("Complete", 2, 0)
     assert_alike(jobs.s3, bucket, jobs.s3, target, IDS_AND_TIMES)
 

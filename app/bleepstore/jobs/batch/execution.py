@@ -42,6 +42,7 @@ class Execution:
         self._session = session
         self._counting: Iterator[Entry] | None = None
         self._counted = 0
+        self._left_out = 0  # among those counted
         self._entries: Iterator[Entry] = iter(())
         self._held: list[tuple[Task, Cursor]] = []  # read from `_entries`, but left for the next batch
         self._cursor: Cursor | None = None  # the position before `_held` and `_entries`
@@ -54,14 +55,16 @@ class Execution:
             if self._session.report is not None:
                 reports.require_writable(self._session, self.job, self._session.report)
             self._counting = self._open(Cursor())
-        self._counted += sum(task is not None for task, _ in self._slice(self._counting))
+        for task, _ in self._slice(self._counting):
+            self._counted += task is not None
+            self._left_out += isinstance(task, LeftOut)
         if self._counted > TASKS_MAX:
             raise JobFailed(manifests.INVALID, f"A job has at most {TASKS_MAX} tasks. Split the manifest.")
         if not self._is_read:
             return None
         if not self._counted:
             raise JobFailed(manifests.INVALID, "The manifest names no objects.")
-        return self._counted
+        return self._counted - self._left_out
 
     def run_batch(self, progress: Progress) -> Progress | None:
         """Run the next tasks and report them. Return the new checkpoint, or None if no task was left."""
@@ -85,11 +88,6 @@ class Execution:
         if self._session.report is not None and progress.counts.done:
             progress = self._write_results(progress)
             reports.write_manifest(self._store, self._session, self.job, self._session.report, progress.files)
-
-    def attempted(self, progress: Progress) -> Counts:
-        """Return the counts without the objects that were left out, which are no sign of a faulty job."""
-        left_out = 0 if isinstance(self._session.source, Manifest) else progress.cursor.line
-        return progress.counts._replace(failed=progress.counts.failed - left_out)
 
     def _require_target(self) -> None:
         """Fail the job if its target bucket was deleted. A new bucket with that name may be somebody else's (I12)."""

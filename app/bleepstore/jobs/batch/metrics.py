@@ -18,7 +18,7 @@ def job_gauges(store: Store) -> list[Metric]:
     statuses = (*UNPREPARED, JobStatus.SUSPENDED, *RUNNABLE, *ENDING)
     by_status: Samples = {(status.value,): sum(job.status is status for job in jobs) for status in statuses}
     waiting = sum(
-        max(0, job.total - started.get(job.id, progress.Progress()).counts.done)
+        max(0, job.total - started.get(job.id, progress.Progress()).task_counts.done)
         for job in jobs
         if job.status in RUNNABLE
     )

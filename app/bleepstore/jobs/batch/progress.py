@@ -44,6 +44,8 @@ class ResultFile(NamedTuple):
 class Progress:
     """A job's checkpoint.
 
+    * `counts`: the results so far. `failed` includes the objects that were left out, because nodes of earlier releases
+      expect that. Use `task_counts` for anything that a client or an operator sees.
     * `claimed`: the tasks before `cursor` that have no result yet, as `pack` encodes them. They are stored because a
       listing might no longer select an object whose task ran just before a crash.
     * `unwritten`: the report files for the latest results. They are stored before they are written, so that a repeated
@@ -56,6 +58,16 @@ class Progress:
     claimed: str = ""
     unwritten: tuple[ResultFile, ...] = ()
     files: int = 0
+
+    @property
+    def left_out(self) -> int:
+        """The number of listed objects that were newer than the job. Only a listing's cursor has a key."""
+        return self.cursor.line if self.cursor.key else 0
+
+    @property
+    def task_counts(self) -> Counts:
+        """The counts without the objects that were left out."""
+        return self.counts._replace(failed=self.counts.failed - self.left_out)
 
 
 def read_all(metadata: MetadataStore) -> dict[str, Progress]:

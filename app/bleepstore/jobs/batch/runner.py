@@ -143,19 +143,15 @@ class JobRunner(Background):
             self._move(job, UNPREPARED, total=total, **changes)
 
     def _run(self, job: Job, before: Progress) -> None:
-        execution = self._execution_of(job)
-        _check_threshold(execution.attempted(before))
-        after = execution.run_batch(before)
+        counts = before.task_counts
+        _check_threshold(counts)
+        after = self._execution_of(job).run_batch(before)
         if after is None:
-            reason, done = job.status_reason, before.counts.done
-            if done < job.total:
-                reason = (
-                    f"Of the {job.total} objects that were counted, {job.total - done} are gone or no longer match."
-                )
-            self._move(job, RUNNABLE, status=JobStatus.COMPLETING, total=done, status_reason=reason)
+            reason = _omissions(job, before) or job.status_reason
+            self._move(job, RUNNABLE, status=JobStatus.COMPLETING, total=counts.done, status_reason=reason)
         else:
-            self.report.tasks_succeeded += after.counts.succeeded - before.counts.succeeded
-            self.report.tasks_failed += after.counts.failed - before.counts.failed
+            self.report.tasks_succeeded += after.task_counts.succeeded - counts.succeeded
+            self.report.tasks_failed += after.task_counts.failed - counts.failed
 
     def _fail(self, job: Job, failure: Failure) -> None:
         self._executions.pop(job.id, None)
@@ -166,7 +162,7 @@ class JobRunner(Background):
             self._move(job, (*UNPREPARED, *RUNNABLE, job.status), status=JobStatus.FAILING, failures=failures)
 
     def _end(self, job: Job, status: JobStatus) -> None:
-        counts = checkpoints.read_all(self._store.metadata).get(job.id, Progress()).counts
+        counts = checkpoints.read_all(self._store.metadata).get(job.id, Progress()).task_counts
         self._executions.pop(job.id, None)
         if self._move(job, ENDING, status=status, counts=counts, failures=job.failures, ended_ms=self._store.now_ms()):
             self.report.jobs_complete += status is JobStatus.COMPLETE
@@ -219,6 +215,16 @@ def _urgency(job: Job, known: Mapping[str, Progress]) -> tuple[bool, bool, bool,
 def _is_due(job: Job, now: Moment) -> bool:
     """Return whether there is work to do on a job. For a suspended job, that is to fail it after SUSPENDED_MAX_MS."""
     return job.status is not JobStatus.SUSPENDED or (job.suspended_ms or 0) < now.date_ms - SUSPENDED_MAX_MS
+
+
+def _omissions(job: Job, progress: Progress) -> str:
+    """Say which objects got no task in a job that has run to its end, or return ""."""
+    sentences = []
+    if (gone := job.total - progress.task_counts.done) > 0:
+        sentences.append(f"Of the {job.total} objects that were counted, {gone} are gone, replaced or no longer match.")
+    if progress.left_out:
+        sentences.append(f"Objects that were left out because they are newer than the job: {progress.left_out}.")
+    return " ".join(sentences)
 
 
 def _check_threshold(counts: Counts) -> None:

@@ -29,7 +29,7 @@ LEFT_OUT: Final = TaskResult(412, "ObjectNewerThanJob", "The object was written 
 
 
 class LeftOut(Task):
-    """A task that is not run, but counted and reported with the result LEFT_OUT (I18)."""
+    """A listed object that gets no task. It is reported with the result LEFT_OUT (I18)."""
 
     __slots__ = ()
 

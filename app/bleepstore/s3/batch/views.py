@@ -221,4 +221,4 @@ def _update(request: S3Request, edit: Callable[[Job], Job], keys: Keys | None = 
 
 
 def _counts(job: Job, started: Mapping[str, progress.Progress]) -> Counts:
-    return started[job.id].counts if job.ended_ms is None and job.id in started else job.counts
+    return started[job.id].task_counts if job.ended_ms is None and job.id in started else job.counts

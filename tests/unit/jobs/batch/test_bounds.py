@@ -13,7 +13,7 @@ import pytest
 
 from bleepstore.core.iterate import versions_of
 from bleepstore.domain.batch import Job, JobStatus
-from bleepstore.jobs.batch import execution, manifests, runner, selections
+from bleepstore.jobs.batch import execution, manifests, progress as checkpoints, runner, selections
 from tests.support.faulty import Countdown, Crash, faulty
 from tests.unit.core.world import BUCKET, md5
 from tests.unit.jobs.batch.test_runner import ARN, COPY_IN_PLACE, GENERATOR, KEYS, LISTED, MANIFEST, WRITES, Site
@@ -103,8 +103,21 @@ def test_newer_objects_are_reported_once_and_do_not_end_the_job(monkeypatch: pyt
         with suppress(Crash):
             site.step(site.runner(faulty(site.metadata, Countdown(fail_at, after=True), WRITES)))
         site.step(site.runner())
-        assert (site.found("j").status, site.found("j").counts[:2]) == (JobStatus.COMPLETE, (2, 4))
+        assert (site.found("j").status, site.found("j").counts[:2]) == (JobStatus.COMPLETE, (2, 0))
+        assert site.found("j").total == 2
+        assert site.found("j").status_reason == "Objects that were left out because they are newer than the job: 4."
         assert site.reported("j") == [*KEYS, "in/copies/by-a-client"]
+
+
+def test_newer_objects_are_not_counted_as_tasks_while_the_job_runs(site: Site) -> None:
+    site.create(site.job("j", source=GENERATOR))
+    site.put(KEYS[0], b"newer")
+    runner_ = site.runner()
+    site.step(runner_, 1)
+    assert site.found("j").total == 4
+    site.step(runner_, 1)
+    stored = checkpoints.read_all(site.metadata)["j"]
+    assert (stored.task_counts.failed, stored.counts.failed) == (0, 1), "earlier releases subtract it themselves"
 
 
 def test_a_job_says_how_many_objects_have_gone(site: Site) -> None:
