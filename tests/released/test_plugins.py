@@ -13,6 +13,7 @@ from botocore.exceptions import ClientError
 
 from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
 from tests import ROOT
+from tests.cluster.test_upgrade import BEFORE_ARRIVALS, unpack_release
 from tests.contract.metadata.scene import Scene, inline
 from tests.released.plugins.frozen_sql import OneRow
 from tests.support.servers import GUARD
@@ -23,6 +24,7 @@ PAIRS = [
     ("frozen_keyspace:OnServer", "frozen_backends:Remote"),
     ("frozen_sql:OneRow", "frozen_backends:Plain"),
     ("frozen_sql:AllRows", "frozen_backends:Plain"),
+    ("frozen_sql:AllRows", "frozen_local:LocalStorage"),
 ]
 
 
@@ -30,11 +32,34 @@ PAIRS = [
 @pytest.mark.parametrize(("engine", "backend"), PAIRS)
 def test_frozen_plugins_serve_requests(start_server, tmp_path, engine, backend):
     site = shutil.copytree(Path(__file__).with_name("plugins"), tmp_path / "site")
+    serve_requests(start_server, site, engine, backend)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("engine", "engine_class", "backend", "backend_class"),
+    [
+        ("sqlite/store.py", "SqliteStore", "sqlite", "SqliteStorage"),
+        ("engines/jsonl.py", "LocalStore", "memory", "MemoryStorage"),
+    ],
+)
+def test_copies_of_the_engines_and_backends_of_0_11_2_serve_requests(
+    start_server, tmp_path, engine, engine_class, backend, backend_class
+):
+    """Only the module with the class is copied, so the copy uses today's versions of its neighbours."""
+    old = unpack_release(BEFORE_ARRIVALS, tmp_path) / "bleepstore"
+    (site := tmp_path / "site").mkdir()
+    shutil.copy(old / "metadata" / engine, site / "old_engine.py")
+    shutil.copy(old / "storage" / backend / "backend.py", site / "old_backend.py")
+    serve_requests(start_server, site, f"old_engine:{engine_class}", f"old_backend:{backend_class}")
+
+
+def serve_requests(start_server, site, engine, backend):
     (package := site / "frozen-1.dist-info").mkdir()
     (package / "entry_points.txt").write_text(
         f"[bleepstore.metadata]\nfrozen = {engine}\n[bleepstore.storage]\nfrozen = {backend}"
     )
-    environ = {"PYTHONPATH": f"{ROOT}/app:{GUARD}:{site}", "FROZEN_DATABASE": str(tmp_path / "frozen.db")}
+    environ = {"PYTHONPATH": f"{ROOT}/app:{GUARD}:{site}", "FROZEN_DATABASE": str(site.parent / "frozen.db")}
     server = start_server("--metadata.engine", "frozen", "--storage.backend", "frozen", environ=environ)
     use_objects(server.client())
     use_uploads_and_versions(server.client())

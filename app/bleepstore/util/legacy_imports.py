@@ -74,6 +74,19 @@ def forward_missing_names(package: str) -> Callable[[str], object]:
     return forward
 
 
+def forward_moved_names(module: str) -> Callable[[str], object]:
+    """Return a module-level `__getattr__` for a module that still exists, but has lost names to other modules."""
+
+    def forward(name: str) -> object:
+        old = f"{module.removeprefix(f'{PACKAGE}.')}:{name}"
+        if name.startswith("__") or old not in legacy_paths():
+            raise AttributeError(f"module {module!r} has no attribute {name!r}")
+        home, _, current = legacy_paths()[old].partition(":")
+        return getattr(import_module(f"{PACKAGE}.{home}"), current)
+
+    return forward
+
+
 def accept_former_name() -> None:
     """Make `app`, the package's former name, an alias of `bleepstore` in this process. This includes submodules."""
     sys.modules[FORMER_NAME] = _alias_package(FORMER_NAME, PACKAGE)

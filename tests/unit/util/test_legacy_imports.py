@@ -26,7 +26,8 @@ def test_every_legacy_path_maps_to_a_module_and_has_no_stub_file() -> None:
     for old, current in legacy_paths().items():
         target = PACKAGE / current.partition(":")[0].replace(".", "/")
         assert target.with_suffix(".py").is_file() or target.is_dir(), current
-        assert not (PACKAGE / f"{old.partition(':')[0].replace('.', '/')}.py").exists(), old
+        former = PACKAGE / f"{old.partition(':')[0].replace('.', '/')}.py"
+        assert not former.exists() or (":" in old and "forward_moved_names(__name__)" in former.read_text()), old
 
 
 @pytest.mark.ci  # imports the packages of every engine and backend

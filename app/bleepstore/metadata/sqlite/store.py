@@ -226,7 +226,7 @@ class SqliteStore(SqlStore):
 
     @property
     def is_tiered(self) -> bool:
-        return self._opened_writer.connection.recorder is not None
+        return self._opened_writer.recorder is not None
 
     def rows(self, sql: str, named: Params) -> list[Any]:
         """Run a query in the calling thread."""

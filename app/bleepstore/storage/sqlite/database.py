@@ -347,10 +347,10 @@ def _close(connection: apsw.Connection) -> None:
 
 
 @contextmanager
-def as_s3_errors(path: str) -> Iterator[None]:
+def as_s3_errors(path: str = "") -> Iterator[None]:
     """Convert SQLite and operating system errors into S3 errors, and mark the database at `path` if it is damaged.
 
-    The messages contain no paths, because clients see them.
+    The messages contain no paths, because clients see them. Plug-ins that were copied from 0.11.2 pass no `path`.
     """
     with file_errors_as_s3():
         try:
@@ -360,7 +360,8 @@ def as_s3_errors(path: str) -> Iterator[None]:
         except (apsw.BusyError, apsw.LockedError, apsw.NoMemError) as error:
             raise SlowDown("The storage is busy. Please reduce your request rate.") from error
         except (apsw.CorruptError, apsw.NotADBError) as error:
-            sqlite_files.mark_damaged(path, error)
+            if path:
+                sqlite_files.mark_damaged(path, error)
             raise DamagedData(f"The storage {sqlite_files.DAMAGED}.") from error
         except apsw.Error as error:
             raise ServiceUnavailable(f"The storage is not available: {type(error).__name__}.") from error
