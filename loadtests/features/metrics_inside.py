@@ -1,4 +1,4 @@
-"""Measure how much metrics or rate limits add to the cost of a cached response, using two servers in one process.
+"""Measure how much metrics or rate limits add to the cost of a cached read, using two servers in one process.
 
     python -m loadtests.features.metrics_inside [--of limits]
 

@@ -27,7 +27,7 @@ from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
-PREVIOUS_RELEASE = "65105c9895c228e98b94d79645da4558d9216245"  # the commit of 0.22.0
+PREVIOUS_RELEASE = "d3f03e2e2e7df4376b0c986bdadfb646a8e8abb2"  # the commit of 0.23.0
 BEFORE_PATCHES = "a76e71e15fe5731909ae9f4f1a7594debeae9dab"  # 0.20.7, which came with a stock rqlited
 BEFORE_ORIGINS = "0f3227348a6cd28a270ea8a770ca60773617d2d3"  # 0.14.0, which knows neither origins nor forks
 BEFORE_ARRIVALS = "04733c38b0e812907a3cb92d1bef594c37c84d20"  # 0.11.2, which cannot read the arrival times of replicas

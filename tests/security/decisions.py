@@ -137,7 +137,7 @@ def expected(who: Who, asked: Question) -> bool:
 def check_decision(who: Who, asked: Question) -> None:
     """Check that the server decides as AWS does.
 
-    Also check that a cached response would not go to a caller whom AWS denies, and that the check for many keys agrees
+    Also check that a check without a context allows no caller whom AWS denies, and that the check for many keys agrees
     with the check for one key.
     """
     principal, bucket, about = principal_of(who), bucket_of(asked.place), About(asked)

@@ -36,6 +36,9 @@ _ESCAPED_ANY = r"%(?:[0189A-F][0-9A-F]|2[0-9A-C]|3[A-F]|40|5[B-E]|60|7[BCDF])"
 CANONICAL_PATH = rf"(?:[A-Za-z0-9\-._~/]++|{_ESCAPED_ANY})*+"
 _CANONICAL_PATH = re.compile(CANONICAL_PATH).fullmatch
 _CANONICAL_PART = re.compile(rf"(?:[A-Za-z0-9\-._~]++|{_ESCAPED_ANY}|%2F)*+").fullmatch
+# A query of pairs in canonical form whose names begin with a lower-case letter other than x, as those of listings do.
+_USUAL_PAIR = rf"[a-w][A-Za-z-]*+=(?:[A-Za-z0-9\-._~]++|{_ESCAPED_ANY}|%2F)*+"
+_USUAL_QUERY = re.compile(rf"{_USUAL_PAIR}(?:&{_USUAL_PAIR})*+").fullmatch
 _BROKEN_ESCAPE = re.compile(r"%(?![0-9A-Fa-f]{2})").search
 
 _PART_ENCODING = tuple(chr(octet) if chr(octet) in _UNRESERVED else f"%{octet:02X}" for octet in range(256))
@@ -80,6 +83,8 @@ def query_pairs(raw_query: str) -> list[tuple[str, str]]:
     """
     if raw_query.count("&") >= QUERY_PARAMETERS_MAX:
         raise InvalidURI("The query has too many parameters.")
+    if _USUAL_QUERY(raw_query):
+        return [pair.partition("=")[::2] for pair in raw_query.split("&")]
     pairs = []
     for pair in raw_query.split("&"):
         if pair:
@@ -93,7 +98,7 @@ def canonical_query(pairs: Iterable[tuple[str, str]]) -> str:
 
     The pairs are sorted by name and then by value. Each is written as "name=value", even if the value is empty.
     """
-    return "&".join([f"{name}={value}" for name, value in sorted(pairs)])
+    return "&".join(map("=".join, sorted(pairs)))
 
 
 def minio_query(pairs: Iterable[tuple[str, str]]) -> str:

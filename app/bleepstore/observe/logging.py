@@ -143,8 +143,8 @@ def _request_text(level: str, request: FinishedRequest, ms: float) -> str:
         f"{timestamp()} {level} request.finished request_id={request.request_id} operation={request.operation}"
         f"{_field('bucket', request.bucket[:BUCKET_CHARS_MAX])}"
         f"{f' key={key if _PLAIN_KEY(key) else _quoted(key)}' if key else ''} status={request.status}"
-        f"{_field('code', request.code)} bytes_in={request.bytes_in} bytes_out={request.bytes_out} ms={ms:.3f}"
-        f"{_field('principal', request.principal.name)}{_field('remote_address', request.remote_address)}"
+        f"{request.code and _field('code', request.code)} bytes_in={request.bytes_in} bytes_out={request.bytes_out} ms={ms:.3f}"
+        f"{_caller(request.principal.name, request.remote_address)}"
         f"{request.broken_by and _field('broken_by', request.broken_by)}\n"
     )
 
@@ -158,7 +158,7 @@ def _request_json(level: str, request: FinishedRequest, ms: float) -> str:
         f'{{"time": "{timestamp()}", "level": "{level}", "event": "request.finished", '
         f'"request_id": "{request.request_id}", "operation": "{request.operation}"'
         f"{_json_field('bucket', request.bucket[:BUCKET_CHARS_MAX])}{_json_field.__wrapped__('key', request.key)}, "
-        f'"status": {request.status}{_json_field("code", request.code)}, "bytes_in": {request.bytes_in}, '
+        f'"status": {request.status}{request.code and _json_field("code", request.code)}, "bytes_in": {request.bytes_in}, '
         f'"bytes_out": {request.bytes_out}, "ms": {ms:.3f}'
         f"{_json_field('principal', request.principal.name)}{_json_field('remote_address', request.remote_address)}"
         f"{request.broken_by and _json_field('broken_by', request.broken_by)}}}\n"
@@ -170,6 +170,11 @@ def _request_json(level: str, request: FinishedRequest, ms: float) -> str:
 @lru_cache(maxsize=256)
 def _field(name: str, value: str) -> str:
     return f" {name}={_quoted(value)}" if value else ""
+
+
+@lru_cache(maxsize=256)
+def _caller(name: str, address: str) -> str:
+    return f"{_field('principal', name)}{_field('remote_address', address)}"
 
 
 @lru_cache(maxsize=256)

@@ -190,8 +190,9 @@ class Query:
             values.setdefault(name, value)
         self._values = values
         self.get = values.get
-        self.is_plain = all(name.lower() in SIGNATURE_PARAMETERS for name in values)
-        self.in_headers = () if self.is_plain else tuple(_headers_in(values))
+        has_amz = "x-amz-" in "&".join(values).lower()
+        self.is_plain = all(name.lower() in SIGNATURE_PARAMETERS for name in values) if has_amz else not values
+        self.in_headers = tuple(_headers_in(values)) if has_amz and not self.is_plain else ()
 
     @classmethod
     def of_signature(cls, algorithm: str, credential: str, date: str, expires: str, signed_headers: str) -> Self:

@@ -18,7 +18,7 @@ class Settings:
     * `domains`: the base domains for virtual-hosted-style requests.
     * `enforces_access`: if false, every caller may do everything.
     * `proxies`: the proxies that are trusted to report a client's address and protocol.
-    * `traces`: read the traceparent header of each request. This is slower, because it disables cached responses.
+    * `traces`: read the traceparent header of each request.
     * `website_domains`: hosts below these domains serve websites instead of the S3 API.
     * `cors_origins`: the origins allowed to send cross-origin requests, except to buckets with their own CORS rules.
     """

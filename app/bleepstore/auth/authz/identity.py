@@ -213,8 +213,7 @@ class IamIdentity:
     ) -> Verdict:
         own_policies = self.own_policies
         if own_policies.is_long and context is None:
-            # Evaluating long policies yields to other requests, which may be impossible where no request context is
-            # passed. After this denial, the calling code retries with a context.
+            # Evaluating long policies yields to other requests, which only the handling of a request may do.
             return DENIED
         if bucket is not None and key is not None and own_policies.allow_below(principal, action, bucket.name):
             return ALLOWED
@@ -222,7 +221,7 @@ class IamIdentity:
         if not own_policies.asks_request:
             return own_policies.verdict(principal, action, _arn(name, key), no_values)
         if context is None:
-            return DENIED  # the calling code retries with the request context
+            return DENIED
         values = resource.values_of(bucket, version, context, on_object=key is not None)
         return own_policies.verdict(principal, action, _arn(name, key), values, context.late_keys())
 

@@ -409,7 +409,9 @@ def values_of(
 
 
 def without_policy(bucket: Bucket) -> Bucket:
-    """Return a copy of the bucket without its policy and Requester Pays setting, leaving only ownership and ACLs."""
+    """Return the bucket without its policy and Requester Pays setting, leaving only ownership and ACLs."""
+    if POLICY_DOCUMENT not in bucket.documents and REQUEST_PAYMENT_DOCUMENT not in bucket.documents:
+        return bucket
     others = {
         kind: text for kind, text in bucket.documents.items() if kind not in (POLICY_DOCUMENT, REQUEST_PAYMENT_DOCUMENT)
     }

@@ -171,6 +171,8 @@ def _current(
     found = read(walk if query.delimiter else flat, _params(bucket_id, query))
     common, *arrays = found[0]
     prefixes: list[str] = [] if common is None else _decode(common)
+    if not prefixes and arrays[0] == "[]":  # file systems on S3 ask about many folders that do not exist
+        return Page(())
     columns = [_decode(array) for array in arrays]
     keys: list[str] = columns[0]
     is_truncated = len(keys) + len(prefixes) > query.limit

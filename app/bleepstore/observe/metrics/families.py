@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 
 Kind = Literal["counter", "histogram", "gauge"]
 
-# The default buckets of the Prometheus clients, plus three smaller ones for cached responses.
+# The default buckets of the Prometheus clients, plus three smaller ones for small reads.
 DURATION_BUCKETS_S = (
     0.0005, 0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0,
 )  # fmt: skip

@@ -88,10 +88,10 @@ def _read_query(raw: str) -> Query:
 
 def query_items(raw: str) -> Iterator[tuple[str, str]]:
     """Yield every decoded parameter of a query, including repeated ones. Raises: InvalidURI."""
-    for pair in raw.split("&"):
+    for pair in raw.replace("+", " ").split("&"):
         if pair:
             name, _, value = pair.partition("=")
-            yield decode(name.replace("+", " ")), decode(value.replace("+", " "))
+            yield (name, value) if "%" not in pair and pair.isascii() else (decode(name), decode(value))
 
 
 # Matches the query of a typical presigned URL, up to the signature, if it has only signature parameters. This pattern
@@ -120,6 +120,8 @@ def _origin_form(raw: str) -> str:
 
 def decode(raw: str) -> str:
     """Decode a percent-encoded string. Raises: InvalidURI if the result is not valid UTF-8."""
+    if "%" in raw and "%" not in (slashed := raw.replace("%2F", "/")):  # the only escape in most prefixes
+        raw = slashed
     if "%" not in raw:
         if raw.isascii():
             return raw

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from bleepstore.auth.authz.resource import ContextOverride
@@ -72,24 +73,15 @@ class _ItemPermissions:
 
     def __init__(self, request: S3Request) -> None:
         self._request = request
-        self._current = may_on_keys(request, "s3:DeleteObject", _ITEM_CONDITION_KEYS)
-        self._version = may_on_keys(request, "s3:DeleteObjectVersion", _ITEM_CONDITION_KEYS)
-
-        self._bypass = (
-            may_on_keys(request, "s3:BypassGovernanceRetention", _ITEM_CONDITION_KEYS)
-            if asks_to_bypass(request)
-            else None
-        )
+        self._by_action: dict[str, Callable[[str, Values], bool]] = {}
+        self._asks_to_bypass = asks_to_bypass(request)
 
     def may_bypass(self, item: xml.read.DeleteItem) -> bool:
         """Return whether the caller asked, and is allowed, to bypass governance retention for this item."""
-        if self._bypass is None or item.version_id is None:
-            return False
-        return self._bypass(item.key, self._condition_values(item))
+        return self._asks_to_bypass and item.version_id is not None and self._may("s3:BypassGovernanceRetention", item)
 
     def may_delete(self, item: xml.read.DeleteItem) -> bool:
-        may = self._current if item.version_id is None else self._version
-        if not may(item.key, self._condition_values(item)):
+        if not self._may("s3:DeleteObject" if item.version_id is None else "s3:DeleteObjectVersion", item):
             return False
         condition = _condition(item)
         if condition is None or not condition.compares:
@@ -97,6 +89,11 @@ class _ItemPermissions:
         if item.version_id is not None:
             return may_compare_version(self._request, item.key, item.version_id)
         return may_compare(self._request, item.key)
+
+    def _may(self, action: str, item: xml.read.DeleteItem) -> bool:
+        if action not in self._by_action:
+            self._by_action[action] = may_on_keys(self._request, action, _ITEM_CONDITION_KEYS)
+        return self._by_action[action](item.key, self._condition_values(item))
 
     def _condition_values(self, item: xml.read.DeleteItem) -> Values:
         """Return a function that supplies the values of policy condition keys for one item of the request."""
