@@ -26,4 +26,4 @@ def run_tests(work: Workspace, *classes: str) -> None:
         "javax.net.ssl.trustStorePassword": TRUST_STORE_PASSWORD,
     }
     options = [*QUICK_START, "-Xmx1500m", *(f"-D{name}={value}" for name, value in properties.items())]
-    work.run(*work.with_system_trust(require("java"), *options, "org.junit.runner.JUnitCore", *classes))
+    work.run(require("java"), *options, "org.junit.runner.JUnitCore", *classes)

@@ -7,7 +7,7 @@ from tests.support.components import require_tool
 
 
 def life_cycle(work: Workspace) -> None:
-    work.run(*work.with_system_trust(require_tool("mountpoint", "bin/python"), PROGRAMS / "mountpoint.py"))
+    work.run(require_tool("mountpoint", "bin/python"), PROGRAMS / "mountpoint.py")
     assert not work.keys()
 
 

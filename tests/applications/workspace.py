@@ -17,11 +17,9 @@ from typing import Any
 
 from loadtests.support import setups
 from loadtests.support.peers import REGION, Server
-from tests.support.components import require
 from tests.support.servers import boto_client
 
 PROGRAMS = Path(__file__).with_name("programs")
-SYSTEM_CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 OUTPUT_SHOWN_MAX = 8_000  # characters of a failed command's output
 
 Word = str | Path
@@ -117,11 +115,6 @@ class Workspace:
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
-
-    def with_system_trust(self, *command: Word) -> list[Word]:
-        """Wrap a command whose AWS Common Runtime reads only the system's CA file. It alone sees ours in that place."""
-        script = f'mount --bind "$SSL_CERT_FILE" {SYSTEM_CERTIFICATES} && exec "$@"'
-        return [require("unshare"), "--mount", "sh", "-c", script, "sh", *command]
 
     def write(self, name: str, content: str | bytes) -> Path:
         path = self.folder / name
