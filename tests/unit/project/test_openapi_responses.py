@@ -135,7 +135,7 @@ class World:
         response, finish = self.pipeline.handle(incoming)
         received = response.body if isinstance(response.body, bytes) else b"".join(content.chunks(response.body))
         finish(len(received))
-        answer = Answer(f"{method} {target}", response.status, dict(response.headers), received)
+        answer = Answer(f"{method} {target}", response.status, dict(response.all_headers()), received)
         self.answers[self.operation].append(answer)
         return answer
 
