@@ -221,7 +221,7 @@ def _omissions(job: Job, progress: Progress) -> str:
     """Say which objects got no task in a job that has run to its end, or return ""."""
     sentences = []
     if (gone := job.total - progress.task_counts.done) > 0:
-        sentences.append(f"Of the {job.total} objects that were counted, {gone} are gone, replaced or no longer match.")
+        sentences.append(f"Counted objects that are gone, replaced or no longer match: {gone} of {job.total}.")
     if progress.left_out:
         sentences.append(f"Objects that were left out because they are newer than the job: {progress.left_out}.")
     return " ".join(sentences)

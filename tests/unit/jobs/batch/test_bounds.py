@@ -126,7 +126,7 @@ def test_a_job_says_how_many_objects_have_gone(site: Site) -> None:
     for key in KEYS[:2]:
         site.delete(key)
     site.step(site.runner())
-    assert "5 objects that were counted, 2 are gone" in site.found("j").status_reason
+    assert "no longer match: 2 of 5." in site.found("j").status_reason
 
 
 def test_a_copy_onto_itself_does_not_undo_a_write_of_a_client(site: Site) -> None:
