@@ -88,10 +88,10 @@ def denies_an_account_and_not_its_users(patch: pytest.MonkeyPatch) -> None:
 
 
 def takes_others_for_those_who_are_named(patch: pytest.MonkeyPatch) -> None:
-    def about(self: Statement, principal: Any, action: str) -> bool:
-        return self.principals.cover(principal, with_account=self.denies) and self.actions.holds(action)
+    def covers(self: Statement, principal: Any) -> bool:
+        return self.principals.cover(principal, with_account=self.denies)
 
-    patch.setattr(Statement, "is_about", about)
+    patch.setattr(Statement, "covers", covers)
 
 
 def asks_one_side_across_accounts(patch: pytest.MonkeyPatch) -> None:
