@@ -54,7 +54,6 @@ def test_a_local_disk_needs_no_thread_and_stays_unmountable(disk):
     source = source_at(disk)
     found = listed(source)
     assert read(source, found["long"]) == LONG
-    assert at_once(source, found["long"]) is None
     if hasattr(os, "RWF_NOWAIT"):
         assert wait_until(lambda: at_once(source, found["short"]), "a read from the cache") == b"short"
     subprocess.run(["umount", disk], check=True)

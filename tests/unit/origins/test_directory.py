@@ -49,6 +49,11 @@ def raised(kind, function, *arguments):
     return caught.value
 
 
+def at_once(source, entry):
+    """Return a short file's bytes, or None if reading them needs a thread."""
+    return source._open_at_once(entry.key, entry.token, 0, entry.size_bytes)
+
+
 @pytest.fixture
 def root():
     """Unlike `tmp_path`, any user can reach it. No test may leave it open."""
@@ -223,6 +228,7 @@ def test_a_named_backend_is_the_stores_data_too(root):
 def test_a_changed_file_is_not_opened(root, source):
     for key, entry in listed(source).items():
         write_files(root, {key: bytes(entry.size_bytes)})
+        assert at_once(source, entry) is None
         raised(ObjectChanged, opened, source, entry)
 
 
