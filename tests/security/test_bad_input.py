@@ -117,7 +117,8 @@ def test_a_subresource_without_an_operation_never_runs_the_base_operation(scene:
     ]
     before = inventory(client, scene.bucket)
     for draft, answer in zip(drafts, _ask(scene, drafts), strict=True):
-        assert answer.status == 405, f"{draft.method} {draft.target}: {answer.status} {answer.code}"
+        expected = 501 if draft.target == f"/{scene.bucket}?session" else 405  # CreateSession, of directory buckets
+        assert answer.status == expected, f"{draft.method} {draft.target}: {answer.status} {answer.code}"
         check_form(answer, draft.method)
     assert inventory(client, scene.bucket) == before
 
