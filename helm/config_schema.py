@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from bleepstore.config import all_settings
-from bleepstore.config.backends import Backends
-from bleepstore.config.buckets import DefaultBuckets
 from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Kind, Size, TextList
-from bleepstore.config.notifications import Targets
-from bleepstore.config.users import Users
+from bleepstore.config.sections.notifications import Targets
+from bleepstore.config.values.backends import Backends
+from bleepstore.config.values.buckets import DefaultBuckets
+from bleepstore.config.values.users import Users
 
 # Settings that users must not put into `config`: other values of the chart set them, or they would not fit the pod's
 # volumes and ports. A trailing dot stands for all settings below that name.

@@ -17,7 +17,7 @@ from bleepstore.storage.peers import credentials
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
-    from bleepstore.config.metadata import Raft
+    from bleepstore.config.sections.metadata import Raft
 
 USER: Final = "bleepstore"
 SECRET_FILE: Final = "secret"  # in `cluster.data_dir`; cluster/state.py lists the other files

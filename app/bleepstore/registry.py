@@ -16,7 +16,7 @@ from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
-    from bleepstore.config.backends import Backend
+    from bleepstore.config.values.backends import Backend
     from bleepstore.metadata.base import MetadataStore
     from bleepstore.storage.base import ObjectStorage
     from bleepstore.storage.remote.retry import Watch

@@ -20,8 +20,8 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
 
-from bleepstore.config.cluster import Cluster
 from bleepstore.config.model import Config
+from bleepstore.config.sections.cluster import Cluster
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import COPY
 from bleepstore.storage.erasure.disk import READ_BLOCKS_MAX, Disk

@@ -5,7 +5,7 @@ import pytest
 from bleepstore.admin.minio.target_keys import changed, public_keys
 from bleepstore.admin.state_file import catalogue, plan
 from bleepstore.config.state_file.schema import conformed
-from bleepstore.config.targets import TYPES, parse_target
+from bleepstore.config.values.targets import TYPES, parse_target
 from bleepstore.events.notifications import targets
 from tests.support.components import require_python
 from tests.support.workspaces import in_memory

@@ -10,7 +10,7 @@ import pytest
 
 from bleepstore import registry
 from bleepstore.config import Config, Storage
-from bleepstore.config.storage import Azure
+from bleepstore.config.sections.storage import Azure
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.remote import retry

@@ -10,7 +10,7 @@ import pytest
 from bleepstore import registry
 from bleepstore.config import Config, Storage
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.storage import Azure
+from bleepstore.config.sections.storage import Azure
 from tests import ROOT
 from tests.support.emulators import azure_connection
 

@@ -11,7 +11,7 @@ import pytest
 
 from bleepstore import registry
 from bleepstore.config import Config, Storage
-from bleepstore.config.storage import Gcp
+from bleepstore.config.sections.storage import Gcp
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.remote import retry

@@ -15,7 +15,7 @@ import pytest
 from bleepstore import registry
 from bleepstore.config import Config, Storage
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.storage import Gcp
+from bleepstore.config.sections.storage import Gcp
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.kv.keyspace import Batch

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.config import Config, Storage
-from bleepstore.config.storage import Local
+from bleepstore.config.sections.storage import Local
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, FileSpan
 from bleepstore.storage.base import BlobMissing, ObjectStorage

@@ -9,12 +9,12 @@ from typing import Final
 
 from bleepstore.admin.state_file import bodies
 from bleepstore.admin.state_file.steps import steps_of
-from bleepstore.config.file_formats import read_document
 from bleepstore.config.kinds import ConfigError
+from bleepstore.config.sources.file_formats import read_document
+from bleepstore.config.sources.variables import Variables
 from bleepstore.config.state_file import bucket_settings
 from bleepstore.config.state_file.lines import line_of
 from bleepstore.config.state_file.schema import Invalid, conformed
-from bleepstore.config.variables import Variables
 from bleepstore.domain.errors import S3Error
 from bleepstore.util.syscalls import anonymous_file
 

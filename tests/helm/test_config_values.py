@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from bleepstore.config import all_settings, load_config
-from bleepstore.config.addresses import printable
+from bleepstore.config.values.addresses import printable
 from bleepstore.domain.errors import InvalidBucketName
 from bleepstore.domain.names import check_bucket_name
 from helm.config_schema import is_decided

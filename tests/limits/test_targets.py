@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.config.targets import parse_target
+from bleepstore.config.values.targets import parse_target
 from bleepstore.events.targets.factory import build_target
 from loadtests.support import sink
 from tests.contract.targets.contract import numbered, padded, send_all

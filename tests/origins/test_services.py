@@ -15,8 +15,8 @@ from functools import cache, partial
 import pytest
 
 from bleepstore.config import Config
-from bleepstore.config.origins import Origin
-from bleepstore.config.storage import Aws
+from bleepstore.config.sections.storage import Aws
+from bleepstore.config.values.origins import Origin
 from bleepstore.domain.digests import checksum_of
 from bleepstore.origins.sources.aws import client_for
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Unreadable

@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from bleepstore.config.cluster import Cluster
 from bleepstore.config.model import Config
+from bleepstore.config.sections.cluster import Cluster
 from bleepstore.storage.erasure.disks import remote, routes
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers import client, handshake, server, wire

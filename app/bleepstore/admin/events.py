@@ -18,7 +18,7 @@ from bleepstore.events.queue import CONSUMER, backlog, dead_letters
 from bleepstore.events.queue.envelope import envelopes, source_of
 
 if TYPE_CHECKING:
-    from bleepstore.config.targets import TargetSettings
+    from bleepstore.config.values.targets import TargetSettings
 
 bp = flask.Blueprint("events", __name__)
 
@@ -145,7 +145,7 @@ def _letter(text: str) -> tuple[str, dead_letters.DeadLetter]:
 
 
 def _target_of(consumer: str) -> TargetSettings:
-    from bleepstore.config.queue_target import target_of
+    from bleepstore.config.values.queue_target import target_of
     from bleepstore.events.notifications import config, targets
 
     if consumer == CONSUMER:

@@ -18,7 +18,7 @@ from bleepstore.admin.call import allowed, call, date
 from bleepstore.admin.errors import NotFound
 from bleepstore.backup import schedule
 from bleepstore.config.display import shown
-from bleepstore.config.locations import describe_locations
+from bleepstore.config.paths.description import describe_locations
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.integrity import damage
 from bleepstore.domain.errors import S3Error, ServiceUnavailable

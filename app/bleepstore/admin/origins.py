@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 import flask
 
 from bleepstore.admin.call import PAGED, Paging, allowed, call, date
-from bleepstore.config.locations import origin_location
+from bleepstore.config.paths.description import origin_location
 from bleepstore.core import lookup
 from bleepstore.core.buckets.crud import BucketSpec
 from bleepstore.domain.config.names import ORIGIN

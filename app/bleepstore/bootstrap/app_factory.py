@@ -53,7 +53,7 @@ def assemble_app(
     """Return the application for a store. `bleepstore.testing` brings its own clock and pipeline."""
     from bleepstore.bootstrap.request_logging import request_recorder
     from bleepstore.bootstrap.transfers import limit_transfers
-    from bleepstore.config.addresses import domains_in
+    from bleepstore.config.values.addresses import domains_in
     from bleepstore.core.integrity.schedule import Schedule
     from bleepstore.s3.access.rate_limits import LoginLimit
     from bleepstore.s3.fast_path import FastPath

@@ -24,9 +24,9 @@ from bleepstore import runtime
 from bleepstore.admin.state_file import plan, seeds
 from bleepstore.admin.state_file.workspace import Workspace, unrecorded
 from bleepstore.config import Config, ConfigError
-from bleepstore.config.buckets import DefaultBucket
 from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import Entry, State
+from bleepstore.config.values.buckets import DefaultBucket
 from bleepstore.core.buckets import defaults
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error

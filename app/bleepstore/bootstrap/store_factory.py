@@ -42,7 +42,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
     """
     from bleepstore import registry, runtime
     from bleepstore.config.kinds import ConfigError, chosen
-    from bleepstore.config.spool_dir import access_log_spool_dir
+    from bleepstore.config.paths.spool import access_log_spool_dir
     from bleepstore.core.access_logs.spool import Spool
     from bleepstore.core.clock.local_clock import LocalClock
     from bleepstore.core.feed.state import FeedState
@@ -359,7 +359,7 @@ def _ownership_monitor(config: Config, metadata: MetadataStore, why_read_only: C
     """
     import socket
 
-    from bleepstore.config.locations import describe_locations
+    from bleepstore.config.paths.description import describe_locations
     from bleepstore.core.ownership.marker_store import home_in
     from bleepstore.core.ownership.monitor import OwnershipMonitor
 
@@ -371,7 +371,7 @@ def _ownership_monitor(config: Config, metadata: MetadataStore, why_read_only: C
 def _guard(
     config: Config, monitor: OwnershipMonitor, why_root_only: Callable[[], str]
 ) -> Callable[[str, ObjectStorage], ObjectStorage]:
-    from bleepstore.config.locations import describe_locations
+    from bleepstore.config.paths.description import describe_locations
     from bleepstore.storage.base import MAIN
     from bleepstore.storage.guard import GuardedBackend
 

@@ -31,9 +31,9 @@ from bleepstore.cluster.moving import move_cluster
 from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.status import ClusterStatus, cluster_status, take_snapshots
 from bleepstore.config import Config
-from bleepstore.config.addresses import bind
 from bleepstore.config.checks.cluster import UNUSED
 from bleepstore.config.kinds import ConfigError
+from bleepstore.config.values.addresses import bind
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing.layout_changes import synchronise

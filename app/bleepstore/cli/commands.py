@@ -16,9 +16,10 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Commands, Invocation, with_command
-from bleepstore.config import ConfigError, all_settings, load_with_sources, minio, minio_data
+from bleepstore.config import ConfigError, all_settings, load_with_sources
 from bleepstore.config.kinds import Setting, nearest
-from bleepstore.config.sources import EXCLUDE_FLAGS, ORIGIN_FLAGS, data_dir
+from bleepstore.config.minio import data_dir as minio_data, options as minio
+from bleepstore.config.sources.readers import EXCLUDE_FLAGS, ORIGIN_FLAGS, data_dir
 from bleepstore.util.file_modes import with_user_advice
 from bleepstore.util.lazy_import import import_later
 from bleepstore.version import __version__

@@ -28,7 +28,7 @@ from bleepstore.cli.failures import reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.origin_guard import origin_around
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.queue_target import target_of
+from bleepstore.config.values.queue_target import target_of
 from bleepstore.core.import_state import require_finished
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error, ServiceUnavailable

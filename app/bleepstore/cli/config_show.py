@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping
 from bleepstore.cli.terminal import printable_json
 from bleepstore.config import Config
 from bleepstore.config.display import Shown, shown
-from bleepstore.config.locations import describe_locations, origins
-from bleepstore.config.variables import escaped
+from bleepstore.config.paths.description import describe_locations, origins
+from bleepstore.config.sources.variables import escaped
 
 _COLUMN = 48  # where comments begin
 

@@ -14,7 +14,7 @@ from bleepstore.util.tls_client import tls_context
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
-    from bleepstore.config.client import ClientCertificate
+    from bleepstore.config.sections.client import ClientCertificate
 
 TIMEOUT_S = 4.0  # shorter than the usual timeout of a health check
 _SPEAKS_HTTPS = "This port speaks HTTPS"

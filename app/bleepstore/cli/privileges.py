@@ -20,9 +20,9 @@ from typing import Final
 
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.kinds import fill, walk
-from bleepstore.config.minio import ARGUMENTS, VOLUMES
-from bleepstore.config.minio_data import check_minio_data, has_only_minio_data
-from bleepstore.config.paths import STORAGE_PATHS
+from bleepstore.config.minio.data_dir import check_minio_data, has_only_minio_data
+from bleepstore.config.minio.options import ARGUMENTS, VOLUMES
+from bleepstore.config.paths.relative import STORAGE_PATHS
 from bleepstore.server.locks import CONTENT_MAX_BYTES, LOCK_NAME
 from bleepstore.util import syscalls
 from bleepstore.util.file_modes import is_permission_denied, nearest_existing, with_user_advice

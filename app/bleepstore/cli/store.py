@@ -16,7 +16,7 @@ from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import Invocation
 from bleepstore.cli.suspend import deferring_suspend
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.paths import METADATA_PATHS
+from bleepstore.config.paths.relative import METADATA_PATHS
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import NoSuchBucket, S3Error

@@ -9,7 +9,7 @@ import ssl
 from typing import Any, Final
 
 from bleepstore.config import ConfigError
-from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
+from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.util.http_client import open_socket
 from bleepstore.util.text_files import plain_path
 from bleepstore.util.tls_client import tls_context

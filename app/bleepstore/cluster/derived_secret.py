@@ -13,10 +13,10 @@ import re
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.config.auth import DEFAULT_SECRET_KEY, Auth
 from bleepstore.config.kinds import ConfigError, Given
-from bleepstore.config.minio import NODE_DIRECTORY
-from bleepstore.config.sources import DEFAULT
+from bleepstore.config.minio.options import NODE_DIRECTORY
+from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY, Auth
+from bleepstore.config.sources.readers import DEFAULT
 from bleepstore.storage.erasure.disks.directory import IDENTITY
 from bleepstore.storage.peers.credentials import write_private
 from bleepstore.util import durable_files, file_modes

@@ -18,7 +18,7 @@ from dataclasses import astuple, dataclass, field, fields
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.cluster.state import Refusal
-from bleepstore.config.locations import describe_locations
+from bleepstore.config.paths.description import describe_locations
 from bleepstore.storage.erasure.layout import Layout, Member, Node
 from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.credentials import derive_key

@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, fields, replace
 from typing import Any, Final
 
-from bleepstore.config import cluster as settings
+from bleepstore.config.sections import cluster as settings
 from bleepstore.managed_rqlite import SECRET_FILE
 from bleepstore.storage.erasure.layout import LAYOUT_FILE, Layout, Node
 from bleepstore.util import durable_files, file_modes

@@ -24,8 +24,8 @@ from bleepstore.cluster.state import Refusal, raft_id
 from bleepstore.cluster.url_node import join_advice
 from bleepstore.cluster.voters import build, voter_reports
 from bleepstore.config.checks.cluster import VOTERS
-from bleepstore.config.locations import describe_locations
-from bleepstore.config.paths import METADATA_PATHS
+from bleepstore.config.paths.description import describe_locations
+from bleepstore.config.paths.relative import METADATA_PATHS
 from bleepstore.core.ownership.check import OwnershipCheck, StorageLocation, advice_for
 from bleepstore.core.ownership.marker import OwnershipRecord
 from bleepstore.core.ownership.marker_store import MarkerStore

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from bleepstore.cluster import own_pool, state
 from bleepstore.cluster.state import Refusal, Waiting
 from bleepstore.config.checks.cluster import DISKS
-from bleepstore.config.minio import ARGUMENTS, NODE_DIRECTORY, VOLUMES
+from bleepstore.config.minio.options import ARGUMENTS, NODE_DIRECTORY, VOLUMES
 from bleepstore.util import durable_files, file_modes
 
 if TYPE_CHECKING:

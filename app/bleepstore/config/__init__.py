@@ -3,7 +3,6 @@
 May import `domain` and `util`.
 """
 
-from bleepstore.config.backends import Backend
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.loading import load_config, load_with_sources
 from bleepstore.config.model import (
@@ -19,7 +18,8 @@ from bleepstore.config.model import (
     Tls,
     all_settings,
 )
-from bleepstore.config.users import User
+from bleepstore.config.values.backends import Backend
+from bleepstore.config.values.users import User
 
 load_with_places = load_with_sources  # its name in earlier releases
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from bleepstore.config.backends import Backend
-from bleepstore.config.buckets import DefaultBucket
 from bleepstore.config.checks.general import MASK
-from bleepstore.config.file_paths import absolute
-from bleepstore.config.keys import MasterKey
 from bleepstore.config.kinds import walk, without_logins
 from bleepstore.config.model import DEFAULT_SECRET_KEY, Config, entry_settings
-from bleepstore.config.origins import Origin
-from bleepstore.config.users import User
+from bleepstore.config.paths.files import absolute
+from bleepstore.config.values.backends import Backend
+from bleepstore.config.values.buckets import DefaultBucket
+from bleepstore.config.values.keys import MasterKey
+from bleepstore.config.values.origins import Origin
+from bleepstore.config.values.users import User
 
 
 class Shown(NamedTuple):

@@ -1,6 +1,6 @@
 """The machinery for declaring and parsing settings: value types (kinds), names, and suggestions for mistyped names.
 
-The settings themselves are defined in `model.py`. A `Kind` parses a value from a configuration file, or the string from
+The settings themselves are defined in `sections/`. A `Kind` parses a value from a configuration file, or the string from
 an environment variable or flag, into a typed value. This module imports no YAML or TOML parser.
 """
 

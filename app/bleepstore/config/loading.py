@@ -6,17 +6,18 @@ import os
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from bleepstore.config import minio, origins
 from bleepstore.config.checks.general import check
 from bleepstore.config.checks.new_store import check_new
-from bleepstore.config.data_paths import default_path_sources, with_data_paths
-from bleepstore.config.expansion import expand
-from bleepstore.config.file_paths import read_pipes, with_file_paths
 from bleepstore.config.kinds import ConfigError, Given, errors_in, fill
+from bleepstore.config.minio import options as minio
 from bleepstore.config.model import Config, all_settings
-from bleepstore.config.paths import SearchDirs
-from bleepstore.config.sources import EXCLUDE_FLAGS, ORIGIN_FLAGS, config_file, data_dir, gather, resolve
-from bleepstore.config.users import read_users
+from bleepstore.config.paths.data import default_path_sources, with_data_paths
+from bleepstore.config.paths.files import read_pipes, with_file_paths
+from bleepstore.config.paths.relative import SearchDirs
+from bleepstore.config.sources.expansion import expand
+from bleepstore.config.sources.readers import EXCLUDE_FLAGS, ORIGIN_FLAGS, config_file, data_dir, gather, resolve
+from bleepstore.config.values import origins
+from bleepstore.config.values.users import read_users
 
 Implied = Callable[[Config, Mapping[str, Given]], dict[str, Given]]
 
@@ -122,7 +123,7 @@ def is_in_origin(directory: str, overrides: Mapping[str, str], path: str | None)
 
 def _with_minio_targets(config: Config, sources: dict[str, str], environ: Mapping[str, str]) -> Config:
     """Append the targets of the MINIO_NOTIFY_ variables to `notifications.targets`, and record that in `sources`."""
-    from bleepstore.config.minio_targets import with_minio_targets
+    from bleepstore.config.minio.targets import with_minio_targets
 
     extended, name = with_minio_targets(config, environ), "notifications.targets"
     if extended.notifications.targets != config.notifications.targets:

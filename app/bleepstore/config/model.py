@@ -10,17 +10,6 @@ import os
 from collections.abc import Mapping
 from dataclasses import field
 
-from bleepstore.config.addresses import (
-    AUTO,
-    bind,
-    token,
-)
-from bleepstore.config.auth import DEFAULT_SECRET_KEY as DEFAULT_SECRET_KEY, Auth as Auth  # noqa: PLC0414 - re-exported
-from bleepstore.config.backends import Backend, Backends, settings_of_entries
-from bleepstore.config.backup import Backup
-from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
-from bleepstore.config.cluster import Cluster, Erasure
-from bleepstore.config.keys import MasterKey, MasterKeyRing
 from bleepstore.config.kinds import (
     Auto,
     AutoOr,
@@ -35,21 +24,32 @@ from bleepstore.config.kinds import (
     setting,
     walk,
 )
-from bleepstore.config.metadata import Cosmos, DynamoDb, Firestore, LocalLines, Postgres, Raft, Redis, RocksDb
-from bleepstore.config.notifications import Notifications
-from bleepstore.config.origins import Origin, Origins
-from bleepstore.config.paths import DataPath, FilePath
-from bleepstore.config.queue import Queue
-from bleepstore.config.select import Select
-from bleepstore.config.server import (
+from bleepstore.config.paths.relative import DataPath, FilePath
+from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY as DEFAULT_SECRET_KEY, Auth as Auth  # noqa: PLC0414 - re-exported
+from bleepstore.config.sections.backup import Backup
+from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
+from bleepstore.config.sections.cluster import Cluster, Erasure
+from bleepstore.config.sections.metadata import Cosmos, DynamoDb, Firestore, LocalLines, Postgres, Raft, Redis, RocksDb
+from bleepstore.config.sections.notifications import Notifications
+from bleepstore.config.sections.queue import Queue
+from bleepstore.config.sections.select import Select
+from bleepstore.config.sections.server import (
     PORT_MAX as PORT_MAX,  # noqa: PLC0414 - re-exported
     SECONDS_MAX,
     Server as Server,  # noqa: PLC0414 - re-exported
     ServerLimits as ServerLimits,  # noqa: PLC0414 - re-exported
     Tls as Tls,  # noqa: PLC0414 - re-exported
 )
-from bleepstore.config.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
-from bleepstore.config.tiered import Tiered
+from bleepstore.config.sections.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
+from bleepstore.config.sections.tiered import Tiered
+from bleepstore.config.values.addresses import (
+    AUTO,
+    bind,
+    token,
+)
+from bleepstore.config.values.backends import Backend, Backends, settings_of_entries
+from bleepstore.config.values.keys import MasterKey, MasterKeyRing
+from bleepstore.config.values.origins import Origin, Origins
 from bleepstore.util.frozen import frozen_dataclass
 
 CONSOLE_PORT_DISTANCE = 1  # added to the S3 port if server.console_bind is auto

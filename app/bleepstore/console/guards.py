@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 import flask
 from werkzeug import Response
 
-from bleepstore.config.addresses import is_loopback
+from bleepstore.config.values.addresses import is_loopback
 from bleepstore.console.context import config
 from bleepstore.console.errors import Failure
 from bleepstore.console.login import sessions

@@ -8,8 +8,8 @@ from dataclasses import field
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from bleepstore import runtime
-from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
-from bleepstore.config.select import Select
+from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
+from bleepstore.config.sections.select import Select
 from bleepstore.core.access_logs.spool import Spool
 from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.downloads import Downloads
@@ -28,7 +28,7 @@ from bleepstore.storage.base import ObjectStorage
 from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
-    from bleepstore.config.targets import TargetSettings
+    from bleepstore.config.values.targets import TargetSettings
     from bleepstore.core.identities.directory import Identities
     from bleepstore.core.integrity.converted import ConvertedPool
 

@@ -17,7 +17,7 @@ from lxml import etree
 from bleepstore.auth import payload_mode
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import sign_headers
-from bleepstore.config.addresses import is_loopback
+from bleepstore.config.values.addresses import is_loopback
 from bleepstore.domain.errors import (
     AccessDenied,
     InvalidAccessKeyId,

@@ -21,7 +21,7 @@ from bleepstore.metadata.rqlite_http import (
 from bleepstore.runtime.back_off import every, retry
 
 if TYPE_CHECKING:
-    from bleepstore.config.metadata import Raft
+    from bleepstore.config.sections.metadata import Raft
 
 STATUS_MAX_S: Final = 3.0
 CHANGE_MAX_S: Final = 10.0

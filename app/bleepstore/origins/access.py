@@ -10,8 +10,8 @@ from typing import Final, cast
 
 from bleepstore import runtime
 from bleepstore.config import Config
-from bleepstore.config.locations import origin_location
-from bleepstore.config.origins import Origin
+from bleepstore.config.paths.description import origin_location
+from bleepstore.config.values.origins import Origin
 from bleepstore.core import bodies, lookup
 from bleepstore.core.integrity.expected import expected_of
 from bleepstore.core.integrity.readers import verifying

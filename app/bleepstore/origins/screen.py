@@ -10,7 +10,7 @@ from itertools import islice
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.config.origins import Origin
+from bleepstore.config.values.origins import Origin
 from bleepstore.core.iterate import PAGE_ROWS
 from bleepstore.domain.config.origins import findings_of
 from bleepstore.domain.special_buckets import rules_of

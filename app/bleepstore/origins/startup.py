@@ -10,8 +10,8 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.config import Config, ConfigError
-from bleepstore.config.minio_data import why_no_origin
-from bleepstore.config.origins import Origin
+from bleepstore.config.minio.data_dir import why_no_origin
+from bleepstore.config.values.origins import Origin
 from bleepstore.core.buckets.crud import BucketSpec
 from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.buckets.policy import canned

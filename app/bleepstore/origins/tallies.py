@@ -8,7 +8,7 @@ from heapq import heappush, heappushpop
 from typing import Any, Final
 from zlib import crc32
 
-from bleepstore.config.origins import Origin
+from bleepstore.config.values.origins import Origin
 from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.domain.config.origins import Findings
 from bleepstore.domain.types import Bucket, Version

@@ -20,8 +20,8 @@ from bleepstore import runtime
 from bleepstore.auth import canonical, payload_mode
 from bleepstore.auth.credentials import Scope, write_timestamp
 from bleepstore.auth.signing import authorization
-from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.kinds import ConfigError
+from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.s3_client.errors import Rejected, Unavailable
 from bleepstore.util import xml_reader
 from bleepstore.util.http_client import Connection, Head, dial

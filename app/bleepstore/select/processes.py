@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.config.select import Select
+from bleepstore.config.sections.select import Select
 from bleepstore.core.store import Store
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 from bleepstore.util import syscalls

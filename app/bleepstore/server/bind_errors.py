@@ -13,8 +13,8 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from bleepstore.config.addresses import AUTO
 from bleepstore.config.kinds import host_and_port
+from bleepstore.config.values.addresses import AUTO
 from bleepstore.s3.routing.service_paths import ADMIN, CONSOLE, WEBSITE
 from bleepstore.server.listeners import GRPC, METRICS, Listener, grpc_bind, listeners, names_of
 from bleepstore.util.file_modes import root_advice

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, Final
 
-from bleepstore.config.addresses import is_loopback
+from bleepstore.config.values.addresses import is_loopback
 from bleepstore.s3.routing.service_paths import LISTENER
 from bleepstore.server.listeners import METRICS
 

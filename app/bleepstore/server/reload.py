@@ -14,9 +14,9 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from bleepstore.bootstrap.worker_hooks import Lifecycle
-from bleepstore.config.auth import DEFAULT_SECRET_KEY
 from bleepstore.config.kinds import ConfigError, walk
-from bleepstore.config.minio import check_env_file_remains
+from bleepstore.config.minio.options import check_env_file_remains
+from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY
 from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from bleepstore.config.checks.backends import config_of
 from bleepstore.config.checks.new_store import composed, decomposed
-from bleepstore.config.locations import describe_locations, origin_location
-from bleepstore.config.variables import names_in
+from bleepstore.config.paths.description import describe_locations, origin_location
+from bleepstore.config.sources.variables import names_in
 from bleepstore.server import open_files
 from bleepstore.server.listeners import listeners, names_of
 from bleepstore.util import mounts

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Self, TypeVar
 
-from bleepstore.config.tiered import Tiered
+from bleepstore.config.sections.tiered import Tiered
 from bleepstore.core.store import Store
 from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier
 from bleepstore.tiering.hot import HotTier

@@ -11,7 +11,7 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
-from bleepstore.config.locations import describe_locations
+from bleepstore.config.paths.description import describe_locations
 from bleepstore.core.objects.read import chunks
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, FileSpan

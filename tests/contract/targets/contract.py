@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.config.targets import parse_target
+from bleepstore.config.values.targets import parse_target
 from bleepstore.events.targets.base import Message, Refused, Target, TargetError, Unreachable
 from bleepstore.events.targets.factory import build_target
 from tests.server.certificates import self_signed

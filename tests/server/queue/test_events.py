@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from bleepstore.config import ConfigError, load_config
-from bleepstore.config.queue_target import EVENT_TYPES
+from bleepstore.config.values.queue_target import EVENT_TYPES
 from bleepstore.domain.events import Event
 from bleepstore.events.queue.envelope import OBJECTS_MAX_BYTES, OPERATIONS, encode, envelopes
 from bleepstore.s3.views import BLUEPRINTS

@@ -13,7 +13,7 @@ import yaml
 
 from bleepstore.cli import main
 from bleepstore.config import all_settings, load_config
-from bleepstore.config.file_paths import absolute
+from bleepstore.config.paths.files import absolute
 from bleepstore.metadata.sqlite.connections import open_writer
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.version import __version__

@@ -11,7 +11,8 @@ import pytest
 from bleepstore.cli.distributed import own_node, settings, urls
 from bleepstore.cli.distributed.urls import Endpoint
 from bleepstore.cluster import derived_secret
-from bleepstore.config import ConfigError, load_config, load_with_sources, minio
+from bleepstore.config import ConfigError, load_config, load_with_sources
+from bleepstore.config.minio import options as minio
 
 KEYS = {"MINIO_ROOT_USER": "admin", "MINIO_ROOT_PASSWORD": "a-password-of-a-test"}
 SECRET = {"BLEEPSTORE_CLUSTER_SECRET": "s" * 32}

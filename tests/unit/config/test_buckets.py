@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from bleepstore.config import load_config
-from bleepstore.config.buckets import DefaultBucket
 from bleepstore.config.kinds import ConfigError
+from bleepstore.config.values.buckets import DefaultBucket
 
 
 def buckets(text: str) -> tuple[DefaultBucket, ...]:

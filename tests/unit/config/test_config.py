@@ -15,13 +15,13 @@ import yaml
 from hypothesis import given, strategies as st
 
 from bleepstore.config import Config, ConfigError, User, all_settings, load_config, load_with_sources
-from bleepstore.config.buckets import DefaultBucket, DefaultBuckets
-from bleepstore.config.file_paths import absolute
-from bleepstore.config.keys import MasterKey, MasterKeyRing
 from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Setting, Size, TextList
-from bleepstore.config.locations import describe_locations
-from bleepstore.config.paths import FilePath
-from bleepstore.config.sources import OTHER_VARIABLES
+from bleepstore.config.paths.description import describe_locations
+from bleepstore.config.paths.files import absolute
+from bleepstore.config.paths.relative import FilePath
+from bleepstore.config.sources.readers import OTHER_VARIABLES
+from bleepstore.config.values.buckets import DefaultBucket, DefaultBuckets
+from bleepstore.config.values.keys import MasterKey, MasterKeyRing
 from bleepstore.domain.names import canonical_id
 from tests import ROOT
 

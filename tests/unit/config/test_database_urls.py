@@ -7,7 +7,7 @@ import pytest
 from bleepstore import build_store
 from bleepstore.config import Config, load_config
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.locations import describe_locations
+from bleepstore.config.paths.description import describe_locations
 from tests.support.components import require_python
 
 SCHEMES = {"postgres": "postgresql", "redis": "redis"}

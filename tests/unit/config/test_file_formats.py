@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.config import ConfigError, load_config, load_with_sources
-from bleepstore.config.users import USERS_MAX
+from bleepstore.config.values.users import USERS_MAX
 from tests import ROOT
 
 YAML = """

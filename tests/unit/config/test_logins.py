@@ -14,8 +14,8 @@ from bleepstore.cli.failures import reason_of
 from bleepstore.config import Config, ConfigError, load_config
 from bleepstore.config.display import shown
 from bleepstore.config.kinds import fill, walk
-from bleepstore.config.paths import FilePath
-from bleepstore.config.targets import TYPES, TargetSettings
+from bleepstore.config.paths.relative import FilePath
+from bleepstore.config.values.targets import TYPES, TargetSettings
 from bleepstore.events.targets.base import Unreachable
 from bleepstore.observe.logging import EventHandler
 from bleepstore.util.logins import masked, masked_in

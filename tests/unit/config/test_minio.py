@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.config import load_config, load_with_sources, minio
-from bleepstore.config.buckets import DefaultBucket
+from bleepstore.config import load_config, load_with_sources
 from bleepstore.config.kinds import ConfigError
+from bleepstore.config.minio import options as minio
+from bleepstore.config.values.buckets import DefaultBucket
 
 KEYS = {"MINIO_ROOT_USER": "admin", "MINIO_ROOT_PASSWORD": "long-enough-secret"}
 

@@ -8,9 +8,9 @@ from bleepstore.cli.commands import main
 from bleepstore.cli.config_show import rendered
 from bleepstore.config import ConfigError, load_config
 from bleepstore.config.loading import is_in_origin
-from bleepstore.config.minio_data import check_minio_data, why_no_origin
-from bleepstore.config.origins import ORIGINS_MAX, Origin
-from bleepstore.config.sources import ORIGIN_FLAGS
+from bleepstore.config.minio.data_dir import check_minio_data, why_no_origin
+from bleepstore.config.sources.readers import ORIGIN_FLAGS
+from bleepstore.config.values.origins import ORIGINS_MAX, Origin
 from tests.support.origins import write_files
 
 NAS = {"backend": "directory", "path": "photos"}

@@ -9,8 +9,9 @@ from typing import Any
 
 import pytest
 
-from bleepstore.config import Config, ConfigError, load_config, load_with_sources, targets
+from bleepstore.config import Config, ConfigError, load_config, load_with_sources
 from bleepstore.config.display import shown
+from bleepstore.config.values import targets
 from bleepstore.events.targets.factory import DRIVERS, build_target
 from bleepstore.server.startup_log import config_warnings
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bleepstore.config import ConfigError
-from bleepstore.config.yaml_file import DEPTH_MAX, parse_yaml
+from bleepstore.config.sources.yaml_file import DEPTH_MAX, parse_yaml
 
 
 def chain(first: str, link: str, count: int) -> str:

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.config import load_config
-from bleepstore.config.origins import Origin
+from bleepstore.config.values.origins import Origin
 from bleepstore.core.objects.read import Chunks
 from bleepstore.origins.sources.base import Entry, ObjectChanged, OriginUnavailable, Unreadable
 from bleepstore.origins.sources.directory import source as directory

@@ -50,7 +50,7 @@ GEVENT_USERS = {"runtime/gevent_hub.py", "runtime/greenlet_pool.py"}
 GEVENT_USERS_IN = ("server/",)
 FORBIDDEN_IN_SERVER = {"click", "rich", "pydantic", "boto3", "botocore", "requests", "google", "azure", "msgspec"}
 VENDOR_ADAPTERS_IN = (
-    "config/gcp_accounts.py",
+    "config/values/gcp_accounts.py",
     "events/targets/aws.py",
     "grpc_api/",
     "testing/server.py",

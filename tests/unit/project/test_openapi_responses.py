@@ -20,10 +20,10 @@ from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import sign_headers
 from bleepstore.auth.sigv4 import Authenticator
 from bleepstore.config import Config, Metadata, Storage
-from bleepstore.config.backends import Backend
-from bleepstore.config.keys import MasterKey
 from bleepstore.config.model import Encryption
-from bleepstore.config.targets import TargetSettings
+from bleepstore.config.values.backends import Backend
+from bleepstore.config.values.keys import MasterKey
+from bleepstore.config.values.targets import TargetSettings
 from bleepstore.core.access_logs.spool import Spool
 from bleepstore.core.lifecycle.transitions import follow_restore
 from bleepstore.core.objects import read as content

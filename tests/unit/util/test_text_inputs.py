@@ -18,7 +18,7 @@ import pytest
 from bleepstore.backup.export.file_reader import ImportRefused, open_checked, parse
 from bleepstore.cli import lifecycle
 from bleepstore.config import ConfigError, load_config
-from bleepstore.config.sources import SECRET_FILES
+from bleepstore.config.sources.readers import SECRET_FILES
 from bleepstore.server.certificate import Certificate, check_certificate
 from bleepstore.util.text_files import SECRET_MAX_BYTES, TEXT_MAX_BYTES, read_secret
 from tests.contract.metadata.importing import BRANCHED, appended
@@ -98,7 +98,7 @@ def test_a_certificate_in_any_saved_form_loads_in_a_worker_and_on_reload(tmp_pat
 @pytest.mark.ci
 @pytest.mark.parametrize("way", WAYS)
 def test_a_google_service_account_is_read_in_any_saved_form(tmp_path: Path, way: str) -> None:
-    accounts = require_python("bleepstore.config.gcp_accounts", "google-auth")
+    accounts = require_python("bleepstore.config.values.gcp_accounts", "google-auth")
     key = self_signed(tmp_path).read_text().partition("-----BEGIN CERTIFICATE")[0]
     account = {"private_key": key, "client_email": "ann@example.com", "token_uri": "http://127.0.0.1:1/token"}
     with saved_as(way, json.dumps(account, indent=1), tmp_path / "input") as path:

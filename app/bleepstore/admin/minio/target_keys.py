@@ -9,8 +9,8 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from bleepstore.config.minio_targets import Entry, entry_of, is_on
-from bleepstore.config.targets import SECRET_MASK, TargetSettings, parse_target
+from bleepstore.config.minio.targets import Entry, entry_of, is_on
+from bleepstore.config.values.targets import SECRET_MASK, TargetSettings, parse_target
 from bleepstore.domain.names import shown
 
 

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from bleepstore.admin.minio import target_keys
 from bleepstore.admin.minio.call import Call, NoSuchOperation
 from bleepstore.admin.minio.target_keys import KINDS
-from bleepstore.config.targets import TargetSettings, parse_target
+from bleepstore.config.values.targets import TargetSettings, parse_target
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import shown
 from bleepstore.events.notifications import targets

@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from bleepstore.admin.errors import PayloadTooLarge
 from bleepstore.admin.fields import Fields, text_of
+from bleepstore.config.sources.yaml_file import VALUES_MAX
 from bleepstore.config.state_file.schema import Invalid, State, conformed
-from bleepstore.config.yaml_file import VALUES_MAX
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.runtime import Threads
 

@@ -9,7 +9,7 @@ from bleepstore.admin.state_file.sections import WHOLE, Field, InvalidState, Sec
 from bleepstore.admin.state_file.workspace import Workspace
 from bleepstore.config.state_file.file import CERTIFICATES
 from bleepstore.config.state_file.schema import Entry, Invalid
-from bleepstore.config.targets import SECRET_MASK, TargetSettings, parse_target
+from bleepstore.config.values.targets import SECRET_MASK, TargetSettings, parse_target
 from bleepstore.core.iterate import bucket_names
 from bleepstore.domain.config.replication import S3_ARN, rules_of
 from bleepstore.domain.errors import InvalidRequest, NoSuchBucket

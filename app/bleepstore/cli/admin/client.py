@@ -17,9 +17,9 @@ from bleepstore.auth.signing import sign_headers
 from bleepstore.cli.endpoint import endpoint
 from bleepstore.cli.trust import trusting
 from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError
-from bleepstore.config.addresses import AUTO
-from bleepstore.config.client import ClientCertificate
 from bleepstore.config.kinds import fill, host_and_port
+from bleepstore.config.sections.client import ClientCertificate
+from bleepstore.config.values.addresses import AUTO
 from bleepstore.domain.principals import Principal
 from bleepstore.util import logins
 from bleepstore.util.tls_client import why_refused

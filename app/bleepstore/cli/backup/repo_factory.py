@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.backup.repo_lock import RepositoryLock
 from bleepstore.backup.repository import BackupError, Repository, RepositoryError
-from bleepstore.config.client import ClientCertificate
 from bleepstore.config.kinds import ConfigError
+from bleepstore.config.sections.client import ClientCertificate
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.local import files as local_files, temp_dir

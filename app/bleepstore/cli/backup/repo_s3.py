@@ -9,8 +9,8 @@ from typing import Final, NoReturn
 from bleepstore.backup import format as backup_format
 from bleepstore.backup.repository import Entry, FileMissing, Repository, RepositoryError
 from bleepstore.backup.workers import AT_ONCE
-from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
-from bleepstore.config.storage import Aws
+from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
+from bleepstore.config.sections.storage import Aws
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.aws.backend import S3Upstream

@@ -17,10 +17,10 @@ from bleepstore.cli.distributed import own_node, urls
 from bleepstore.cluster import derived_secret, state
 from bleepstore.config.checks.cluster import DISKS, WILDCARDS
 from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port, walk
-from bleepstore.config.minio import NODE_DIRECTORY, NODE_RECORD
-from bleepstore.config.minio_data import check_minio_data
+from bleepstore.config.minio.data_dir import check_minio_data
+from bleepstore.config.minio.options import NODE_DIRECTORY, NODE_RECORD
 from bleepstore.config.model import all_settings
-from bleepstore.config.sources import DEFAULT, FLAG, resolve
+from bleepstore.config.sources.readers import DEFAULT, FLAG, resolve
 from bleepstore.managed_rqlite import joined
 from bleepstore.util import file_modes
 

@@ -12,7 +12,7 @@ from urllib.parse import unquote
 
 from bleepstore.cli.trust import trusting
 from bleepstore.config import ConfigError
-from bleepstore.config.client import ClientCertificate
+from bleepstore.config.sections.client import ClientCertificate
 from bleepstore.runtime.back_off import retry
 from bleepstore.s3_client.client import Client, Pairs, Response
 from bleepstore.s3_client.errors import Rejected, Unavailable, may_pass

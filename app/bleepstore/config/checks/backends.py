@@ -6,10 +6,10 @@ import os
 from dataclasses import replace
 from typing import Final
 
-from bleepstore.config.backends import RESERVED, Backend
 from bleepstore.config.kinds import ConfigError, fill, walk
 from bleepstore.config.model import Config, Storage
-from bleepstore.config.paths import STORAGE_PATHS
+from bleepstore.config.paths.relative import STORAGE_PATHS
+from bleepstore.config.values.backends import RESERVED, Backend
 
 _SECTIONS: Final = tuple(dict.fromkeys(each.path.partition(".")[0] for each in walk(Storage()) if "." in each.path))
 

@@ -9,11 +9,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from bleepstore.config.cluster import CONVERTING, RAFT_DIRECTORY, STATE_FILE, Cluster, node_id
 from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port, source_of
 from bleepstore.config.model import PORT_MAX, Config
-from bleepstore.config.paths import METADATA_PATHS, SearchDirs, joined
-from bleepstore.config.sources import FILE
+from bleepstore.config.paths.relative import METADATA_PATHS, SearchDirs, joined
+from bleepstore.config.sections.cluster import CONVERTING, RAFT_DIRECTORY, STATE_FILE, Cluster, node_id
+from bleepstore.config.sources.readers import FILE
 
 DISKS: Final = "storage.erasure.disks"
 HEAL_MIN_BYTES_PER_S: Final = 64 << 10  # a lower rate probably lacks its unit, and would all but stop healing

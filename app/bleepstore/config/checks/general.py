@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import fields
 
-from bleepstore.config import backup
-from bleepstore.config.addresses import domains_in, is_loopback
 from bleepstore.config.checks import backends
 from bleepstore.config.kinds import ConfigError, Given, host_and_port, source_of, walk
 from bleepstore.config.model import Config
-from bleepstore.config.paths import METADATA_PATHS
-from bleepstore.config.users import User
+from bleepstore.config.paths.relative import METADATA_PATHS
+from bleepstore.config.sections import backup
+from bleepstore.config.values.addresses import domains_in, is_loopback
+from bleepstore.config.values.users import User
 from bleepstore.domain.names import canonical_id
 from bleepstore.util.text_files import read_bytes
 
@@ -46,7 +46,7 @@ def check(config: Config, given: Mapping[str, Given]) -> None:
     _check_masks(config, given)
     _check_default_credentials(config)
     if config.queue.enabled:
-        from bleepstore.config.queue_target import target_of
+        from bleepstore.config.values.queue_target import target_of
 
         target_of(config.queue)
 

@@ -12,9 +12,9 @@ from urllib.parse import urlsplit
 
 from bleepstore.config.checks.backends import config_of
 from bleepstore.config.kinds import ConfigError, Given
-from bleepstore.config.paths import unquoted
-from bleepstore.config.sources import SHARED_CREDENTIALS
-from bleepstore.config.users import User
+from bleepstore.config.paths.relative import unquoted
+from bleepstore.config.sources.readers import SHARED_CREDENTIALS
+from bleepstore.config.values.users import User
 from bleepstore.domain.names import canonical_id
 
 if TYPE_CHECKING:

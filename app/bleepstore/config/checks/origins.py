@@ -9,12 +9,12 @@ from dataclasses import replace
 
 from bleepstore.config.checks.backends import storages_of
 from bleepstore.config.kinds import ConfigError, Given, errors_in, fill, source_of, walk
-from bleepstore.config.locations import origin_location
 from bleepstore.config.model import Config, Storage
-from bleepstore.config.origins import ORIGINS_MAX, SERVICES, SETTING, Origin, Patterns, from_flag
-from bleepstore.config.paths import STORAGE_PATHS, SearchDirs, joined
-from bleepstore.config.sources import EXCLUDE_FLAGS, FILE, FLAG, ORIGIN_FLAGS
-from bleepstore.config.spool_dir import SPOOL_NAME, access_log_spool_dir
+from bleepstore.config.paths.description import origin_location
+from bleepstore.config.paths.relative import STORAGE_PATHS, SearchDirs, joined
+from bleepstore.config.paths.spool import SPOOL_NAME, access_log_spool_dir
+from bleepstore.config.sources.readers import EXCLUDE_FLAGS, FILE, FLAG, ORIGIN_FLAGS
+from bleepstore.config.values.origins import ORIGINS_MAX, SERVICES, SETTING, Origin, Patterns, from_flag
 from bleepstore.util.mounts import contains
 
 _AT_AWS = re.compile(r" at https?://[^/]+\.amazonaws\.com$")  # all of its endpoints have the same buckets

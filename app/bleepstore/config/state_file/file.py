@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NoReturn
 
-from bleepstore.config.file_formats import read_document
 from bleepstore.config.kinds import ConfigError, without_value
+from bleepstore.config.sources.file_formats import read_document
+from bleepstore.config.sources.variables import Variables
 from bleepstore.config.state_file.lines import line_of
 from bleepstore.config.state_file.schema import SEED_MAX_BYTES, Entry, Invalid, Location, conformed
-from bleepstore.config.variables import Variables
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import check_key
 from bleepstore.util.text_files import read_secret

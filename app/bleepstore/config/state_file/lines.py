@@ -7,10 +7,10 @@ from bisect import bisect_left
 from contextlib import suppress
 from typing import Any, Final
 
-from bleepstore.config.file_formats import is_toml
 from bleepstore.config.kinds import ConfigError
+from bleepstore.config.sources.file_formats import is_toml
+from bleepstore.config.sources.yaml_file import yaml_nodes
 from bleepstore.config.state_file.schema import Location
-from bleepstore.config.yaml_file import yaml_nodes
 from bleepstore.util.text_files import read_text
 
 _KEY: Final = r"""(?:[\w. \t-]|"[^"\n]*"|'[^'\n]*')++"""

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from bleepstore.config.kinds import Flag, Integer, Text, nearest, without_value
-from bleepstore.config.variables import escaped
-from bleepstore.config.yaml_file import DEPTH_MAX
+from bleepstore.config.sources.variables import escaped
+from bleepstore.config.sources.yaml_file import DEPTH_MAX
 
 Schema = dict[str, Any]
 Entry = dict[str, Any]

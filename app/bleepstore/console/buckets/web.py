@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import flask
 
-from bleepstore.config.addresses import domains_in
+from bleepstore.config.values.addresses import domains_in
 from bleepstore.console import forms, xml
 from bleepstore.console.buckets.rules import Setting
 from bleepstore.console.context import config

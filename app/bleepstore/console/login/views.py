@@ -11,8 +11,8 @@ import flask
 from werkzeug import Response
 
 from bleepstore.auth.credentials import Credential
-from bleepstore.config.addresses import printable
-from bleepstore.config.auth import DEFAULT_SECRET_KEY
+from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY
+from bleepstore.config.values.addresses import printable
 from bleepstore.console import forms
 from bleepstore.console.context import browser_request, config, services, store, visitor
 from bleepstore.console.login import sessions

@@ -13,7 +13,7 @@ import segno
 from bleepstore import runtime
 from bleepstore.auth.presigned_parser import EXPIRES_MAX_S
 from bleepstore.auth.signing import presign
-from bleepstore.config.storage import endpoint
+from bleepstore.config.sections.storage import endpoint
 from bleepstore.console import forms, gateway
 from bleepstore.console.buckets import public
 from bleepstore.console.context import region, store, visitor

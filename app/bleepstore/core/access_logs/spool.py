@@ -34,7 +34,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from bleepstore import runtime
-from bleepstore.config.spool_dir import SPOOL_NAME
+from bleepstore.config.paths.spool import SPOOL_NAME
 from bleepstore.domain.config.access_logs import Source
 from bleepstore.util import file_modes, syscalls
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
-from bleepstore.config.buckets import DefaultBucket
+from bleepstore.config.values.buckets import DefaultBucket
 from bleepstore.core.buckets import policy as bucket_policy
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket, put_versioning
 from bleepstore.core.store import Store

@@ -20,7 +20,7 @@ from bleepstore.events.notifications import records, targets
 from bleepstore.events.targets.base import Message, TargetError
 
 if TYPE_CHECKING:
-    from bleepstore.config.targets import TargetSettings
+    from bleepstore.config.values.targets import TargetSettings
 
 VALIDATIONS_MAX: Final = 8  # at a time in one worker
 THREAD_WAIT_MAX_S: Final = 15.0

@@ -17,7 +17,7 @@ from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata import properties
 
 if TYPE_CHECKING:
-    from bleepstore.config.targets import TargetSettings
+    from bleepstore.config.values.targets import TargetSettings
 
 TEXT_MAX_CHARS: Final = 100_000
 
@@ -26,7 +26,7 @@ _log = logging.getLogger("bleepstore.notifications")
 
 def available(store: Store) -> list[TargetSettings]:
     """Return the targets of the configuration, and those declared ones that this machine can use."""
-    from bleepstore.config.targets import parse_target
+    from bleepstore.config.values.targets import parse_target
 
     found = {each.id: each for each in store.targets}
     for name, entry in declared(store).items():

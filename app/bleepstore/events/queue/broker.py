@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from bleepstore import runtime
-from bleepstore.config.targets import TargetSettings
+from bleepstore.config.values.targets import TargetSettings
 from bleepstore.events.queue.envelope import encode
 from bleepstore.events.targets.base import Message, Target
 from bleepstore.events.targets.factory import build_target

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from itertools import takewhile
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.config.queue_target import target_of
+from bleepstore.config.values.queue_target import target_of
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed
 from bleepstore.core.feed.descriptions import with_content
 from bleepstore.events.queue import dead_letters, losses
@@ -22,7 +22,7 @@ from bleepstore.metadata.base import CHANGES_PAGE_MAX
 from bleepstore.runtime import paced
 
 if TYPE_CHECKING:
-    from bleepstore.config.queue import Queue
+    from bleepstore.config.sections.queue import Queue
     from bleepstore.core.store import Store
     from bleepstore.domain.events import Event
     from bleepstore.observe.metrics.feed import QueueMetrics

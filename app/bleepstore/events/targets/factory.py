@@ -5,7 +5,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Final
 
-from bleepstore.config.targets import TargetSettings
+from bleepstore.config.values.targets import TargetSettings
 from bleepstore.events.targets.base import Target
 
 DRIVERS: Final = {

@@ -30,8 +30,8 @@ from google.auth.exceptions import GoogleAuthError
 from google.auth.transport.requests import AuthorizedSession
 from requests.adapters import HTTPAdapter
 
-from bleepstore.config.gcp_accounts import credentials_in
 from bleepstore.config.kinds import ConfigError
+from bleepstore.config.values.gcp_accounts import credentials_in
 from bleepstore.domain.errors import KeyTooLongError, SlowDown
 from bleepstore.domain.types import Health
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown

@@ -42,7 +42,7 @@ from bleepstore.util import voter_flags
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
-    from bleepstore.config.metadata import Raft
+    from bleepstore.config.sections.metadata import Raft
     from bleepstore.metadata.base import EditNotes, MetadataCopy
 
 INLINE_MAX_BYTES: Final = 16_384  # every node stores inline bytes in its log, its database and its snapshots

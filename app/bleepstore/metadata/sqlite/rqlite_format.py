@@ -32,7 +32,7 @@ from bleepstore.util import file_modes
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
-    from bleepstore.config.metadata import Raft
+    from bleepstore.config.sections.metadata import Raft
 
 SINGLE_NODE_ADVICE: Final = (
     f"rqlite takes more than {LOAD_MAX_BYTES >> 30} GiB of metadata only while it has a single node. Start one new "

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
 from bleepstore.config import Config
-from bleepstore.config.origins import Origin
+from bleepstore.config.values.origins import Origin
 from bleepstore.domain import digests
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.errors import OriginIsThisStore

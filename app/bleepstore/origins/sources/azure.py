@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote, unquote, urlencode
 
 from bleepstore.config import Config
-from bleepstore.config.origins import Origin
+from bleepstore.config.values.origins import Origin
 from bleepstore.origins.sources import remote
 from bleepstore.origins.sources.attributes import attributes_in, milliseconds, tags_in
 from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, Unreadable

@@ -6,7 +6,7 @@ from importlib import import_module
 from typing import Final
 
 from bleepstore.config import Config, ConfigError
-from bleepstore.config.origins import Origin
+from bleepstore.config.values.origins import Origin
 from bleepstore.origins.sources.base import OriginUnavailable, Source
 from bleepstore.util import extras
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote, urlencode
 
 from bleepstore.config import Config
-from bleepstore.config.origins import Origin
+from bleepstore.config.values.origins import Origin
 from bleepstore.domain.digests import is_checksum, is_supported
 from bleepstore.domain.types import Checksum
 from bleepstore.origins.sources import remote

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, NoReturn
 
 from bleepstore import runtime
 from bleepstore.config import ConfigError
-from bleepstore.config.origins import Origin
+from bleepstore.config.values.origins import Origin
 from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.types import Body
 from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, OriginUnavailable, Source, Unreadable

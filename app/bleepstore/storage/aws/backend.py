@@ -23,8 +23,8 @@ import botocore.session
 from botocore.config import Config as ClientConfig
 from botocore.exceptions import BotoCoreError, ClientError
 
-from bleepstore.config.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.kinds import ConfigError, chosen
+from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.storage.aws import errors
 from bleepstore.storage.aws.bodies import AwsDownload, Etags, body_of, md5_of, skip_expect_if_small
 from bleepstore.storage.aws.credentials import ChainCredentials, chain_credentials
@@ -37,7 +37,7 @@ from bleepstore.storage.remote.upstream import CONNECTIONS_MAX, Download, Entry,
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
-    from bleepstore.config.storage import Aws
+    from bleepstore.config.sections.storage import Aws
 
 ABANDONED_AFTER_S = 7 * 86_400  # applies if no minimum upload rate is configured
 # An upload counts as abandoned only if it has been idle for as long as the slowest permitted client needs to send this

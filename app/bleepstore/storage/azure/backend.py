@@ -47,7 +47,7 @@ from bleepstore.storage.remote.upstream import Download, Entry, Page, Upload, Up
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
-    from bleepstore.config.storage import Azure
+    from bleepstore.config.sections.storage import Azure
 
 BLOCKS_MAX = 50_000
 LIST_MAX_S = 60  # the longest timeout that the service allows for committing a block list

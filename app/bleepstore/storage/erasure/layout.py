@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import asdict, dataclass, replace
 from typing import Final, TypeVar
 
-from bleepstore.config.cluster import DATA_MAX, PARITY_MAX
+from bleepstore.config.sections.cluster import DATA_MAX, PARITY_MAX
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure import sealed
 from bleepstore.storage.erasure.code import Code

@@ -40,7 +40,7 @@ from bleepstore.storage.remote.upstream import Download, Entry, Page, Upload, Up
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
-    from bleepstore.config.storage import Gcp
+    from bleepstore.config.sections.storage import Gcp
 
 OBJECT_MAX_BYTES = 5 << 40
 PAGE_ENTRIES_MAX = 1_000

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import requests
 from google.auth.credentials import AnonymousCredentials, Credentials
 
-from bleepstore.config.gcp_accounts import credentials_in
+from bleepstore.config.values.gcp_accounts import credentials_in
 from bleepstore.storage.gcp import errors
 from bleepstore.storage.gcp.sdk import storage as sdk
 from bleepstore.storage.remote.credentials import Source
@@ -18,7 +18,7 @@ from bleepstore.storage.remote.http_pool import BodyChunks, prepare
 from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
 
 if TYPE_CHECKING:
-    from bleepstore.config.storage import Gcp
+    from bleepstore.config.sections.storage import Gcp
 
 GOOGLE_HOST_SUFFIX = ".googleapis.com"  # identifies Google's own hosts, including private endpoints
 SCOPE = "https://www.googleapis.com/auth/devstorage.read_write"

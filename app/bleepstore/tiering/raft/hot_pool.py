@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
 from bleepstore.config.kinds import chosen
-from bleepstore.config.locations import describe_locations
+from bleepstore.config.paths.description import describe_locations
 from bleepstore.core.ownership.check import FAR_FUTURE_MS
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body

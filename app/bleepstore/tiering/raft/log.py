@@ -7,7 +7,7 @@ import time
 from math import inf
 from typing import Final, NamedTuple
 
-from bleepstore.config.tiered import Tiered
+from bleepstore.config.sections.tiered import Tiered
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
 from bleepstore.metadata.engines.rqlite import RqliteStore

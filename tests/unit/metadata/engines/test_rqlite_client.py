@@ -11,7 +11,7 @@ import pytest
 from cryptography import x509
 
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.metadata import Raft
+from bleepstore.config.sections.metadata import Raft
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.engines import rqlite_client
 from bleepstore.metadata.engines.rqlite import client_of

@@ -13,8 +13,8 @@ from socket import create_connection
 
 import pytest
 
-from bleepstore.config.cluster import Cluster
 from bleepstore.config.model import Config
+from bleepstore.config.sections.cluster import Cluster
 from bleepstore.storage.peers import credentials
 from bleepstore.storage.peers.credentials import SERVER_NAME, ensure_files
 from tests.support.databases import Rqlite

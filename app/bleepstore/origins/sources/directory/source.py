@@ -14,7 +14,7 @@ from typing import Final, TypeVar
 from bleepstore import runtime
 from bleepstore.config import Config
 from bleepstore.config.checks.origins import data_paths
-from bleepstore.config.origins import Origin
+from bleepstore.config.values.origins import Origin
 from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Attributes

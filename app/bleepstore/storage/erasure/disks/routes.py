@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
-from bleepstore.config.cluster import DATA_MAX, PARITY_MAX
+from bleepstore.config.sections.cluster import DATA_MAX, PARITY_MAX
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import (

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from bleepstore.config.cluster import DATA_MAX, PARITY_MAX
+from bleepstore.config.sections.cluster import DATA_MAX, PARITY_MAX
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import COPY, Code

@@ -13,8 +13,8 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
-from bleepstore.config.entries import Kinds, check_sections, named_entries, sections_in, values_of
 from bleepstore.config.kinds import Flag, Kind, Setting, Text, TextList, shown
+from bleepstore.config.values.named_entries import Kinds, check_sections, named_entries, sections_in, values_of
 from bleepstore.util.frozen import frozen_dataclass
 
 BACKENDS_MAX: Final = 100

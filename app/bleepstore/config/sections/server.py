@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from bleepstore.config.addresses import bind, bind_or_auto, domains, hostname, network, printable, signing_host
-from bleepstore.config.buckets import DefaultBucket, DefaultBuckets
 from bleepstore.config.kinds import Auto, AutoOr, Choice, Flag, Integer, Size, Text, TextList, setting
-from bleepstore.config.paths import FilePath
-from bleepstore.config.storage import endpoint
+from bleepstore.config.paths.relative import FilePath
+from bleepstore.config.sections.storage import endpoint
+from bleepstore.config.values.addresses import bind, bind_or_auto, domains, hostname, network, printable, signing_host
+from bleepstore.config.values.buckets import DefaultBucket, DefaultBuckets
 from bleepstore.util.frozen import frozen_dataclass
 
 WORKERS_MAX = 64

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import field
 
-from bleepstore.config.addresses import printable, token
 from bleepstore.config.kinds import Flag, FlagOr, Text, secret_setting, setting
-from bleepstore.config.paths import FilePath
-from bleepstore.config.storage import endpoint
-from bleepstore.config.users import User, Users
+from bleepstore.config.paths.relative import FilePath
+from bleepstore.config.sections.storage import endpoint
+from bleepstore.config.values.addresses import printable, token
+from bleepstore.config.values.users import User, Users
 from bleepstore.util.frozen import frozen_dataclass
 
 DEFAULT_SECRET_KEY = "bleepstore-secret"

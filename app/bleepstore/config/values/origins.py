@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-from bleepstore.config.entries import check_sections, named_entries, values_of
 from bleepstore.config.kinds import Choice, Flag, Kind, Text, TextList, fill, shown, walk
-from bleepstore.config.paths import FilePath
-from bleepstore.config.storage import Aws, Azure, Gcp
+from bleepstore.config.paths.relative import FilePath
+from bleepstore.config.sections.storage import Aws, Azure, Gcp
+from bleepstore.config.values.named_entries import check_sections, named_entries, values_of
 from bleepstore.domain.names import broken_bucket_rule
 from bleepstore.util.frozen import frozen_dataclass
 

@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 
 from bleepstore.config.checks.backends import config_of
 from bleepstore.config.model import Config, Metadata, Storage
-from bleepstore.config.origins import Origin
-from bleepstore.config.paths import METADATA_PATHS, STORAGE_PATHS
+from bleepstore.config.paths.relative import METADATA_PATHS, STORAGE_PATHS
+from bleepstore.config.values.origins import Origin
 
 _METADATA_SERVICES: Final = {
     "postgres": "metadata.postgres.url",

@@ -9,9 +9,9 @@ from dataclasses import replace
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.config.buckets import DefaultBucket
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.paths import DATA_PATHS
+from bleepstore.config.paths.relative import DATA_PATHS
+from bleepstore.config.values.buckets import DefaultBucket
 from bleepstore.domain.errors import InvalidBucketName
 from bleepstore.domain.names import check_bucket_name
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from bleepstore.config.kinds import Flag, Integer, Text, setting
-from bleepstore.config.paths import FilePath
-from bleepstore.config.storage import endpoint
+from bleepstore.config.paths.relative import FilePath
+from bleepstore.config.sections.storage import endpoint
 from bleepstore.util.frozen import frozen_dataclass
 
 ENGINES = ("sqlite", "raft", "postgres")  # the metadata engines that `bleepstore backup` supports

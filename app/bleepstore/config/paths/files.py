@@ -1,4 +1,4 @@
-"""Resolves the paths of keys, certificates and logs in a configuration. `data_paths.py` resolves the data paths."""
+"""Resolves the paths of keys, certificates and logs in a configuration. `data.py` resolves the data paths."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from dataclasses import replace
 
 from bleepstore.config.kinds import Given, Setting, fill, walk
 from bleepstore.config.model import Config, entry_settings
-from bleepstore.config.paths import DATA_PATHS, FilePath, SearchDirs, clean_path
-from bleepstore.config.sources import FILE
+from bleepstore.config.paths.relative import DATA_PATHS, FilePath, SearchDirs, clean_path
+from bleepstore.config.sources.readers import FILE
 from bleepstore.util.text_files import read_bytes
 
 

@@ -1,4 +1,4 @@
-"""The `notifications` section. `targets.py` parses the targets, and is imported only if there are any."""
+"""The `notifications` section. `values/targets.py` parses the targets, if there are any."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from bleepstore.config.kinds import setting
 from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
-    from bleepstore.config.targets import TargetSettings
+    from bleepstore.config.values.targets import TargetSettings
 
 
 class Targets:
@@ -18,7 +18,7 @@ class Targets:
     def parse(self, value: object) -> tuple[TargetSettings, ...]:
         if not value:
             return ()
-        from bleepstore.config.targets import parse_targets
+        from bleepstore.config.values.targets import parse_targets
 
         return parse_targets(value)
 

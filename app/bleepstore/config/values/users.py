@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from bleepstore.config.addresses import printable
 from bleepstore.config.kinds import errors_in, from_json, unknown
-from bleepstore.config.paths import clean_path
-from bleepstore.config.variables import Variables
+from bleepstore.config.paths.relative import clean_path
+from bleepstore.config.sources.variables import Variables
+from bleepstore.config.values.addresses import printable
 from bleepstore.domain.names import canonical_id
 from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.text_files import TypedNumber, read_secret, read_text

@@ -14,7 +14,7 @@ from typing import Final
 
 from bleepstore.config.kinds import Flag
 from bleepstore.config.model import Config
-from bleepstore.config.targets import TARGETS_MAX, parse_target
+from bleepstore.config.values.targets import TARGETS_MAX, parse_target
 
 _ENABLE = re.compile(r"MINIO_NOTIFY_(WEBHOOK|REDIS|AMQP|KAFKA|NATS)_ENABLE(_.+)?")
 _SASL_MECHANISMS: Final = {"sha256": "scram-sha-256", "sha512": "scram-sha-512"}

@@ -13,8 +13,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bleepstore.config.kinds import ConfigError, Given
-from bleepstore.config.paths import unquoted
-from bleepstore.config.storage import endpoint
+from bleepstore.config.paths.relative import unquoted
+from bleepstore.config.sections.storage import endpoint
 from bleepstore.util.text_files import read_text
 
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 Earlier versions resolved these paths against the working directory, so that directory is still searched as a fallback.
 Paths in environment variables and flags are always relative to the working directory. Data paths are resolved in
-`data_paths.py`, which chooses one base directory for all of them. See specs/decisions/0041.
+`data.py`, which chooses one base directory for all of them. See specs/decisions/0041.
 """
 
 from __future__ import annotations

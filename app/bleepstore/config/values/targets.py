@@ -26,7 +26,7 @@ from bleepstore.config.kinds import (
     unknown,
     without_logins,
 )
-from bleepstore.config.paths import FilePath
+from bleepstore.config.paths.relative import FilePath
 from bleepstore.util.text_files import read_bytes, read_secret
 from bleepstore.util.tls_client import tls_context
 

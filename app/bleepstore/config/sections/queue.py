@@ -1,9 +1,9 @@
-"""The settings of the server's event queue. `queue_target.py` checks them if the queue is enabled."""
+"""The settings of the server's event queue. `values/queue_target.py` checks them if the queue is enabled."""
 
 from __future__ import annotations
 
 from bleepstore.config.kinds import Choice, Flag, Integer, Text, TextList, secret_setting, setting
-from bleepstore.config.paths import FilePath
+from bleepstore.config.paths.relative import FilePath
 from bleepstore.util.frozen import frozen_dataclass
 
 

@@ -12,7 +12,7 @@ _TOML_START = re.compile(r"\s*+(?:#.*+\s*+)*+(?:\[\[?[\w. ]+\]|[\w.]+ *=)")  # a
 
 def read_document(path: str) -> object:
     """Parse a configuration file or pipe as YAML or TOML. Raises: ConfigError."""
-    from bleepstore.config.yaml_file import parse_yaml
+    from bleepstore.config.sources.yaml_file import parse_yaml
 
     try:
         text = with_newlines(decoded(read_bytes(path)))

@@ -16,10 +16,9 @@ import os
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
-from bleepstore.config.backends import Backend
 from bleepstore.config.kinds import ConfigError, Given, fill, walk
 from bleepstore.config.model import Config, entry_settings
-from bleepstore.config.paths import (
+from bleepstore.config.paths.relative import (
     DATA_PATHS,
     METADATA_PATHS,
     STORAGE_PATHS,
@@ -29,7 +28,8 @@ from bleepstore.config.paths import (
     is_relative,
     joined,
 )
-from bleepstore.config.sources import FILE
+from bleepstore.config.sources.readers import FILE
+from bleepstore.config.values.backends import Backend
 
 BACKENDS = "storage.backends"
 NODE_DIR = "cluster.data_dir"

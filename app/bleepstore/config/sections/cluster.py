@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from bleepstore.config.addresses import bind
 from bleepstore.config.kinds import Auto, AutoOr, Choice, Flag, Integer, Size, Text, TextList, secret_setting, setting
-from bleepstore.config.paths import FilePath
+from bleepstore.config.paths.relative import FilePath
+from bleepstore.config.values.addresses import bind
 from bleepstore.util.frozen import frozen_dataclass
 
 DATA_MAX = 16

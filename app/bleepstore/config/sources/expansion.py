@@ -15,9 +15,9 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from bleepstore.config.kinds import ConfigError, Given, errors_in
-from bleepstore.config.paths import DATA_PATHS, SearchDirs
-from bleepstore.config.sources import FILE, SECRET_FILES
-from bleepstore.config.variables import Variables
+from bleepstore.config.paths.relative import DATA_PATHS, SearchDirs
+from bleepstore.config.sources.readers import FILE, SECRET_FILES
+from bleepstore.config.sources.variables import Variables
 
 _DATA_KEYS: Final = frozenset(name.rpartition(".")[2] for name in DATA_PATHS)  # also match the keys of named backends
 _IDENTITY_KEYS: Final = ("auth.identity_key", "auth.secret_key", "auth.former_identity_key")

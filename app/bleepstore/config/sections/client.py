@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import ConfigError, setting
-from bleepstore.config.paths import FilePath
+from bleepstore.config.paths.relative import FilePath
 from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.text_files import read_bytes
 

@@ -7,13 +7,13 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bleepstore.config import minio
-from bleepstore.config.addresses import AUTO
-from bleepstore.config.file_formats import read_document
-from bleepstore.config.keys import MasterKeyRing
 from bleepstore.config.kinds import ConfigError, Given, Setting, Text, errors_in, unknown
-from bleepstore.config.paths import FilePath, clean_path, unquoted
-from bleepstore.config.variables import names_in
+from bleepstore.config.minio import options as minio
+from bleepstore.config.paths.relative import FilePath, clean_path, unquoted
+from bleepstore.config.sources.file_formats import read_document
+from bleepstore.config.sources.variables import names_in
+from bleepstore.config.values.addresses import AUTO
+from bleepstore.config.values.keys import MasterKeyRing
 from bleepstore.util.text_files import read_secret, read_text
 
 DEFAULT, FILE, MINIO, ENVIRONMENT, FLAG = range(5)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.queue import Queue
-from bleepstore.config.targets import TargetSettings, parse_target
+from bleepstore.config.sections.queue import Queue
+from bleepstore.config.values.targets import TargetSettings, parse_target
 
 EVENT_TYPES: Final = (
     "bucket.created", "bucket.deleted", "bucket.acl.updated",

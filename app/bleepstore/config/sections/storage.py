@@ -7,7 +7,7 @@ from contextlib import suppress
 from urllib.parse import urlsplit
 
 from bleepstore.config.kinds import Flag, Integer, Size, Text, secret_setting, setting, without_logins
-from bleepstore.config.paths import FilePath
+from bleepstore.config.paths.relative import FilePath
 from bleepstore.util.frozen import frozen_dataclass
 
 MEMORY_MAX_BYTES = 1 << 50

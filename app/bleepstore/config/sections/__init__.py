@@ -1,0 +1,1 @@
+"""The declarations of the settings, by section. `config.model` joins them into `Config`."""
