@@ -35,6 +35,7 @@ server:
   website_bind: ""         # separate listener for websites, such as ":8080"; on it, the host www.example.com selects
                            # the bucket of that name
   grpc_bind: ""            # listener for the gRPC API, such as "127.0.0.1:9003"; other addresses need TLS
+  extension: ""            # Python file whose init_app(app) adds hooks and routes to the Flask application
   short_way: true          # serve object and listing requests on the fast path, which bypasses Flask; false is slower
                            # and gives the same responses
   tls:

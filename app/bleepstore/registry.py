@@ -153,14 +153,13 @@ def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> typ
 
     Raises: ConfigError if the class cannot be loaded or has no `from_config` method.
     """
-    entry = entries.get(name)
-    if entry is None and (entry := _third_party(group).get(name)) is not None:
-        legacy_imports.accept_former_name()
+    entry = entries.get(name) or _third_party(group).get(name)
     if entry is None:
         raise ConfigError(f"{setting}: {name} does not exist; choose one of {', '.join(names(group))}")
     module_name, _, class_name = entry.target.partition(":")
     try:
-        plugin = getattr(importlib.import_module(module_name), class_name, None)
+        load = importlib.import_module if name in entries else legacy_imports.import_plugin
+        plugin = getattr(load(module_name), class_name, None)
     except ImportError as error:
         raise ConfigError(_missing(setting, name, entry, error)) from error
     if plugin is None:

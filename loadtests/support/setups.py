@@ -25,7 +25,7 @@ POLICY = {
         },
     ],
 }
-HELP = "plain, or any of tls,policy,versions,lifecycle,multipart,sse; 'deployed' stands for all but sse"
+HELP = "plain, or any of tls,policy,versions,lifecycle,multipart,sse,hook; 'deployed' stands for the first five"
 
 _XMLNS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 _VERSIONING = f"<VersioningConfiguration {_XMLNS}><Status>Enabled</Status></VersioningConfiguration>"
@@ -49,6 +49,7 @@ class Setup:
     lifecycle: bool = False  # each bucket has a rule that applies to all of its objects
     multipart: bool = False  # the large objects that are read were uploaded in parts
     sse: bool = False  # SSE-S3, as the default of each bucket
+    hook: bool = False  # BleepStore has an empty before_request hook, so every request passes through Flask
 
     @property
     def name(self) -> str:
@@ -103,6 +104,10 @@ def bleepstore_environ(chosen: Setup, directory: Path) -> dict[str, str]:
     if chosen.tls:
         public, private = certificate(directory)
         environ |= {"BLEEPSTORE_SERVER_TLS_CERT_FILE": str(public), "BLEEPSTORE_SERVER_TLS_KEY_FILE": str(private)}
+    if chosen.hook:
+        directory.mkdir(exist_ok=True)
+        (directory / "hook.py").write_text("def init_app(app):\n    app.before_request(lambda: None)\n")
+        environ["BLEEPSTORE_SERVER_EXTENSION"] = str(directory / "hook.py")
     return environ
 
 

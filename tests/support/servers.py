@@ -33,7 +33,16 @@ ACCESS_KEY = "test-access-key"
 SECRET_KEY = "test-secret-key-0123456789"
 # The only variables that a server inherits from the test environment. BLEEPSTORE_SERVER_SHORT_WAY lets the whole suite
 # run without the fast path.
-PASSED_ON = ("PATH", "HOME", "LANG", "TMPDIR", "PYTHONHASHSEED", long_timeouts.VARIABLE, "BLEEPSTORE_SERVER_SHORT_WAY")
+PASSED_ON = (
+    "PATH",
+    "HOME",
+    "LANG",
+    "TMPDIR",
+    "PYTHONHASHSEED",
+    long_timeouts.VARIABLE,
+    "BLEEPSTORE_SERVER_SHORT_WAY",
+    "BLEEPSTORE_SERVER_EXTENSION",
+)
 STORAGE_PREFIX = "BLEEPSTORE_STORAGE_"
 METADATA_PREFIX = "BLEEPSTORE_METADATA_"
 EMBEDDED_ENGINES = ("local", "memory", "rocksdb")  # only one process can use these

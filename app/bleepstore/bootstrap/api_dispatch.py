@@ -35,6 +35,6 @@ def _is_for_minio_admin(incoming: Incoming) -> bool:
 
 
 APIS: Final = (
-    Api(_is_for_iam, LazyModule("bleepstore.iam.wire")),
-    Api(_is_for_minio_admin, LazyModule("bleepstore.admin.minio.api")),
+    Api("IAM", _is_for_iam, LazyModule("bleepstore.iam.wire")),
+    Api("MinioAdmin", _is_for_minio_admin, LazyModule("bleepstore.admin.minio.api")),
 )

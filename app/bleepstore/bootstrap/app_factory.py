@@ -17,6 +17,8 @@ from bleepstore.util.lazy_import import LazyModule
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from flask import Flask
+
     from bleepstore.admin.server import Server
     from bleepstore.auth.credentials import Credential
     from bleepstore.config import Config
@@ -25,7 +27,7 @@ if TYPE_CHECKING:
     from bleepstore.observe.metrics.registry import Metrics, NoMetrics
     from bleepstore.observe.traces import Traces
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
-    from bleepstore.s3.flask_adapter import S3Flask
+    from bleepstore.s3.flask_app.application import S3Flask
     from bleepstore.s3.outcome import Recorder
     from bleepstore.s3.parsing.proxies import TrustedProxies
     from bleepstore.s3.pipeline import Pipeline
@@ -37,8 +39,24 @@ if TYPE_CHECKING:
 SAFETY_COPY_DELAY_S = 600  # after a start, so that a copy does not compete with it
 
 
-def create_app(config: Config) -> WsgiApp:
-    """Return the server's WSGI application. No engine or backend is opened until `Lifecycle.open` is called."""
+def create_app(config: Config) -> S3Flask:
+    """Return the server's Flask application. No engine or backend is opened until `Lifecycle.open` is called."""
+    from bleepstore.bootstrap import extensions
+
+    extensions.require_own_worker()
+    application = create_front(config).load()
+    extensions.CREATED.add(application)
+    if config.server.extension:
+        extensions.load_extension(config.server.extension, application)
+    return application
+
+
+def create_served(config: Config) -> WsgiApp | S3Flask:
+    """Return the application for `bleepstore serve`, which loads Flask at the start only for an extension."""
+    return create_app(config) if config.server.extension else create_front(config)
+
+
+def create_front(config: Config) -> WsgiApp:
     from bleepstore.observe.metrics.registry import for_config
     from bleepstore.s3.pipeline import Pipeline
 
@@ -108,17 +126,19 @@ def assemble_app(
 
             metrics.register(ScrapeCollector(backup=partial(backup_gauges, config, store)))
 
-    def make_flask() -> S3Flask:
-        from bleepstore.observe.endpoints import service_blueprint
+    def make_flask(reused: S3Flask | None) -> S3Flask:
+        from bleepstore.observe.endpoints import Services
         from bleepstore.observe.metrics.token import guard
-        from bleepstore.s3.flask_adapter import S3Flask
-        from bleepstore.s3.views import BLUEPRINTS
+        from bleepstore.s3.flask_app.application import S3Flask
+        from bleepstore.s3.flask_app.exchange import Backing
 
-        application = S3Flask(pipeline, domains, BLUEPRINTS)
         may_read = guard(config.observability.metrics_token, _scrape_token_checker(config, store, proxies))
-        address = f"{config.server.host}:{config.server.port}"
-        application.register_blueprint(service_blueprint(probes, counters, may_read, address))
-        return application
+        services = Services(probes, counters, may_read, f"{config.server.host}:{config.server.port}")
+        backing = Backing(front, pipeline, websites, services)
+        if reused is None:
+            return S3Flask(backing)
+        reused.attach(backing)
+        return reused
 
     def administered() -> Server:
         from bleepstore.admin.server import Server
@@ -126,11 +146,13 @@ def assemble_app(
         health = probes or health_checks(config, store)
         return Server(config, store, pipeline.authenticator, record, health, proxies, metrics, pipeline.failures)
 
-    def make_administration() -> S3Flask:
-        from bleepstore.admin.api import admin_blueprint
-        from bleepstore.s3.flask_adapter import S3Flask
+    def make_administration() -> Flask:
+        from flask import Flask
 
-        application = S3Flask(pipeline, domains, ())
+        from bleepstore.admin.api import admin_blueprint
+
+        application = Flask("bleepstore.admin", static_folder=None, template_folder=None)
+        application.url_map.merge_slashes = False
         application.register_blueprint(admin_blueprint(administered()))
         return application
 
@@ -147,7 +169,7 @@ def assemble_app(
     elsewhere = METRICS_PATHS if config.observability.metrics_bind else ()
     count = None if metrics is None else metrics.requests.service
     # Without authentication, "/" lists the buckets for everyone, so browsers are not redirected to the start page.
-    return WsgiApp(
+    front = WsgiApp(
         make_flask,
         lifecycle,
         probes,
@@ -161,6 +183,7 @@ def assemble_app(
         console_url=config.server.console_url,
         serve_s3=partial(serve_s3, pipeline) if config.server.short_way else None,
     )
+    return front
 
 
 def _tasks(

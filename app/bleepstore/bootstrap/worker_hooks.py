@@ -63,17 +63,23 @@ class Lifecycle:
         self.provisioner: Provisioner | None = None  # applies `server.state_file`
         self.scrub_schedule: Schedule | None = None
         self.has_console = False
+        self._opened_by_pid: int | None = None
         self.first_tasks: tuple[str, ...] = ()  # these run without being announced
         self.is_reload = False  # if so, clients are waiting, and the worker serves while that file is applied
 
     def open(self) -> None:
         """Open the metadata store and the storage backends, and start background tasks such as garbage collection.
 
-        Call this after forking.
+        Call this after forking. A second call does nothing.
 
         If a remote metadata server is unavailable, this method still succeeds, because an exception here would make
         Gunicorn stop the whole server.
         """
+        if self._opened_by_pid != os.getpid():
+            self._open()
+            self._opened_by_pid = os.getpid()
+
+    def _open(self) -> None:
         import socket
 
         from bleepstore import runtime
@@ -133,6 +139,7 @@ class Lifecycle:
             runtime.offload_scan(self._traces.close)
 
     def close(self) -> None:
+        self._opened_by_pid = None
         self.store.storage.close()
         self.store.metadata.close()
 

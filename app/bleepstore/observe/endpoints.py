@@ -10,11 +10,12 @@ import json
 from collections.abc import Callable
 from functools import cache, partial
 from pathlib import Path
+from typing import NamedTuple
 
 import flask
 
 from bleepstore import runtime
-from bleepstore.observe.health import NOTHING_HERE, PROBES, SERVICE_HEADERS, HealthChecks
+from bleepstore.observe.health import NOTHING_HERE, PROBES, SERVICE_HEADERS, HealthChecks, probe_for
 from bleepstore.observe.metrics.minio import MinioCollector
 from bleepstore.observe.metrics.registry import Metrics, NoMetrics
 from bleepstore.observe.metrics.token import ANYBODY, CHALLENGE
@@ -43,25 +44,28 @@ _DOCS_POLICY = (
 )
 
 
-def service_blueprint(
-    health: HealthChecks | None,
-    metrics: Metrics | NoMetrics,
-    may_read: Callable[[str], bool] = ANYBODY,
-    server: str = "",
-) -> flask.Blueprint:
-    """Return the Flask blueprint for the health, metrics and API documentation endpoints.
-
-    If `health` is None or `metrics` is a `NoMetrics`, the corresponding endpoints return 404.
+class Services(NamedTuple):
+    """What the endpoints report. If `health` is None or `metrics` is a `NoMetrics`, their endpoints return 404.
 
     `may_read` takes a request's Authorization header and returns whether the request may read the metrics (see
     metrics/token.py). `server` is this server's address, for metrics that use it as a label.
     """
+
+    health: HealthChecks | None
+    metrics: Metrics | NoMetrics
+    may_read: Callable[[str], bool] = ANYBODY
+    server: str = ""
+
+
+def service_blueprint(current: Callable[[], Services]) -> flask.Blueprint:
+    """Return the blueprint for health, metrics and API documentation. The result of `current` changes with a reload."""
     blueprint = flask.Blueprint("observe", __name__)
     description = cache(partial(runtime.offload_scan, _read_schema))  # parsing the YAML is slow
-    scrapes = Scrapes(server)
+    scrapes = Scrapes()
 
     def respond_to_probe() -> flask.Response:
-        return _not_found() if health is None else _json(*PROBES[flask.request.path](health))
+        health, probe = current().health, probe_for(flask.request.path, flask.request.environ.get("QUERY_STRING", ""))
+        return _not_found() if health is None or probe is None else _json(*probe(health))
 
     for path in PROBES:
         blueprint.add_url_rule(path, view_func=respond_to_probe)
@@ -70,11 +74,12 @@ def service_blueprint(
     @blueprint.get("/_metrics")
     @blueprint.get("/minio/v2/metrics/<any(cluster, node, bucket):page>")
     def render_metrics(page: str = "") -> flask.Response:
+        _, metrics, may_read, server = current()
         if isinstance(metrics, NoMetrics):
             return _not_found()
         if not may_read(flask.request.headers.get("Authorization", "")):
             return _unauthorized()
-        return _response(200, *scrapes.get(metrics, flask.request.headers.get("Accept", ""), page))
+        return _response(200, *scrapes.get(metrics, flask.request.headers.get("Accept", ""), page, server))
 
     @blueprint.get("/openapi.json")
     def openapi() -> flask.Response:
@@ -109,17 +114,16 @@ def service_blueprint(
 class Scrapes:
     """Renders the metrics pages. A scrape that arrives while the same page is being rendered shares that result."""
 
-    def __init__(self, server: str) -> None:
-        self._server = server
+    def __init__(self) -> None:
         self._shared: SingleFlight[tuple[bytes, str]] = SingleFlight()
 
-    def get(self, metrics: Metrics, accept: str, page: str) -> tuple[bytes, str]:
+    def get(self, metrics: Metrics, accept: str, page: str, server: str) -> tuple[bytes, str]:
         """Return the rendered metrics and their content type.
 
         `page` is the name of a MinIO metrics page, or empty for BleepStore's own metrics. MinIO's pages always use the
         Prometheus text format, regardless of `accept`.
         """
-        view = None if not page else partial(MinioCollector, page, server=self._server)
+        view = None if not page else partial(MinioCollector, page, server=server)
         kind = "openmetrics" if "openmetrics" in accept and not page else f"text {page}"
         accepted = OPEN_METRICS if kind == "openmetrics" else ""
         # Reading every worker's file is a long Python loop, so it runs in a thread and does not block requests.

@@ -2,10 +2,13 @@
 
 All other requests go through WSGI (wsgi_app.py). Both paths end in the same request handler (`Pipeline`), so
 routing, authentication, authorisation, views, metrics and log events are identical. The server also serialises the
-responses of both paths identically. The setting `server.short_way` enables the fast path.
+responses of both paths identically. The setting `server.short_way` enables the fast path. It leaves
+alone the requests that middleware or a Flask hook must see.
 """
 
 from __future__ import annotations
+
+from collections.abc import Set as AbstractSet
 
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers
@@ -50,3 +53,14 @@ class FastPath:
     def takes(self, routed: Routed) -> bool:
         """Return whether this request may bypass WSGI and Flask. If not, the server must pass it to the WSGI app."""
         return routed.rule.operation in HOT_OPERATIONS
+
+    def leave_to_wsgi(self, operations: AbstractSet[str], first_segments: AbstractSet[str]) -> None:
+        """Stop taking these operations, and the paths that begin with these segments."""
+        taken = HOT_OPERATIONS - operations
+
+        def takes(routed: Routed) -> bool:
+            # Headers in a presigned query can change the operation, which is known only after authentication.
+            may_change = bool(operations and routed.query.in_headers)
+            return routed.rule.operation in taken and not may_change and routed.target.bucket not in first_segments
+
+        self.takes = takes  # type: ignore[method-assign]  # so that a server without hooks makes no further checks

@@ -61,6 +61,7 @@ else:
     preflight = LazyModule("bleepstore.s3.web.preflight")
 
 _CONTROL = Api(
+    "S3Control",
     lambda incoming: is_control(incoming.raw_target, incoming.headers),
     LazyModule("bleepstore.s3.routing.control"),
 )
@@ -193,15 +194,9 @@ class Pipeline:
         The HTTP server must notify the tracker when it begins and finishes sending the response. If the server has
         already routed the request, it passes the result of `route()` or `with_parsed_signature()` as `routed`.
         """
-        method, headers, remote_address = incoming.method, incoming.headers, incoming.remote_address
-        if self._proxies is not None:
-            remote_address = self._proxies.client(headers, remote_address)
-        outcome = Outcome(new_request_id(), method)
-        outcome.remote_address = remote_address
-        if self._settings.traces:
-            outcome.traceparent = headers.get("traceparent") or ""
-        tracker = RequestTracker(outcome, self._counts, self._record)
-        api = None if routed is not None else self._api_of(incoming)
+        tracker = self.track(incoming)
+        method, headers, outcome = incoming.method, incoming.headers, tracker.outcome
+        api = None if routed is not None else self.api_of(incoming)
         page = None
         if not headers.is_ordinary and headers.get("origin") and method != "OPTIONS":
             page = cors_headers.CrossOriginRequest(method, headers, self._origins)
@@ -209,7 +204,7 @@ class Pipeline:
         try:
             try:
                 if self._limits is not None:
-                    self._limits.check_address(remote_address)
+                    self._limits.check_address(outcome.remote_address)
                 if api is not None:
                     routed = api.wire.route(incoming)
                 response = self._dispatch(incoming, outcome, routed, page)
@@ -234,6 +229,36 @@ class Pipeline:
         finalise(response, method, outcome.request_id)
         return response, tracker
 
+    def track(self, incoming: Incoming) -> RequestTracker:
+        """Begin to record a request. `handle` does this itself."""
+        outcome = Outcome(new_request_id(), incoming.method)
+        outcome.remote_address = incoming.remote_address
+        if self._proxies is not None:
+            outcome.remote_address = self._proxies.client(incoming.headers, incoming.remote_address)
+        if self._settings.traces:
+            outcome.traceparent = incoming.headers.get("traceparent") or ""
+        return RequestTracker(outcome, self._counts, self._record)
+
+    def refuse(self, error: S3Error, incoming: Incoming, outcome: Outcome) -> S3Response:
+        """Return the response that `handle` would give, for an error that was raised outside the pipeline."""
+        response = self._errors.respond(error, incoming, outcome, self.api_of(incoming))
+        if incoming.headers.get("origin") and incoming.method != "OPTIONS":
+            page = cors_headers.CrossOriginRequest(incoming.method, incoming.headers, self._origins)
+            if response.status < 500:
+                page.find_bucket(self._store, outcome.bucket)
+            page.allow(response)
+        outcome.status = response.status
+        finalise(response, incoming.method, outcome.request_id)
+        return response
+
+    def api_of(self, incoming: Incoming) -> Api | None:
+        """Return the API that a request is for, or None for S3."""
+        return next((each for each in self._apis if each.matches(incoming)), None)
+
+    def parse(self, incoming: Incoming) -> tuple[Target, Query]:
+        """Raises: InvalidURI."""
+        return parse_target(incoming.raw_target, incoming.headers.get("host") or "", self._settings.domains)
+
     def _dispatch(
         self,
         incoming: Incoming,
@@ -256,6 +281,10 @@ class Pipeline:
         if found is not None:
             self._on_bucket(outcome, found.bucket, incoming, page, request)
         _admit(request)
+        if incoming.on_authorised is not None:
+            request.on_authorised = incoming.on_authorised
+            if rule.operation != "PostObject":
+                incoming.on_authorised(request)
         # IAM accepts any action as a GET.
         is_read = request.method in _READS and (routed is None or "iam" not in routed.services)
         try:
@@ -274,13 +303,13 @@ class Pipeline:
         return response
 
     def _parse(self, incoming: Incoming, outcome: Outcome) -> tuple[Target, Query]:
-        target, query = parse_target(incoming.raw_target, incoming.headers.get("host") or "", self._settings.domains)
+        target, query = self.parse(incoming)
         outcome.bucket, outcome.key = target.bucket or "", target.key or ""
         return target, query
 
     def _request_of(self, incoming: Incoming, outcome: Outcome, routed: Routed | None) -> S3Request:
         """Route and authenticate a request."""
-        method, _, headers, wire, peer, is_secure, protocols, looked_up = incoming
+        method, _, headers, wire, peer, is_secure, protocols, looked_up, _ = incoming
         rule: Rule | None
         if routed is not None:
             target, query, rule, parsed_signature, services = routed
@@ -354,9 +383,6 @@ class Pipeline:
             outcome.filters = request_filters.matcher(bucket, request)
         if page is not None:
             page.enter(bucket)
-
-    def _api_of(self, incoming: Incoming) -> Api | None:
-        return next((each for each in self._apis if each.matches(incoming)), None)
 
     def _authenticate(self, method: str, target: Target, headers: Headers, services: Collection[str]) -> Authenticated:
         if services:

@@ -283,6 +283,7 @@ class S3Request:
     operation: str = ""  # set by views that learn the operation from the body
     response_headers: tuple[tuple[str, str], ...] = ()  # extra headers for a successful response
     is_replica: bool = False  # set by views for a write that another server replicates to this one
+    on_authorised: Callable[[S3Request], None] | None = None  # for PostObject, whose view authorises; see `Incoming`
     _payload: CountedPayload | None = None
 
     @property

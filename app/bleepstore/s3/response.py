@@ -52,16 +52,23 @@ class SentBody:
     __slots__ = ("_body", "_finish", "_is_taken", "_share", "begin", "length", "sent", "whole")
 
     def __init__(
-        self, response: S3Response, finish: Callable[[int], None], begin: Callable[[int | None], None] | None = None
+        self,
+        response: S3Response,
+        finish: Callable[[int], None] | None = None,
+        begin: Callable[[int | None], None] | None = None,
     ) -> None:
         self.begin = begin or _do_nothing
         self._body = body = response.body
-        self._finish: Callable[[int], None] | None = finish
+        self._finish: Callable[[int], None] | None = finish or _do_nothing
         self.whole = body if isinstance(body, bytes) else None
         self._share = Share(len(body)) if isinstance(body, bytes) and len(body) > SMALL_BYTES else None
         self._is_taken = False
         self.sent = 0
         self.length = response.content_length
+
+    def track(self, tracker: RequestTracker) -> None:
+        """Report to `tracker` from now on, instead of to the callbacks."""
+        self._finish, self.begin = tracker, tracker.begin
 
     def next_piece(self) -> bytes | FileSpan | None:
         """Return the next bytes, a span that is valid until the next call, or None at the end."""
@@ -110,8 +117,8 @@ class SentBody:
             finish(self.sent)
 
 
-def _do_nothing(whole_bytes: int | None) -> None:
-    """Do nothing. This is the default for `SentBody.begin`."""
+def _do_nothing(size_bytes: int | None) -> None:
+    """Do nothing. This is the default for the callbacks of `SentBody`."""
 
 
 def admitted(request: S3Request, body: Body) -> Body:

@@ -1,16 +1,18 @@
-"""The server's WSGI application, which loads Flask only when a request needs it.
+"""The front of the WSGI application. It passes each request on, and loads Flask only when a request needs it.
 
 Flask and its dependencies account for a fifth of an idle server's memory. A server with one worker may never need to
 load Flask: the most frequent S3 requests bypass WSGI altogether, and this module serves the other S3 requests and the
 health probes without Flask.
 
 If there are several workers, the master process loads Flask in advance (`WsgiApp.load`), so that the workers share that
-memory.
+memory. `create_app` does so too, and returns the Flask application, whose `wsgi_app` leads here.
 """
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Collection, Iterable, Sequence
+from functools import partial
 from http import HTTPStatus
 from threading import Lock
 from time import perf_counter
@@ -24,6 +26,7 @@ from bleepstore.s3.routing.service_paths import (
     LISTENER,
     START_PAGE,
     asks_service,
+    first_segment,
     is_browser_at_root,
     is_for_admin,
     is_for_console,
@@ -33,7 +36,8 @@ from bleepstore.s3.routing.service_paths import (
 )
 
 if TYPE_CHECKING:
-    from bleepstore.s3.flask_adapter import S3Flask
+    from bleepstore.s3.fast_path import FastPath
+    from bleepstore.s3.flask_app.application import S3Flask
     from bleepstore.s3.web.website import Websites
 
 Environ = dict[str, Any]
@@ -41,6 +45,8 @@ StartResponse = Callable[..., object]
 CountService = Callable[[str, str, int, float, int], None]  # method, path template, status, seconds, bytes sent
 Application = Callable[[Environ, Any], Iterable[bytes]]
 A = TypeVar("A")
+
+_log = logging.getLogger("bleepstore.server")
 
 
 class _LazyApp(Generic[A]):
@@ -52,8 +58,8 @@ class _LazyApp(Generic[A]):
         self._lock = Lock()
 
     @property
-    def is_loaded(self) -> bool:
-        return self._app is not None
+    def loaded(self) -> A | None:
+        return self._app
 
     def get(self) -> A:
         """Return the application. Concurrent callers wait until it has been created."""
@@ -85,7 +91,7 @@ class WsgiApp:
 
     def __init__(
         self,
-        make_flask: Callable[[], S3Flask],
+        make_flask: Callable[[S3Flask | None], S3Flask],
         lifecycle: object,
         health: HealthChecks | None,
         domains: Sequence[str],
@@ -94,13 +100,14 @@ class WsgiApp:
         *,
         greets_browsers: bool = False,
         websites: Websites | None = None,
-        make_administration: Callable[[], S3Flask] | None = None,
+        make_administration: Callable[[], Application] | None = None,
         make_console: Callable[[], Application] | None = None,
         console_url: str = "",
         serve_s3: Application | None = None,
     ) -> None:
         """Create the application without loading Flask.
 
+        * `make_flask` returns the Flask application. It reuses the one that it is given, if any.
         * `count` is a callback that records metrics for the server's own endpoints, such as /health. S3 requests are
           counted by the code that handles them.
         * `greets_browsers` is true if a browser that opens "/" should be redirected to the console, or else to /docs.
@@ -108,10 +115,13 @@ class WsgiApp:
         * `make_administration` is called on first use to create the admin API. That API is a separate Flask
           application, because its code takes megabytes of memory and few servers need it.
         * `make_console` does the same for the web console. `console_url` is the setting `server.console_url`.
-        * `serve_s3` serves S3, IAM and STS requests until Flask has been loaded. If it is None, they load Flask.
+        * `serve_s3` serves S3, IAM and STS requests that no hook concerns. If it is None, they go through Flask.
         """
         self.lifecycle = lifecycle
-        self._flask = _LazyApp(make_flask)
+        self._make_flask = make_flask
+        self._flask = _LazyApp(partial(make_flask, None))
+        self._extended: S3Flask | None = None  # the Flask application, if it has hooks or routes of an extension
+        self._hooked: frozenset[str] = frozenset()  # the operations that the fast path leaves alone
         self._administration = None if make_administration is None else _LazyApp(make_administration)
         self._console = None if make_console is None else _LazyApp(make_console)
         self._console_url = console_url
@@ -131,9 +141,43 @@ class WsgiApp:
         """
         return self._flask.get()
 
+    def adopt(self, application: S3Flask) -> None:
+        """Stand behind the Flask application of an earlier configuration, so that a reload keeps its hooks."""
+        self._flask = _LazyApp(partial(self._make_flask, application))
+        self.load()
+
+    def honour_extensions(self, served: object, fast_path: FastPath | None, *, logs: bool) -> None:
+        """Make sure that no request bypasses middleware or a hook. A worker calls this before it accepts connections.
+
+        `served` is the application that the worker calls, which may be middleware around this one.
+        """
+        application = self._flask.loaded
+        if application is None:
+            return
+        from bleepstore.s3.flask_app import hooks
+
+        def review(*, logs: bool) -> None:
+            operations, causes = hooks.hooked_operations(application)
+            if causes or application.own_segments:
+                self._extended = application
+            if served is not self and served is not application:
+                operations, causes = frozenset(application.s3_rules), ["middleware", *causes]
+            if fast_path is not None and (operations or application.own_segments):
+                fast_path.leave_to_wsgi(operations, application.own_segments)
+            if fast_path is not None and logs and operations != self._hooked:
+                shown = "all" if len(operations) == len(application.s3_rules) else ",".join(sorted(operations))
+                _log.info("fast_path.disabled", extra={"operations": shown, "because_of": ",".join(causes)})
+            self._hooked = operations
+
+        application.end_setup()
+        review(logs=logs)
+        hooks.on_new_receiver(lambda: review(logs=True))
+
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         if self._websites is not None:
             bucket = self._websites.bucket_of(environ)
+            if bucket is not None and self._extended is not None:
+                return self._extended.serve_s3(environ, start_response, bucket)
             if bucket is not None:
                 return self._websites.serve(bucket, environ, start_response)
         template = (
@@ -167,13 +211,11 @@ class WsgiApp:
             start_response("302 Found", [("Location", page), ("Content-Length", "0"), *SERVICE_HEADERS])
             return []
         elif not asks_service(environ, self._domains):
-            # A program that has called `load()` may have added hooks to the Flask application.
-            serve_s3: Application = self.load() if self._flask.is_loaded or self._serve_s3 is None else self._serve_s3
-            return serve_s3(environ, start_response)
-        elif probe is None or self._health is None:
-            administers = self._administration is not None and is_for_admin(environ)
-            application = self._administration.get() if administers else self.load()  # type: ignore[union-attr]
-            return application(environ, start_response)  # type: ignore[arg-type]  # the server's own start_response
+            return self._serve_s3_port(environ, start_response)
+        elif self._administration is not None and is_for_admin(environ):
+            return self._administration.get()(environ, start_response)
+        elif probe is None or self._health is None or self._extended is not None:
+            return self.load().serve_route(environ, start_response)
         else:
             status, body = probe(self._health)
         start_response(
@@ -181,6 +223,15 @@ class WsgiApp:
             [("Content-Type", "application/json"), ("Content-Length", str(len(body))), *SERVICE_HEADERS],
         )
         return [] if environ["REQUEST_METHOD"] == "HEAD" else [body]
+
+    def _serve_s3_port(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        """Serve a request for S3, for another API on its port, or for a route that an extension has added."""
+        extended = self._extended
+        if extended is None:
+            return (self._serve_s3 or self.load().serve_s3)(environ, start_response)
+        if extended.own_segments and first_segment(environ, self._domains) in extended.own_segments:
+            return extended.serve_route(environ, start_response)
+        return extended.serve_s3(environ, start_response)
 
     def _start_page(self, environ: Environ) -> str:
         """Return the console's URL if it is known, and otherwise the path of the API reference.

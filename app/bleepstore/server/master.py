@@ -16,6 +16,7 @@ from functools import partial
 from logging import getLogger
 from typing import TYPE_CHECKING, Any
 
+from bleepstore.bootstrap.extensions import front_of
 from bleepstore.config.kinds import ConfigError
 from bleepstore.observe import logging
 from bleepstore.observe.metrics import registry as metrics
@@ -83,6 +84,7 @@ class MasterHooks:
         warn(self.config)
         server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), ConnectionBalancer(), self.config)
         try:
+            front_of(server.app.wsgi())
             _load_certificate(server)
         except ConfigError as error:
             sys.stderr.write(f"bleepstore: cannot start: {error}\n")
@@ -223,7 +225,7 @@ def _setup_keeping_listeners(server: Any, setup: Callable[[Any], None], app: Any
 def _keep_the_only_worker(server: Any, reason: str) -> None:
     """Refuse the signals that would start a second worker. SIGHUP can still make the first apply the state file."""
     server.handle_hup, server.handle_ttin = _ignoring_handler("hup", reason), _ignoring_handler("ttin", reason)
-    lifecycle = getattr(server.app.wsgi(), "lifecycle", None)
+    lifecycle = getattr(front_of(server.app.wsgi()), "lifecycle", None)
     if provisioner := getattr(lifecycle, "provisioner", None):
 
         def apply_state_file() -> None:

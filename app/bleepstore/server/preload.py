@@ -5,6 +5,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from bleepstore.bootstrap.extensions import front_of
 from bleepstore.s3 import xml
 
 if TYPE_CHECKING:
@@ -37,12 +38,14 @@ def create_worker(*arguments: Any) -> BleepWorker:
     return BleepWorker(*arguments)
 
 
+create_worker.opens_store = True  # type: ignore[attr-defined]  # as on the class
+
+
 def _load_optional_modules(server: Any, config: Config) -> None:
     """Load Flask, the S3 XML modules and prometheus_client. A single worker imports each when a request needs it."""
-    # Duck-typed, because the application may be any WSGI callable or may be wrapped in middleware.
-    load = getattr(server.app.wsgi(), "load", None)
-    if load is not None:
-        load()
+    front = front_of(server.app.wsgi())
+    if front is not None:
+        front.load()
         for name in xml.MODULES:
             import_module(f"{xml.__name__}.{name}")
         if config.observability.metrics:

@@ -21,6 +21,7 @@ from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
+    from bleepstore.s3.wsgi_app import WsgiApp
 
 Reread = Callable[[], "Config"]
 
@@ -61,7 +62,8 @@ def reload(
     `server` is Gunicorn's arbiter, and `replace_workers` is its original SIGHUP handler. `at_startup` is the
     configuration that the server started with, and `in_force` is the one from the last successful reload.
     """
-    from bleepstore.bootstrap.app_factory import create_app
+    from bleepstore.bootstrap.app_factory import create_front
+    from bleepstore.bootstrap.extensions import front_of
     from bleepstore.server.certificate import check_certificate
     from bleepstore.server.key_check import check_in_child
 
@@ -75,7 +77,7 @@ def reload(
         grpc = server.master_state.grpc
         if config.server.tls.client_ca_file and grpc is not None and not grpc.is_secure:
             raise ConfigError("server.tls.client_ca_file: gRPC was started without TLS, so this needs a restart")
-        application = create_app(config)
+        application = create_front(config)
         check_in_child(config, has_new_keys=config.encryption.keys != (in_force or at_startup).encryption.keys)
     except (ConfigError, OSError) as error:
         _log_rejected(str(error))
@@ -87,15 +89,25 @@ def reload(
         _log.warning("reload.needs_restart", extra={"settings": ",".join(kept)})
     if isinstance(server.app, _HasSettings):  # otherwise Gunicorn rereads its configuration file
         server.app.settings = reloading.settings_of(config)
-    before, server.app.callable = server.app.callable, application
+    before = front_of(server.app.wsgi())
+    _put_in_force(server, application, before)
     try:
         replace_workers()
     except SystemExit:  # Gunicorn prints an error in its own configuration file, then exits
-        server.app.callable = before
+        if before is not None:
+            _put_in_force(server, before, application)
         _log_rejected("gunicorn's configuration file cannot be used")
         return
     server.handle_hup = partial(reload, server, replace_workers, reloading, at_startup, config)
     _log.info("reload.done", extra={"users": 1 + len(config.auth.users)})
+
+
+def _put_in_force(server: Any, new: WsgiApp, old: WsgiApp | None) -> None:
+    """Make the next workers serve `new`. A program's Flask application stays, with its hooks and its middleware."""
+    if old is None or server.app.callable is old:
+        server.app.callable = new
+    else:
+        new.adopt(old.load())
 
 
 def reread_or_keep(at_startup: Config, reread: Reread) -> Config:
@@ -127,7 +139,11 @@ def _with_data_of(at_startup: Config, wanted: Config) -> Config:
     """Return the new configuration `wanted`, but keep the startup values of settings that a reload cannot change."""
     kept = at_startup.server
     server = replace(
-        wanted.server, default_buckets=kept.default_buckets, grpc_bind=kept.grpc_bind, read_only=kept.read_only
+        wanted.server,
+        default_buckets=kept.default_buckets,
+        grpc_bind=kept.grpc_bind,
+        read_only=kept.read_only,
+        extension=kept.extension,
     )
     cluster = replace(at_startup.cluster, read_consistency=wanted.cluster.read_consistency)
     return replace(wanted, server=server, metadata=at_startup.metadata, storage=at_startup.storage, cluster=cluster)

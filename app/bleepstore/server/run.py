@@ -62,9 +62,9 @@ def _run_master(config: Config, reread: Reread | None, supervision: Supervision 
     from bleepstore.server.settings import gunicorn_settings
 
     def load() -> Application:
-        from bleepstore.bootstrap.app_factory import create_app
+        from bleepstore.bootstrap.app_factory import create_served
 
-        return create_app(config)
+        return create_served(config)
 
     run_gunicorn(gunicorn_settings(config, reread=reread, supervision=supervision), load)
 

@@ -29,6 +29,7 @@ from gevent.event import Event
 from gunicorn.workers.base import Worker
 
 from bleepstore import runtime
+from bleepstore.bootstrap.extensions import front_of
 from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.runtime.fork import exit_now
@@ -88,6 +89,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     certificate: Certificate | None = None
     trusted_proxies: tuple[str, ...] = ()
     own_master: SingleProcess | None = None
+    opens_store = True  # `create_app` refuses a worker class without this
+    _front: WsgiApp | None = None
     _is_troubled = False
     _retirement: mmap.mmap | None = None  # one byte, which the master sets
     _drains_until_s = math.inf
@@ -125,7 +128,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         runtime.enable_gevent()
         self._lock = self._share_data()
         super().load_wsgi()
-        if (lifecycle := getattr(self.wsgi, "lifecycle", None)) is not None:
+        self._front = front_of(self.wsgi)
+        if (lifecycle := getattr(self._front or self.wsgi, "lifecycle", None)) is not None:
             lifecycle.open()
         gc.collect()
         gc.freeze()
@@ -142,7 +146,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     # -- serving -------------------------------------------------------------------------------------------------
 
     def run(self) -> None:
-        lifecycle = _lifecycle_of(self.wsgi)
+        lifecycle = _lifecycle_of(self._front or self.wsgi)
         if self.cfg.is_ssl and self.certificate is None:
             from bleepstore.server.certificate import Certificate
 
@@ -210,6 +214,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         with_files = weight_of(self.listener_names, has_grpc=self.grpc is not None)
         shares, limits = self.shares, fitting_limits(self.limits, with_files)
         short_way, counters = (None, None) if lifecycle is None else (lifecycle.short_way, lifecycle.counters)
+        if self._front is not None:
+            self._front.honour_extensions(self.wsgi, short_way, logs=self.age == 1)
         rejected = None if counters is None else counters.rejected
         note = None if shares is None else partial(shares.note, self.slot)
         services = {S3: Service(self.wsgi, limits, tls, short_way, note, rejected)}
@@ -247,8 +253,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             for sock, name in zip_longest(self.sockets, self.listener_names[: len(self.sockets)], fillvalue=S3)
         ]
         console = dict(zip(self.listener_names, self.sockets, strict=False)).get(CONSOLE)
-        if console is not None and isinstance(self.wsgi, WsgiApp):
-            self.wsgi.console_port = console.getsockname()[1]
+        if console is not None and self._front is not None:
+            self._front.console_port = console.getsockname()[1]
         if self.grpc is not None:
             from bleepstore.server.relay import RelayAcceptor
 
@@ -331,10 +337,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
 
 
 def _lifecycle_of(application: object) -> Lifecycle | None:
-    """Return the application's `lifecycle` attribute, or None for a plain WSGI application that has none.
-
-    This also works through middleware, if the middleware forwards the attribute.
-    """
+    """Return the application's `lifecycle` attribute, or None for a plain WSGI application that has none."""
     lifecycle = getattr(application, "lifecycle", None)
     return lifecycle if isinstance(lifecycle, Lifecycle) else None
 

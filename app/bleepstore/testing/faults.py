@@ -17,7 +17,6 @@ from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Response
 from bleepstore.s3.response import SentBody
 from bleepstore.s3.routing.routed import Incoming, Routed
-from bleepstore.s3.routing.target import parse_target
 from bleepstore.s3.views import BLUEPRINTS
 from bleepstore.server.http.receiver import Disconnected
 
@@ -85,9 +84,7 @@ class FaultyPipeline(Pipeline):
 
     def _fault_for(self, incoming: Incoming, routed: Routed | None) -> Injection | None:
         with suppress(S3Error):  # the pipeline reports what is wrong with the request
-            target, query = parse_target(
-                incoming.raw_target, incoming.headers.get("host") or "", self._settings.domains
-            )
+            target, query = self.parse(incoming)
             rule = routed.rule if routed else self.router.match(incoming.method, target, query, incoming.headers)
             names = rule.operation, target.bucket or "", target.key or ""
             return next((each for each in self.injections if each.takes(*names)), None)

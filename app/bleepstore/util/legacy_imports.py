@@ -6,7 +6,7 @@ no class exists twice.
 
 In earlier releases, the whole package was called `app`. That name becomes an alias of `bleepstore` in three ways:
 
-* Loading a third-party metadata engine or storage backend sets up the alias.
+* Loading a third-party metadata engine or storage backend sets up the alias, unless another module has that name.
 * In a source checkout, app.py sets up the alias.
 * Otherwise, app/_bleepstore_former_name.py sets up the alias when `app` is imported, unless another module has that
   name.
@@ -17,7 +17,8 @@ from __future__ import annotations
 import os
 import sys
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import cache, wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
@@ -90,6 +91,46 @@ def forward_moved_names(module: str) -> Callable[[str], object]:
 def accept_former_name() -> None:
     """Make `app`, the package's former name, an alias of `bleepstore` in this process. This includes submodules."""
     sys.modules[FORMER_NAME] = _alias_package(FORMER_NAME, PACKAGE)
+
+
+def import_plugin(name: str) -> ModuleType:
+    """Import a plug-in's module, which may still import the package as `app`. A program's own `app` stays in place."""
+    if _is_former_name_free():
+        accept_former_name()
+    elif name.partition(".")[0] != FORMER_NAME:
+        try:
+            with _borrowing_former_name():
+                return import_module(name)
+        except ImportError as error:  # if it is about `app`, the plug-in means the program's module
+            if (error.name or "").partition(".")[0] not in (FORMER_NAME, PACKAGE):
+                raise
+    return import_module(name)
+
+
+def _is_former_name_free() -> bool:
+    from importlib.util import find_spec
+
+    if FORMER_NAME in sys.modules:
+        return sys.modules[FORMER_NAME] is sys.modules[PACKAGE]
+    found = find_spec(FORMER_NAME)
+    in_checkout = os.path.abspath(os.path.join(__file__, "../../../../app.py"))
+    return found is None or found.origin == in_checkout or type(found.loader).__module__ == "_bleepstore_former_name"
+
+
+@contextmanager
+def _borrowing_former_name() -> Iterator[None]:
+    def take_modules() -> dict[str, ModuleType]:
+        return {name: sys.modules.pop(name) for name in list(sys.modules) if name.partition(".")[0] == FORMER_NAME}
+
+    own = take_modules()
+    sys.modules[FORMER_NAME] = _alias_package.__wrapped__(FORMER_NAME, PACKAGE)
+    finder = sys.meta_path[0]
+    try:
+        yield
+    finally:
+        sys.meta_path.remove(finder)
+        take_modules()
+        sys.modules.update(own)
 
 
 def warn(stacklevel: int) -> None:

@@ -10,7 +10,7 @@ import flask
 import pytest
 
 from bleepstore.domain.types import Health
-from bleepstore.observe.endpoints import service_blueprint
+from bleepstore.observe.endpoints import Services, service_blueprint
 from bleepstore.observe.health import HealthChecks
 from bleepstore.observe.metrics.registry import Metrics, NoMetrics
 
@@ -21,7 +21,7 @@ def client() -> Any:
     metrics = Metrics()
     metrics.requests.service("GET", "/health", 200, 0.01, 7)
     checks = HealthChecks({"metadata": lambda: Health(ok=True), "storage": lambda: Health(ok=True)})
-    flask_app.register_blueprint(service_blueprint(checks, metrics))
+    flask_app.register_blueprint(service_blueprint(lambda: Services(checks, metrics)))
     return flask_app.test_client()
 
 
@@ -72,5 +72,5 @@ def test_no_files_other_than_the_documentation_assets_are_served(client: Any, na
 @pytest.mark.parametrize("path", ["/health", "/healthz", "/readyz", "/metrics"])
 def test_disabled_endpoints_return_404(path: str) -> None:
     flask_app = flask.Flask("test", static_folder=None)
-    flask_app.register_blueprint(service_blueprint(None, NoMetrics()))
+    flask_app.register_blueprint(service_blueprint(lambda: Services(None, NoMetrics())))
     assert flask_app.test_client().get(path).status_code == 404

@@ -43,9 +43,9 @@ EXCEPTIONS = {
 }
 
 CLI_USERS = ("cli/", "__main__.py")
-FLASK_USERS = {"s3/flask_adapter.py", "observe/endpoints.py"}
+FLASK_USERS = {"observe/endpoints.py", "bootstrap/app_factory.py"}
 FORM_READERS = {"s3/parsing/form.py"}  # uses Werkzeug's form parser, which is independent of requests
-FLASK_USERS_IN = ("admin/", "console/")
+FLASK_USERS_IN = ("s3/flask_app/", "admin/", "console/")
 GEVENT_USERS = {"runtime/gevent_hub.py", "runtime/greenlet_pool.py"}
 GEVENT_USERS_IN = ("server/",)
 FORBIDDEN_IN_SERVER = {"click", "rich", "pydantic", "boto3", "botocore", "requests", "google", "azure", "msgspec"}

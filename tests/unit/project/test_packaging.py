@@ -63,10 +63,10 @@ def test_the_wheel_includes_the_licences(installed: Path) -> None:
 def test_the_installed_package_serves_its_description_and_documentation(installed: Path) -> None:
     code = (
         "import flask, bleepstore\n"
-        "from bleepstore.observe.endpoints import service_blueprint\n"
+        "from bleepstore.observe.endpoints import Services, service_blueprint\n"
         "from bleepstore.observe.metrics.registry import NoMetrics\n"
         "web = flask.Flask('x', static_folder=None)\n"
-        "web.register_blueprint(service_blueprint(None, NoMetrics()))\n"
+        "web.register_blueprint(service_blueprint(lambda: Services(None, NoMetrics())))\n"
         "client = web.test_client()\n"
         "paths = ['/openapi.json', '/docs', '/.bleepstore/docs/swagger-ui-bundle.js', '/.bleepstore/docs/docs.js']\n"
         "print(bleepstore.__file__, [client.get(path).status_code for path in paths])\n"

@@ -11,7 +11,7 @@ import flask
 import pytest
 
 from bleepstore.domain.types import Health
-from bleepstore.observe.endpoints import service_blueprint
+from bleepstore.observe.endpoints import Services, service_blueprint
 from bleepstore.observe.health import HealthChecks
 from bleepstore.observe.metrics.registry import NoMetrics
 from bleepstore.s3.wsgi_app import WsgiApp
@@ -24,9 +24,10 @@ def front(made: list[Any], *, ok: bool = True, is_watched: bool = True) -> WsgiA
     """Return a WSGI application whose Flask app serves only service paths and is appended to `made` when created."""
     health = HealthChecks({"metadata": lambda: Health(ok=ok)}) if is_watched else None
 
-    def make() -> Any:
+    def make(_: object) -> Any:
         application = flask.Flask("test", static_folder=None)
-        application.register_blueprint(service_blueprint(health, NoMetrics()))
+        application.register_blueprint(service_blueprint(lambda: Services(health, NoMetrics())))
+        application.serve_s3 = application.serve_route = application.wsgi_app
         made.append(application)
         return application
 

@@ -158,3 +158,6 @@ class Server:
     tls: Tls = Tls()
     limits: ServerLimits = ServerLimits()
     read_only: bool = setting(False, Flag(), "reject writes and do no background work; for a copy of a store")
+    extension: str = setting(
+        "", FilePath(), "Python file whose init_app(app) adds hooks and routes to the Flask application; empty: none"
+    )

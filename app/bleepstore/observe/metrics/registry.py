@@ -8,7 +8,6 @@ scrape adds up the files of all workers (collector.py).
 from __future__ import annotations
 
 import logging
-import os
 import threading
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
@@ -172,12 +171,9 @@ class Metrics:
         The format is Prometheus text, or OpenMetrics if the request's Accept header (`accept`) asks for it. The
         parameter `view` is an optional function that takes all collectors and returns a single collector to render in
         their place. The MinIO-compatible metrics endpoints use it.
-
-        The library prometheus_flask_exporter is used only to negotiate the format and to render it. Its Flask request
-        hooks are not used, because they would miss requests that bypass Flask and would use paths as labels.
         """
         from prometheus_client import CollectorRegistry
-        from prometheus_flask_exporter import PrometheusMetrics
+        from prometheus_client.exposition import choose_encoder
 
         from bleepstore.observe.metrics.collector import CountedCollector
 
@@ -185,9 +181,8 @@ class Metrics:
         collectors = (CountedCollector(self.mmap_values()), *self._collectors)
         for collector in collectors if view is None else (view(collectors),):
             registry.register(collector)
-        exporter = PrometheusMetrics(app=None, path=None, registry=registry, export_defaults=False)
-        text, content_type = exporter.generate_metrics(accept)
-        return text.encode(), content_type
+        encode, content_type = choose_encoder(accept or "")
+        return encode(registry), content_type
 
 
 def _own_mmap_values(directory: str | None) -> MmapValues:
@@ -219,7 +214,4 @@ def setup(config: Config) -> None:
 
     The master calls this before the first fork and on reload.
     """
-    # If these variables were set, prometheus_client would look for its own multiprocess files.
-    for name in ("PROMETHEUS_MULTIPROC_DIR", "prometheus_multiproc_dir"):
-        os.environ.pop(name, None)
     worker_files.setup(is_on=config.observability.metrics)

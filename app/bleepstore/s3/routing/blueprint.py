@@ -6,7 +6,7 @@
     def put_object_tagging(request: S3Request) -> S3Response: ...
 
 A view is named after its operation, in snake_case, and receives an authenticated and authorised `S3Request`.
-s3/flask_adapter.py creates a Flask blueprint from each `S3Blueprint`.
+s3/flask_app/blueprints.py creates a Flask blueprint from each `S3Blueprint`.
 """
 
 from __future__ import annotations

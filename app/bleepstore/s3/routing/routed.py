@@ -12,7 +12,7 @@ from bleepstore.domain.names import check_key
 from bleepstore.domain.types import Lookup
 from bleepstore.s3.outcome import PLAIN, Protocols
 from bleepstore.s3.parsing.body import Wire
-from bleepstore.s3.request import Headers, Query, S3Response, Target
+from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.routing.rule import Rule
 from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS, SERVICE_PATHS, SERVICE_PREFIX
 from bleepstore.util.frozen import new_tuple
@@ -23,7 +23,8 @@ _OTHER_SERVICES = (SERVICE_PREFIX, *MINIO_ADMIN_PATHS)
 class Incoming(NamedTuple):
     """A request as the server received it. Nothing in it has been decoded or verified.
 
-    `looked_up` is the result of `Pipeline.look_up`, if the server has called that.
+    `looked_up` is the result of `Pipeline.look_up`, if the server has called that. `on_authorised` is called before the
+    request has any effect, and may reject it by raising an S3 error.
     """
 
     method: str
@@ -34,6 +35,7 @@ class Incoming(NamedTuple):
     is_secure: bool
     protocols: Protocols = PLAIN[1]
     looked_up: Lookup | None = None
+    on_authorised: Callable[[S3Request], None] | None = None
 
 
 class Routed(NamedTuple):
@@ -119,9 +121,11 @@ class OtherApi(Protocol):
 class Api(NamedTuple):
     """An API other than S3 that is served on the S3 port.
 
+    * `name`: the name of its Flask endpoint.
     * `matches`: a function that returns whether a request is meant for this API.
     * `wire`: the API's wire protocol, which routes requests and renders errors. It is usually a lazily imported module.
     """
 
+    name: str
     matches: Callable[[Incoming], bool]
     wire: OtherApi

@@ -133,6 +133,12 @@ def is_for_console(environ: dict[str, Any]) -> bool:
     return path not in SERVICE_PATHS and not path.startswith(SERVICE_PREFIX)
 
 
+def first_segment(environ: dict[str, Any], domains: Sequence[str]) -> str | None:
+    """Return the first segment of the decoded path, or None if the host names a bucket and the path is a key."""
+    path: str = environ.get("PATH_INFO", "")
+    return path[1:].partition("/")[0] if bucket_of_host(environ.get("HTTP_HOST", ""), domains) is None else None
+
+
 def is_bearer(authorization: str) -> bool:
     return authorization.partition(" ")[0].lower() == "bearer"
 

@@ -36,13 +36,14 @@ from bleepstore.s3 import access_logs, awaited_rebuild, request_filters
 from bleepstore.s3.access.authorize import authorise, require_served
 from bleepstore.s3.outcome import PLAIN, Counts, Outcome, Protocols, Recorder, RequestTracker
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
-from bleepstore.s3.response import VARY, SentBody, finalise, start_line
+from bleepstore.s3.response import VARY, finalise
 from bleepstore.s3.routing.service_paths import LISTENER, WEBSITE
 from bleepstore.s3.routing.target import parse_target
 from bleepstore.s3.settings import Settings
 from bleepstore.s3.views.objects.object import bp as object_blueprint
 from bleepstore.s3.web.cors_headers import CrossOriginRequest
 from bleepstore.s3.web.error_page import error_page
+from bleepstore.s3.wsgi_adapter import respond
 
 OPERATIONS: Final = {"GET": "GetWebsiteObject", "HEAD": "HeadWebsiteObject"}  # the names in metrics and logs
 
@@ -54,6 +55,8 @@ _PAGE_CONDITIONS = frozenset(
 )
 _CONDITION_ERRORS = (NotModified, PreconditionFailed, InvalidRange)
 _ANY_DOMAIN = "site"
+
+OnAuthorised = Callable[[S3Request], None] | None
 
 _log = logging.getLogger("bleepstore.s3")
 
@@ -73,6 +76,7 @@ class _Visit:
     outcome: Outcome
     protocols: Protocols
     is_secure: bool
+    on_authorised: OnAuthorised
 
 
 class Websites:
@@ -107,11 +111,12 @@ class Websites:
 
     def serve(self, bucket: str, environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:
         """Handle a WSGI request for a bucket's website."""
-        response, tracker = self._handle(bucket, environ)
-        start_response(*start_line(response))
-        return SentBody(response, tracker, tracker.begin)
+        return respond(*self.handle(bucket, environ), environ, start_response)
 
-    def _handle(self, bucket: str, environ: dict[str, Any]) -> tuple[S3Response, RequestTracker]:
+    def handle(
+        self, bucket: str, environ: dict[str, Any], on_authorised: OnAuthorised = None
+    ) -> tuple[S3Response, RequestTracker]:
+        """Do what `Pipeline.handle` does. `on_authorised` is called for each object that the page needs."""
         method, headers = environ["REQUEST_METHOD"], environ["bleepstore.fields"]
         peer, is_secure = environ.get("REMOTE_ADDR", ""), environ.get("wsgi.url_scheme") == "https"
         client = peer
@@ -125,7 +130,7 @@ class Websites:
         page = CrossOriginRequest(method, headers) if headers.get("origin") else None
         try:
             try:
-                response = self._dispatch(environ, outcome, page, is_secure=is_secure)
+                response = self._dispatch(environ, outcome, page, on_authorised, is_secure=is_secure)
             except S3Error as error:
                 response = _error_response(awaited_rebuild.instead_of(error, self._store), outcome)
         except Exception:
@@ -138,7 +143,13 @@ class Websites:
         return response, tracker
 
     def _dispatch(
-        self, environ: dict[str, Any], outcome: Outcome, page: CrossOriginRequest | None, *, is_secure: bool
+        self,
+        environ: dict[str, Any],
+        outcome: Outcome,
+        page: CrossOriginRequest | None,
+        on_authorised: OnAuthorised,
+        *,
+        is_secure: bool,
     ) -> S3Response:
         method, bucket_name, raw_target = outcome.method, outcome.bucket, environ["bleepstore.target"]
         require_served(self._store, ANONYMOUS)
@@ -154,7 +165,14 @@ class Websites:
         visited = RequestedUrl(scheme, environ.get("HTTP_HOST", ""), key, environ.get("QUERY_STRING", ""))
         protocols = environ.get("bleepstore.protocols", PLAIN[1])
         visit = _Visit(
-            raw_target, target.raw_path, environ["bleepstore.fields"], visited, outcome, protocols, is_secure
+            raw_target,
+            target.raw_path,
+            environ["bleepstore.fields"],
+            visited,
+            outcome,
+            protocols,
+            is_secure,
+            on_authorised,
         )
         bucket = lookup.bucket(self._store, bucket_name)
         outcome.has_bucket = True
@@ -231,6 +249,8 @@ class Websites:
             enforces_access=self._enforces_access,
         )
         authorise(request)
+        if visit.on_authorised is not None:
+            visit.on_authorised(request)
         return request
 
     def _is_public(self, visit: _Visit, key: str) -> bool:

@@ -19,6 +19,7 @@ from typing import Any
 
 from bleepstore.domain.errors import InternalError, RequestTimeout, S3Error
 from bleepstore.domain.types import Lookup
+from bleepstore.s3.fast_path import HOT_OPERATIONS
 from bleepstore.s3.outcome import PLAIN, Protocols, RequestTracker
 from bleepstore.s3.request import S3Response
 from bleepstore.s3.response import SentBody
@@ -186,14 +187,16 @@ class Connection:
                 self._end()
 
     def _read_in_steps(self, received: bytes) -> Job:
-        """Serve what begins like a GET or HEAD. Unless it is exactly one read on the fast path, `_serve_one` does."""
+        """Serve what begins like a GET or HEAD. Unless it is exactly one read of S3, `_serve_one` does."""
         service, block = self._service, received[:-4]
         try:
             read, fast_path = service.head_cache.find(block) or self._read_single(block), service.fast_path
             yield
-            if read is None or read.routed is None or fast_path is None or not fast_path.takes(read.routed):
+            if read is None or read.routed is None or fast_path is None:
                 self._transport.put(received)
                 serve: Callable[[], bool] = self._serve_one
+            elif not fast_path.takes(read.routed):
+                serve = partial(self._read_by_wsgi, read.head, read.routed)
             else:
                 head, routed = read.head, read.routed
                 looked_up = fast_path.look_up(routed)
@@ -236,6 +239,9 @@ class Connection:
             self._linger_if_unread()
         return keeps
 
+    def _read_by_wsgi(self, head: RequestHead, routed: Routed) -> bool:
+        return self._finish(NO_BODY, keeps=self._respond_by_wsgi(head, NO_BODY, routed))
+
     def _log_lost(self, error: Exception) -> None:
         _log.debug("connection.lost", extra={"remote_address": self._peer[0], "reason": type(error).__name__})
 
@@ -255,7 +261,9 @@ class Connection:
         self._transport.take(len(block) + 4)
         has_body = head.content_length is not None or head.is_chunked
         wire = BodyReader(self._transport, head, self._service.limits) if has_body else NO_BODY
-        keeps = self._respond(block, head, wire, read)
+        return self._finish(wire, keeps=self._respond(block, head, wire, read))
+
+    def _finish(self, wire: BodyReader | NoBody, *, keeps: bool) -> bool:
         self.requests_served += 1
         self._service.requests_served += 1
         if keeps:
@@ -277,24 +285,34 @@ class Connection:
         if routed is not None and service.fast_path is not None and service.fast_path.takes(routed):
             handled, tracker = service.fast_path.handle(self._incoming(head, wire, None), routed)
             return self._send(head, wire, handled, tracker)
+        return self._respond_by_wsgi(head, wire, routed)
+
+    def _respond_by_wsgi(self, head: RequestHead, wire: BodyReader | NoBody, routed: Routed | None) -> bool:
+        service = self._service
         response = Response(self._transport, head, wire, service.limits)
         body: Any = None
+        closables: list[Any] = []
         try:
             # NO_BODY is not tied to a connection. Use a real reader, so that long work can detect a client disconnect.
             reader = BodyReader(self._transport, head, service.limits) if wire is NO_BODY else wire
             environ = make_environ(self._base_environ, head, reader, self._peer)
             environ["bleepstore.routed"], environ["bleepstore.protocols"] = routed, self._protocols[head.minor_version]
+            closables = environ["bleepstore.closables"]
             body = service.application(environ, response.start_response)
             return response.send(body, may_keep=not service.is_stopping)
         except (Disconnected, TooSlow):
             raise
         except Exception as error:
-            # The S3 pipeline counts the request when a `SentBody` is closed.
-            return self._send_failure(error, head, is_begun=response.is_begun, is_counted=isinstance(body, SentBody))
+            # The S3 pipeline counts the request when its body is closed.
+            is_counted = bool(closables) or isinstance(body, SentBody)
+            return self._send_failure(error, head, is_begun=response.is_begun, is_counted=is_counted)
         finally:
-            close = getattr(body, "close", None)
-            if close is not None:
-                close()
+            try:
+                if hasattr(body, "close"):
+                    body.close()
+            finally:
+                while closables:
+                    closables.pop().close()
 
     def _route(self, block: bytes, head: RequestHead, wire: BodyReader | NoBody) -> Routed | None:
         """Find the S3 operation that a request addresses, so that it can bypass WSGI if eligible (the fast path).
@@ -310,16 +328,17 @@ class Connection:
     def _offer_to_cache(self, block: bytes, head: RequestHead, routed: Routed) -> None:
         """Pass a parsed request line and headers to `HeadCache`, so that identical requests need not be parsed again.
 
-        Only requests that can bypass WSGI (the fast path) are passed on. The cache decides whether to keep them.
+        The cache decides whether to keep them.
         """
         service = self._service
-        if service.fast_path is not None and service.fast_path.takes(routed):
+        if service.fast_path is not None and routed.rule.operation in HOT_OPERATIONS:
             service.head_cache.note(block, head, routed, service.fast_path.with_parsed_signature)
 
     def _incoming(self, head: RequestHead, wire: BodyReader | NoBody, looked_up: Lookup | None) -> Incoming:
         is_secure, protocols = self._service.tls is not None, self._protocols[head.minor_version]
         return new_tuple(
-            Incoming, (head.method, head.target, head.fields, wire, self._peer[0], is_secure, protocols, looked_up)
+            Incoming,
+            (head.method, head.target, head.fields, wire, self._peer[0], is_secure, protocols, looked_up, None),
         )
 
     def _send(

@@ -49,10 +49,11 @@ def make_environ(
     environ["QUERY_STRING"] = query
     environ["SERVER_PROTOCOL"] = f"HTTP/1.{head.minor_version}"
     environ["REMOTE_ADDR"], environ["REMOTE_PORT"] = peer
-    environ["wsgi.input"] = io.BufferedReader(WsgiInput(wire))
+    environ["wsgi.input"] = environ["bleepstore.input"] = io.BufferedReader(WsgiInput(wire))
     environ["bleepstore.headers"] = headers = head.headers
     environ["bleepstore.fields"] = head.fields
     environ["bleepstore.body"] = wire
+    environ["bleepstore.closables"] = []  # the server closes these after the response
     _add_headers(environ, headers)
     return environ
 

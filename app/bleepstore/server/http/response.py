@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache
+from itertools import chain
 from time import time
 from types import TracebackType
 from typing import Any
@@ -109,6 +110,9 @@ class Response:
 
         Raises: TooSlow, Disconnected, and any exception from the body.
         """
+        if not self._status and not isinstance(body, SentBody):
+            chunks = iter(body)  # a generator may call start_response just before it yields (PEP 3333)
+            body = chain([next(chunks, b"")], chunks)
         if not self._status:
             raise BadResponse("start_response was not called")
         if not self.is_begun:
@@ -133,18 +137,18 @@ class Response:
     def _send_whole(self, body: SentBody, whole: bytes) -> None:
         """Send the headers and a body that is entirely in memory (`whole`)."""
         if self._is_bodiless():
-            head = self._prepared or self._make_own_head()
+            head = self._prepared or self._make_head(None, has_body=False)
             body.begin(0)
             self._begin(head)
             return
-        if len(whole) != body.length:
-            _log.error("response.length_wrong", extra={"declared_bytes": body.length, "sent_bytes": len(whole)})
+        head = self._prepared or self._make_head(len(whole))
+        if self._declared not in (None, len(whole)):
+            _log.error("response.length_wrong", extra={"declared_bytes": self._declared, "sent_bytes": len(whole)})
             body.fail("server", InternalError())
             self.keeps_alive = False
-            whole = whole[: body.length]
+            whole = whole[: self._declared]
         if len(whole) > SMALL_BYTES:
             self._transport.size_queue(len(whole))
-        head = self._prepared or self._make_own_head()
         body.begin(len(whole))
         if len(whole) <= COPY_MAX_BYTES:
             self._begin(head + whole)
@@ -317,16 +321,6 @@ class Response:
                 self._frame_by_chunks(lines)
             elif not has_length:
                 lines.append(f"Content-Length: {length}")
-        self._add_connection(lines)
-        return _joined(lines, len(lines) + _OPENING_LINES)
-
-    def _make_own_head(self) -> bytes:
-        """Serialise the status line and headers of a response that BleepStore's own S3 code has built.
-
-        This is simpler than `_make_head`, which must handle any WSGI application. BleepStore's headers already include
-        Content-Length, and none of them has to be filtered out.
-        """
-        lines = [_opening(self._status, int(time())), *map(": ".join, self._headers)]
         self._add_connection(lines)
         return _joined(lines, len(lines) + _OPENING_LINES)
 

@@ -194,7 +194,7 @@ def test_a_server_with_metrics_disabled_installs_no_counters(tmp_path: Path) -> 
         "import sys\nfrom app import create_app\nfrom bleepstore.config import load_config\n"
         f"front = create_app(load_config({{'observability.metrics': 'false', 'data_dir': {str(tmp_path)!r}}}, {{}}))\n"
         "life = front.lifecycle\n"
-        "print(front._count, life.counters, life.short_way._pipeline._counts, life.store.metadata.watch,\n"
+        "print(front.front._count, life.counters, life.short_way._pipeline._counts, life.store.metadata.watch,\n"
         "    life.short_way._pipeline._authenticator._report_stage, [name for name in sys.modules if 'prometheus' in name])"
     )
     done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True)

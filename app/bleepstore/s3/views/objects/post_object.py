@@ -68,6 +68,8 @@ def post_object(request: S3Request) -> S3Response:
         is_signed=not principal.is_anonymous,
     )
     authorise(posted)
+    if request.on_authorised is not None:
+        request.on_authorised(posted)
     request.response_headers = posted.response_headers
     check_key(key)
     reject_write_offset(posted.headers)

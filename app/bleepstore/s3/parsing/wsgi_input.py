@@ -1,0 +1,57 @@
+"""Reads a request's body from a `wsgi.input` that middleware has put in the place of the server's."""
+
+from __future__ import annotations
+
+from typing import IO, Final
+
+from bleepstore.domain.errors import IncompleteBody
+from bleepstore.s3.parsing.body import Wire
+
+READ_BYTES: Final = 1 << 18
+
+
+class StreamWire:
+    """Implements `Wire`. The stream must yield the bytes that the client sent, and is read only on the gevent hub."""
+
+    def __init__(self, wire: Wire, stream: IO[bytes]) -> None:
+        self.length, self.is_chunked = wire.length, wire.is_chunked
+        self._wire = wire
+        self._stream = stream
+        self._pending = memoryview(b"")
+        self._read_bytes = 0
+        self._is_ended = False
+
+    def receive(self, max_bytes: int) -> bytes:
+        self.wait()
+        return bytes(self._take(max_bytes))
+
+    def wait(self) -> bool:
+        if not self._pending and not self._is_ended:
+            self._pending = memoryview(self._stream.read(READ_BYTES))
+            self._read_bytes += len(self._pending)
+            is_complete = self.length is not None and self._read_bytes >= self.length
+            self._is_ended = is_complete or not self._pending
+            if self._is_ended and self.length is not None and (self._read_bytes != self.length or self._stream.read(1)):
+                raise IncompleteBody
+        return bool(self._pending)
+
+    def read_into(self, room: memoryview) -> int | None:
+        taken = self._take(len(room))
+        room[: len(taken)] = taken
+        return len(taken) or None
+
+    def _take(self, max_bytes: int) -> memoryview:
+        taken, self._pending = self._pending[:max_bytes], self._pending[max_bytes:]
+        return taken
+
+    @property
+    def is_consumed(self) -> bool:
+        return not self._pending and (self._is_ended or (self.length is None and not self.is_chunked))
+
+    @property
+    def awaits_continue(self) -> bool:
+        return self._wire.awaits_continue
+
+    @property
+    def is_abandoned(self) -> bool:
+        return self._wire.is_abandoned
