@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from bleepstore.core.identities.directory import Identities
     from bleepstore.core.integrity.converted import ConvertedPool
     from bleepstore.core.ownership.monitor import OwnershipMonitor
-    from bleepstore.core.store import OriginAccess, Store
+    from bleepstore.core.store import NodeUpgrades, OriginAccess, Store
     from bleepstore.domain.principals import Principal
     from bleepstore.keys.base import MasterKeys
     from bleepstore.keys.ring import KeyRing
@@ -49,7 +49,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
     from bleepstore.core.integrity.recent import VerifiedBlobs
     from bleepstore.core.ownership.delete_gate import OpenDeleteGate
     from bleepstore.core.placement import Placement, Rule
-    from bleepstore.core.store import KnownUsers, Limits, Store, no_identities
+    from bleepstore.core.store import Features, KnownUsers, Limits, Store, no_identities
 
     metadata = registry.metadata_store(config.metadata.engine, config)
     metrics = if_enabled(counters)
@@ -98,21 +98,16 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
         identities=identities or no_identities,
         local_clock=clock,
         cluster_status=_cluster_status(config, metadata),
-        select=config.select,
-        targets=config.notifications.targets,
         feed=FeedState(config.feed.keep_hours * 3_600_000, config.feed.backlog_max, required, config.server),
         tiered=tiered,
         verified=VerifiedBlobs(config.storage.verify_reads),
         converted=_converted(config, metadata),
         why_read_only=why_read_only,
         why_root_only=why_root_only,
-        are_nodes_upgraded=_upgrade_check(config, "ARRIVALS"),
-        do_nodes_check_guards=_upgrade_check(config, "GUARDS"),
-        do_nodes_observe_findings=_upgrade_check(config, "FINDINGS"),
-        refills_replicas=config.feed.refill_replicas,
-        client_certificate=config.client,
+        all_nodes=_node_upgrades(config),
         origins=cache(partial(_origins, config, is_command)),
         startup_origins={each.attach_as: each.name for each in config.storage.origins if each.attach_as},
+        features=Features(config),
     )
 
 
@@ -237,12 +232,19 @@ def _why_read_only(config: Config, tiered: TwoTiers | None, why_root_only: Calla
     return why_root_only if tiered is None else lambda: why_root_only() or tiered.why_fenced()
 
 
-def _upgrade_check(config: Config, format_name: str) -> Callable[[], bool]:
-    if not config.is_cluster:
-        return lambda: True
-    from bleepstore.cluster import record_format
+def _node_upgrades(config: Config) -> NodeUpgrades:
+    from bleepstore.core.store import NodeUpgrades
 
-    return record_format.RecordFormat(config.cluster.data_dir, getattr(record_format, format_name)).is_shared
+    if not config.is_cluster:
+        return NodeUpgrades()
+    from bleepstore.cluster.record_format import ARRIVALS, FINDINGS, GUARDS, RecordFormat
+
+    directory = config.cluster.data_dir
+    return NodeUpgrades(
+        know_arrivals=RecordFormat(directory, ARRIVALS).is_shared,
+        check_guards=RecordFormat(directory, GUARDS).is_shared,
+        observe_findings=RecordFormat(directory, FINDINGS).is_shared,
+    )
 
 
 def _converted(config: Config, metadata: MetadataStore) -> ConvertedPool | None:

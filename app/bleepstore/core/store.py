@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import field
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from dataclasses import field, replace
+from functools import wraps
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Final, Protocol, Self, TypeVar
 
 from bleepstore import runtime
-from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
-from bleepstore.config.sections.select import Select
+from bleepstore.config.model import Config
 from bleepstore.core.access_logs.spool import Spool
 from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.downloads import Downloads
@@ -28,7 +29,6 @@ from bleepstore.storage.base import ObjectStorage
 from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
-    from bleepstore.config.values.targets import TargetSettings
     from bleepstore.core.identities.directory import Identities
     from bleepstore.core.integrity.converted import ConvertedPool
 
@@ -74,6 +74,51 @@ class KnownUsers:
 
     def is_user(self, id_or_name: str) -> bool:
         return id_or_name in self.names or id_or_name in self.names.values() or self.is_kept(id_or_name)
+
+
+@frozen_dataclass
+class NodeUpgrades:
+    """Tells whether all nodes of a cluster have been upgraded far enough for a feature. Without a cluster, they have."""
+
+    know_arrivals: Callable[[], bool] = lambda: True  # replicas have a time of arrival
+    check_guards: Callable[[], bool] = lambda: True  # buckets can be read-only, and can have origins
+    observe_findings: Callable[[], bool] = lambda: True  # scans of origins observe the document ORIGIN_FINDINGS
+
+
+class FeatureState(Protocol):
+    """The settings and state of a feature above `core`. The feature's own package declares the class."""
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        """Build the initial state, without side effects. Two threads may call this at once; one result is kept."""
+
+
+F = TypeVar("F", bound=FeatureState)
+
+
+class Features:
+    """Holds one object of each `FeatureState` class for a store and its copies: `store.features[Queries]`.
+
+    Each object is built on first use, so a server does not import a feature until it needs it.
+    """
+
+    def __init__(self, config: Config | None = None) -> None:
+        self._config = config or Config()
+        self._built: dict[type, Any] = {}
+        self._overrides: dict[type, Any] = {}
+
+    def __getitem__(self, kind: type[F]) -> F:
+        state: F | None = self._overrides.get(kind, self._built.get(kind))
+        if state is None:
+            state = self._built.setdefault(kind, kind.from_config(self._config))
+        return state
+
+    def overridden(self, state: FeatureState) -> Features:
+        """Return a holder that has `state` for its class, and shares all other objects with this one."""
+        other = Features(self._config)
+        other._built = self._built
+        other._overrides = {**self._overrides, type(state): state}
+        return other
 
 
 class TieredBackend(Protocol):
@@ -146,6 +191,8 @@ class Store:
 
     `identities()` returns the object that looks up stored users, groups and roles. It is a function so that the modules
     behind it are imported only when they are first needed.
+
+    A feature above `core` adds no field here. It keeps its settings and state in `features`.
     """
 
     metadata: MetadataStore
@@ -166,28 +213,20 @@ class Store:
     # Describes the nodes and disks of the `erasure` backend, as the admin API's ClusterStatus does.
     cluster_status: Callable[[], Mapping[str, Any]] | None = None
     feed: FeedState = field(default_factory=FeedState)
-    targets: Sequence[TargetSettings] = ()  # where buckets may send notifications
-    unstarted_tasks: dict[str, Callable[[], object]] = field(default_factory=dict)  # see tasks.py
-    select: Select = Select()
-    running_queries: set[object] = field(default_factory=set)  # of S3 Select, in this worker
-    idle_query_processes: list[Any] = field(default_factory=list)  # see select/processes.py
-    tiered: TieredBackend | None = None  # the main backend without its wrappers, if it is `tiered`
     verified: VerifiedBlobs = field(default_factory=VerifiedBlobs)
+    downloads: Downloads = field(default_factory=Downloads)
+    unstarted_tasks: dict[str, Callable[[], object]] = field(default_factory=dict)  # see tasks.py
+    retirement: Retirement = field(default_factory=Retirement)
+    tiered: TieredBackend | None = None  # the main backend without its wrappers, if it is `tiered`
     converted: ConvertedPool | None = None  # None unless this is a node of a cluster
-    new_object_id: Callable[[], str] = new_version_id  # gives PutObject its version ids
-    why_read_only: Callable[[], str] = str  # returns "" unless the store is fenced, salvaged or has `server.read_only`
-    # These two are false while a cluster has nodes that lack the arrival times of replicas, or read-only buckets.
-    are_nodes_upgraded: Callable[[], bool] = lambda: True
-    do_nodes_check_guards: Callable[[], bool] = lambda: True
-    refills_replicas: bool = True
-    form_clock_s: Callable[[], float] = time.time  # signed POST forms expire by this clock
-    client_certificate: ClientCertificate = NO_CERTIFICATE  # replication presents it to its targets
     origins: Callable[[], OriginAccess] = no_origins  # a function, for the same reason as `identities`
     startup_origins: Mapping[str, str] = field(default_factory=dict)  # the origins with `attach_as`, by bucket
-    downloads: Downloads = field(default_factory=Downloads)
-    retirement: Retirement = field(default_factory=Retirement)
+    new_object_id: Callable[[], str] = new_version_id  # gives PutObject its version ids
+    form_clock_s: Callable[[], float] = time.time  # signed POST forms expire by this clock
+    why_read_only: Callable[[], str] = str  # returns "" unless the store is fenced, salvaged or has `server.read_only`
     why_root_only: Callable[[], str] = str  # returns "" unless a salvage waits for the operator to accept it
-    do_nodes_observe_findings: Callable[[], bool] = lambda: True  # false while an older node may scan an origin
+    all_nodes: NodeUpgrades = NodeUpgrades()
+    features: Features = field(default_factory=Features)
 
     def require_writable(self) -> None:
         """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""
@@ -248,3 +287,63 @@ class Store:
     def own_classes(self) -> Collection[str]:
         """The names of the S3 storage classes whose objects go to a dedicated backend instead of their bucket's."""
         return () if self.placement is None else self.placement.classes
+
+
+# The rest of this module serves only programs that embed the server. `build_store` is public, so the former fields of
+# `Store` can still be read, and passed by name to `Store` and `dataclasses.replace`. Type checkers do not know them.
+
+# Each former field, with the class that has it now and its name there. The paths are strings, because a feature must not
+# be imported before it is used.
+_FORMER_FIELDS: Final = {
+    "are_nodes_upgraded": ("core.store", "NodeUpgrades", "know_arrivals"),
+    "do_nodes_check_guards": ("core.store", "NodeUpgrades", "check_guards"),
+    "do_nodes_observe_findings": ("core.store", "NodeUpgrades", "observe_findings"),
+    "select": ("select.processes", "Queries", "limits"),
+    "running_queries": ("select.processes", "Queries", "running"),
+    "idle_query_processes": ("select.processes", "Queries", "idle_processes"),
+    "client_certificate": ("replication.settings", "ReplicationSettings", "client_certificate"),
+    "refills_replicas": ("replication.settings", "ReplicationSettings", "refills_replicas"),
+    "targets": ("events.notifications.targets", "NotificationSettings", "targets"),
+}
+
+
+class _FormerField:
+    """A read-only attribute of `Store`. A `__getattr__` instead would slow down the access to every other attribute."""
+
+    def __init__(self, module: str, class_name: str, name: str) -> None:
+        self._module = module
+        self._class_name = class_name
+        self._name = name
+
+    def __get__(self, store: Store | None, _: type | None = None) -> Any:
+        return self if store is None else getattr(self._owner(store), self._name)
+
+    def initialise(self, store: Store, value: object) -> None:
+        """Set the value in a store that is being constructed. The store that it was copied from is not affected."""
+        owner = replace(self._owner(store), **{self._name: value})
+        if isinstance(owner, NodeUpgrades):
+            object.__setattr__(store, "all_nodes", owner)
+        else:
+            object.__setattr__(store, "features", store.features.overridden(owner))
+
+    def _owner(self, store: Store) -> Any:
+        kind = getattr(import_module(f"bleepstore.{self._module}"), self._class_name)
+        return store.all_nodes if kind is NodeUpgrades else store.features[kind]
+
+
+def _keep_former_fields(cls: Any) -> None:
+    init = cls.__init__
+
+    @wraps(init)
+    def init_with_former_fields(self: Store, *args: Any, **named: Any) -> None:
+        former = {name: named.pop(name) for name in _FORMER_FIELDS if name in named}
+        init(self, *args, **named)
+        for name, value in former.items():
+            getattr(cls, name).initialise(self, value)
+
+    cls.__init__ = init_with_former_fields
+    for name, place in _FORMER_FIELDS.items():
+        setattr(cls, name, _FormerField(*place))
+
+
+_keep_former_fields(Store)

@@ -104,7 +104,7 @@ def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
         raise InvalidArgument(f"storage.origins has no origin named {attachment.origin}. It has: {known}.")
     if not (metadata.checks_guards and metadata.keeps_notes):
         raise S3NotImplemented(f"The metadata engine {metadata.name} does not support origins.")
-    if not store.do_nodes_check_guards():
+    if not store.all_nodes.check_guards():
         raise ServiceUnavailable("An origin can be attached once all nodes have been upgraded.")
     if spec.has_object_lock:
         raise InvalidBucketState("Object Lock cannot protect an origin's objects until the bucket is detached.")

@@ -59,7 +59,7 @@ class Scan:
     def run(self) -> None:
         """Scan, and record the result. Raises: Refused, OriginUnavailable, and the errors of the metadata."""
         counts, began_s, round_ = self._counts, self._store.monotonic(), self._round
-        is_upgraded = self._store.do_nodes_observe_findings()
+        is_upgraded = self._store.all_nodes.observe_findings()
         with closing(self._listing):
             self._list()
             self._compare()

@@ -62,7 +62,7 @@ def attach_missing(config: Config, store: Store, owner_id: str) -> bool:
     access = {each.name: each.access for each in config.server.default_buckets}
     for name, origin in store.startup_origins.items():
         if _find(store, name) is None:
-            if not store.do_nodes_check_guards():
+            if not store.all_nodes.check_guards():
                 return False
             policy = canned(access[name], name) if access.get(name) else None
             commands.attach(store, BucketSpec(name, owner_id, policy=policy), origin)

@@ -24,6 +24,7 @@ from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import attempts_at
 from bleepstore.replication.remote import probe
+from bleepstore.replication.settings import ReplicationSettings
 from bleepstore.s3_client.client import Client
 from bleepstore.s3_client.errors import Rejected, Unavailable
 
@@ -152,7 +153,7 @@ def secret_of(store: Store, target: Target) -> str:
 
 
 def client_for(store: Store, target: Target, secret_key: str) -> Client:
-    certificate = store.client_certificate
+    certificate = store.features[ReplicationSettings].client_certificate
     return Client(target.endpoint, target.bucket, target.region, target.access_key, secret_key, certificate=certificate)
 
 

@@ -15,6 +15,7 @@ from bleepstore.domain.replication_state import COMPLETED
 from bleepstore.domain.types import VersionQuery
 from bleepstore.replication import scan, targets
 from bleepstore.replication.sender import Sender
+from bleepstore.replication.settings import ReplicationSettings
 from bleepstore.runtime.back_off import pause_after
 from bleepstore.s3_client.errors import Rejected, Unavailable
 
@@ -106,7 +107,7 @@ class Watcher:
         if self._sender.destination.passes_on_deletions(rule):  # a refill would undo a deletion that is on its way here
             self._sender.last_failure = "the destination lacks a replica; resync unless it was deleted there on purpose"
             return None
-        if not self._store.refills_replicas:
+        if not self._store.features[ReplicationSettings].refills_replicas:
             self._sender.last_failure = "the destination has lost a replica; a resync sends it again"
             return None
         if now_ms - self._watch.refilled_ms < REFILL_PAUSE_MS:

@@ -9,10 +9,12 @@ import socket
 import subprocess
 from collections.abc import Hashable
 from contextlib import ExitStack
+from dataclasses import dataclass, field
 from tempfile import TemporaryDirectory
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.config import Config
 from bleepstore.config.sections.select import Select
 from bleepstore.core.store import Store
 from bleepstore.storage.base import CHUNK_MAX_BYTES
@@ -69,21 +71,35 @@ class QueryProcess:
         self._resources.close()
 
 
+@dataclass(frozen=True, slots=True)
+class Queries:
+    """The limits and the state of S3 Select in this worker."""
+
+    limits: Select
+    running: set[object] = field(default_factory=set)  # one token for each query that holds a slot
+    idle_processes: list[QueryProcess] = field(default_factory=list)  # the one that has been idle longest comes first
+
+    @classmethod
+    def from_config(cls, config: Config) -> Queries:
+        return cls(config.select)
+
+
 def take(store: Store, caller: Hashable) -> QueryProcess:
     """Return an idle process of this caller, or a new one. The query must hold a slot, and `keep` or close the process.
 
     Idle processes count towards `select.queries_max`, so a new process may replace the one that has been idle longest.
     """
-    idle: list[QueryProcess] = store.idle_query_processes
+    queries = store.features[Queries]
+    idle = queries.idle_processes
     for process in idle[::-1]:
         if process.caller == caller and _claim(store, process):
             if not syscalls.has_hung_up(process.connection.fileno()):
                 return process
             process.close()
     for process in idle[:]:
-        if len(idle) + len(store.running_queries) > store.select.queries_max and _claim(store, process):
+        if len(idle) + len(queries.running) > queries.limits.queries_max and _claim(store, process):
             process.close()
-    process = QueryProcess(caller, store.select)
+    process = QueryProcess(caller, queries.limits)
     runtime.spawn(_close_when_unused, store, process)
     return process
 
@@ -91,7 +107,7 @@ def take(store: Store, caller: Hashable) -> QueryProcess:
 def keep(store: Store, process: QueryProcess) -> None:
     """Let a process wait for its caller's next query, for up to IDLE_MAX_S."""
     process.idle_since_s = store.monotonic()
-    store.idle_query_processes.append(process)
+    store.features[Queries].idle_processes.append(process)
 
 
 def _close_when_unused(store: Store, process: QueryProcess) -> None:
@@ -104,7 +120,7 @@ def _close_when_unused(store: Store, process: QueryProcess) -> None:
 def _claim(store: Store, process: QueryProcess) -> bool:
     """Remove a process from the idle ones, and return whether it was idle. Of several threads, only one succeeds."""
     try:
-        store.idle_query_processes.remove(process)
+        store.features[Queries].idle_processes.remove(process)
     except ValueError:
         return False
     return True

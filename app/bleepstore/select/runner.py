@@ -16,6 +16,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain import errors
 from bleepstore.domain.types import Body
 from bleepstore.select import processes
+from bleepstore.select.processes import Queries
 from bleepstore.select.protocol import HEADER, PAYLOAD_MAX_BYTES, RANGE, Frame
 from bleepstore.select.query import Query
 
@@ -55,12 +56,13 @@ def run(
 
         raise errors.S3NotImplemented(extras.report_to_client("S3 Select", "select"))
     with _slot(store), closing(_Object(open_range)) as content:
-        deadline_s = store.monotonic() + store.select.timeout_s
+        timeout_s = store.features[Queries].limits.timeout_s
+        deadline_s = store.monotonic() + timeout_s
 
         def check() -> None:
             require_client()
             if store.monotonic() >= deadline_s:
-                raise errors.QueryLimitExceeded(f"The query exceeded {store.select.timeout_s} s (select.timeout_s).")
+                raise errors.QueryLimitExceeded(f"The query exceeded {timeout_s} s (select.timeout_s).")
 
         process, is_reusable = processes.take(store, caller), False
         try:
@@ -111,16 +113,18 @@ def _converse(
 
 @contextmanager
 def _slot(store: Store) -> Iterator[None]:
-    deadline_s, token = store.monotonic() + SLOT_WAIT_MAX_S, object()
-    while len(store.running_queries) >= store.select.queries_max:
+    queries = store.features[Queries]
+    deadline_s = store.monotonic() + SLOT_WAIT_MAX_S
+    while len(queries.running) >= queries.limits.queries_max:
         if store.monotonic() >= deadline_s:
             raise errors.SlowDown("Too many queries are running (select.queries_max).")
         runtime.sleep(CHECK_EVERY_S)
-    store.running_queries.add(token)
+    token = object()
+    queries.running.add(token)
     try:
         yield
     finally:
-        store.running_queries.remove(token)
+        queries.running.remove(token)
 
 
 class _Channel:

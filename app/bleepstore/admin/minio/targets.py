@@ -64,7 +64,7 @@ def reset(call: Call) -> S3Response:
     if subject.stored_name in targets.declared(store):
         targets.declare(store, subject.stored_name, None)
         call.identities.log(call.by, "DeleteNotificationTarget", f"target/{subject.stored_name}")
-    elif any(map(subject.names, store.targets)):
+    elif any(map(subject.names, targets.configured(store))):
         raise _configured(subject)
     return S3Response(200, [_APPLIED])
 
@@ -113,7 +113,7 @@ def _pairs(text: str) -> dict[str, str]:
 
 def _change(call: Call, subject: _Subject, keys: Mapping[str, str]) -> S3Response:
     store = call.request.store
-    configured = next(filter(subject.names, store.targets), None)
+    configured = next(filter(subject.names, targets.configured(store)), None)
     try:
         if configured is None:
             targets.edit(store, subject.stored_name, lambda old: target_keys.changed(*subject, old, keys))

@@ -46,7 +46,7 @@ def _write(space: Workspace, name: str, given: Entry) -> None:
             raise InvalidState(f"{key} is masked, and this server does not have it; use `admin dump --with-secrets`")
         if key.endswith("_file") and key not in CERTIFICATES:
             raise InvalidState(f"{key}: the server reads no secrets from files; send the secret itself")
-    if parse_target(entry).id in {each.id for each in space.store.targets}:
+    if parse_target(entry).id in {each.id for each in targets.configured(space.store)}:
         raise InvalidState(f"the server's configuration already has the target {name}")
     targets.declare(space.store, name, entry)
     space.identities.log(space.by, "PutNotificationTarget", f"target/{name}")
@@ -54,7 +54,7 @@ def _write(space: Workspace, name: str, given: Entry) -> None:
 
 def _delete(space: Workspace, name: str) -> None:
     metadata, target_id = space.store.metadata, _settings(targets.declared(space.store)[name]).id
-    is_configured = any(each.id == target_id for each in space.store.targets)
+    is_configured = any(each.id == target_id for each in targets.configured(space.store))
     for bucket in paced(() if is_configured else bucket_names(metadata)):
         if any(rule.target == target_id for rule in notifications.configuration(metadata.bucket(bucket))):
             raise DeleteConflict(f"the bucket {bucket} still sends notifications to it")

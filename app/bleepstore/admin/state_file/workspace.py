@@ -84,7 +84,8 @@ class Workspace:
                 feed=FeedState(),
                 unstarted_tasks={},
                 tiered=None,
-                do_nodes_check_guards=lambda: True,  # a starting node may not have heard from the others yet
+                # A starting node may not have heard from the others yet.
+                all_nodes=replace(store.all_nodes, check_guards=lambda: True),
             )
             yield Workspace(copied, self.by, unrecorded, is_rehearsal=True, prunes=self.prunes)
 

@@ -37,7 +37,7 @@ class Notifier(Consumer):
         self._target_id = target_id
         self._thread = runtime.Threads(1)
         self._target: Target | None = None
-        self._settings = next((each for each in store.targets if each.id == target_id), None)
+        self._settings = next((each for each in targets.configured(store) if each.id == target_id), None)
         self._is_configured = self._settings is not None
         self._revision: str | None = None  # of the declared targets
         self._built: dict[str, list[Message]] = {}  # by event id; a slow target is offered the same events many times

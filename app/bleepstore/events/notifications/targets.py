@@ -1,14 +1,16 @@
-"""The notification targets that an administrator has declared, with a state file or with `mc admin config` (S-20).
+"""The targets to which buckets may send notifications.
 
-They are one system property: a JSON object of entries by name, which the identity key encrypts. It is empty if there
-are none.
+*Configured* targets come from the server's configuration. An administrator adds *declared* targets with a state file or
+with `mc admin config` (S-20). Those are one system property: a JSON object of entries by name, which the identity key
+encrypts. It is empty if there are none.
 """
 
 from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.core.store import Store
@@ -17,6 +19,7 @@ from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata import properties
 
 if TYPE_CHECKING:
+    from bleepstore.config import Config
     from bleepstore.config.values.targets import TargetSettings
 
 TEXT_MAX_CHARS: Final = 100_000
@@ -24,11 +27,24 @@ TEXT_MAX_CHARS: Final = 100_000
 _log = logging.getLogger("bleepstore.notifications")
 
 
+@dataclass(frozen=True, slots=True)
+class NotificationSettings:
+    targets: Sequence[TargetSettings]
+
+    @classmethod
+    def from_config(cls, config: Config) -> NotificationSettings:
+        return cls(config.notifications.targets)
+
+
+def configured(store: Store) -> Sequence[TargetSettings]:
+    return store.features[NotificationSettings].targets
+
+
 def available(store: Store) -> list[TargetSettings]:
     """Return the targets of the configuration, and those declared ones that this machine can use."""
     from bleepstore.config.values.targets import parse_target
 
-    found = {each.id: each for each in store.targets}
+    found = {each.id: each for each in configured(store)}
     for name, entry in declared(store).items():
         try:
             target = parse_target(entry)
