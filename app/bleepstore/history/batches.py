@@ -50,11 +50,15 @@ class Batch(ABC):
     """The keys that follow a job's cursor. A batch can be repeated, because it recognises the rows that it wrote."""
 
     def __init__(self, job: Job, request: S3Request, source: Bucket, target: Bucket) -> None:
-        self.job, self.store, self.source, self.target = job, request.store, source, target
+        self.job = job
+        self.store = request.store
+        self.source = source
+        self.target = target
         self.principal = request.principal
         self.rights = Rights(request, source, target)
         self.likeness = Likeness(self.store.metadata)
-        self._writer_id, self._lock_configuration = self.principal.writer_id, object_lock.configuration(target)
+        self._writer_id = self.principal.writer_id
+        self._lock_configuration = object_lock.configuration(target)
         self.revised: dict[str, Step] = {}  # by key: what `write` has done instead of the planned step
 
     @property
@@ -90,7 +94,8 @@ class Batch(ABC):
     def progress_after(self, steps: Sequence[Step]) -> Progress:
         if self.revised:
             steps = [self.revised.get(each.history.key, each) for each in steps]
-        counts, seen = Counter[str](keys=len(steps)), []
+        counts = Counter[str](keys=len(steps))
+        seen = []
         by_outcome = defaultdict(list)
         for step in steps:
             by_outcome[step.outcome].append(step)
@@ -99,7 +104,9 @@ class Batch(ABC):
             if outcome is not Outcome.UNCHANGED:
                 seen += [Example(outcome, each.history.key, each.reason) for each in alike[:EXAMPLES_MAX]]
         seen.sort(key=attrgetter("key"))
-        return self.job.progress.advanced(steps[-1].history.key, counts, seen) if steps else self.job.progress
+        if not steps:
+            return self.job.progress
+        return self.job.progress.advanced(steps[-1].history.key, counts, seen)
 
     def copying(self, history: KeyHistory, outcome: Outcome, owner_id: str, acl: Acl | None) -> Step:
         then = history.then
@@ -111,13 +118,16 @@ class Batch(ABC):
 
     def publish(self, copies: Iterable[tuple[Version, Version | None]], operation: str) -> None:
         """Publish each copy, provided that the row that comes with it is still its key's newest in the target."""
-        group, size_bytes = [], 0
-        for each in copies:
-            group.append(each)
-            size_bytes += each[0].size_bytes * each[0].content.is_inline
+        group = []
+        size_bytes = 0
+        for copy, newest in copies:
+            group.append((copy, newest))
+            if copy.content.is_inline:
+                size_bytes += copy.size_bytes
             if size_bytes >= INLINE_MAX_BYTES or len(group) == WRITES_AT_ONCE:
                 self._publish_group(group, operation)
-                group, size_bytes = [], 0
+                group = []
+                size_bytes = 0
         self._publish_group(group, operation)
 
     def guard(self, newest: Version | None) -> Guard:
@@ -161,7 +171,10 @@ class Batch(ABC):
             raise Outdated(f"The bucket {self.source.name} has been replaced.")
 
     def _publish_group(self, group: Sequence[tuple[Version, Version | None]], operation: str) -> None:
-        metadata, plain, annotated, restored = self.store.metadata, [], [], []
+        metadata = self.store.metadata
+        plain = []
+        annotated = []
+        restored = []
         inline = iter(read_each(metadata, self._read_inline, [copy for copy, _ in group if copy.content.is_inline]))
         for planned, newest in runtime.paced(group):
             copy = self._with_bytes(planned, next(inline)) if planned.content.is_inline else planned
@@ -191,11 +204,13 @@ class Batch(ABC):
 
     def _prepare(self, copy: Version, newest: Version | None, operation: str) -> tuple[NewVersion, str]:
         """Return the arguments for `publish_each`. Only the job's own greenlet knows the request that events name."""
-        target, attributes = self.target, copy.attributes
+        target = self.target
+        attributes = copy.attributes
         state = replication_state(target, copy.key, copy.tags, copy.encryption)
         if attributes.replication != state:
             attributes = attributes._replace(replication=state)
-        now_ms, writer = self.now_ms(), self._writer_id
+        now_ms = self.now_ms()
+        writer = self._writer_id
         new = NewVersion(
             target.name, copy.key, self.version_id(copy.key), copy.owner_id, now_ms, copy.size_bytes, copy.etag,
             copy.content, attributes, copy.tags, copy.acl, copy.checksum,
@@ -217,9 +232,11 @@ class Batch(ABC):
 
 def _reverts_encryption(newest: Version | None, copy: Version) -> bool:
     """Return whether `newest` is encrypted, and the copy that supersedes it has another kind or master key, or none."""
-    if newest is None or (now := newest.encryption) is None:
+    if newest is None or newest.encryption is None:
         return False
-    return copy.encryption is None or (copy.encryption.kind, copy.encryption.key_id) != (now.kind, now.key_id)
+    if copy.encryption is None:
+        return True
+    return (copy.encryption.kind, copy.encryption.key_id) != (newest.encryption.kind, newest.encryption.key_id)
 
 
 def commit_removals(store: Store, removals: Sequence[tuple[Removal, None, str]]) -> None:
@@ -231,10 +248,12 @@ def commit_removals(store: Store, removals: Sequence[tuple[Removal, None, str]])
 
 
 def _require_committed(key: str, outcome: object) -> None:
-    """Raise if the outcome of a commit is an error: Outdated, Refused, or the error itself if it may pass."""
+    """Raise if the outcome of a commit is an error: Outdated, Refused, or the error itself if it may be temporary."""
     if isinstance(outcome, BlobCondemned):
         raise Outdated(f"The bytes of {key!r} have been deleted.")
     if isinstance(outcome, PreconditionFailed | ConditionalRequestConflict | NoSuchBucket):
         raise Outdated(f"The key {key!r} keeps changing.")
     if isinstance(outcome, S3Error):
-        raise outcome if outcome.status >= 500 else Refused(f"The key {key!r} cannot be written: {outcome.message}")
+        if outcome.status >= 500:
+            raise outcome
+        raise Refused(f"The key {key!r} cannot be written: {outcome.message}")

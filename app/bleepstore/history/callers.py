@@ -60,9 +60,10 @@ class Caller(NamedTuple):
             store, self.address, self.is_secure, is_signed=True, enforces_access=self.is_checked,
         )  # fmt: skip
         member = request.principal.member
-        if isinstance(member, IamIdentity) and not admin_actions.allow(
+        is_allowed = not isinstance(member, IamIdentity) or admin_actions.allow(
             member.own_policies, self.action, lambda name: policy_context.value(request, name, None)
-        ):
+        )
+        if not is_allowed:
             raise AccessDenied(f"{self.name} is no longer allowed to do {self.action}.")
         return request
 

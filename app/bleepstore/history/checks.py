@@ -70,35 +70,42 @@ def denials(order: Order, progress: Progress) -> list[str]:
 
 def obstacles(batch: Batch, checked: Progress) -> Iterator[str]:
     """Yield the reasons not to write, once all keys have been checked."""
-    store, order = batch.store, batch.job.order
+    store = batch.store
+    order = batch.job.order
     yield from gap_obstacles(store, order, batch.source)
     yield from denials(order, checked)
     if not store.metadata.has_quotas:
         return
     limited = {}
-    size_bytes, added = checked.of("size_bytes"), checked.of(Outcome.UNDELETED) + checked.of(Outcome.COPIED)
+    size_bytes = checked.of("size_bytes")
+    added = checked.of(Outcome.UNDELETED) + checked.of(Outcome.COPIED)
     if quotas.DOCUMENT in batch.target.documents:
         limited[f"the bucket {batch.target.name}"] = store.metadata.bucket_quota(batch.target), added
     if user_id := quotas.counted(batch.principal.writer_id, batch.principal.id):
         gained = added + checked.of("from_others")  # an object counts for the writer of its current version
         limited[f"the user {batch.principal.origin.user}"] = store.metadata.user_quota(user_id), gained
     for whose, (quota, objects) in limited.items():
-        if size_bytes and quota.max_bytes is not None and (needed := quota.size_bytes + size_bytes) > quota.max_bytes:
+        needed = quota.size_bytes + size_bytes
+        if size_bytes and quota.max_bytes is not None and needed > quota.max_bytes:
             yield (
                 f"The quota of {whose} is {binary_size(quota.max_bytes)}, but must be at least {needed:,} bytes. "
                 "Versions count in full, even if they share their bytes."
             )
-        if objects and quota.max_objects is not None and (needed := quota.objects + objects) > quota.max_objects:
+        needed = quota.objects + objects
+        if objects and quota.max_objects is not None and needed > quota.max_objects:
             why = " Keys may come back before others are deleted." if checked.of(Outcome.DELETED) else ""
             yield f"The quota of {whose} is {quota.max_objects:,} objects, but must be at least {needed:,}.{why}"
 
 
 def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
-    store, order, source = batch.store, batch.job.order, batch.source
+    store = batch.store
+    order = batch.job.order
+    source = batch.source
     if order.accepts_gaps:
         yield from gaps(store, order, source)
     if not progress.of("keys"):
-        yield f"The bucket has no keys{f' that begin with {order.prefix!r}' if order.prefix else ''}."
+        scope = f" that begin with {order.prefix!r}" if order.prefix else ""
+        yield f"The bucket has no keys{scope}."
     if count := progress.of("late_replicas"):
         yield (
             f"Replicas of {count:,} of the keys are dated before that time, but arrived after it. They are ignored, and "
@@ -128,7 +135,9 @@ def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
 
 def _expiring(order: Order, bucket: Bucket) -> Iterator[Rule]:
     """Yield the lifecycle rules that can delete noncurrent versions of the job's keys, or could until disabled."""
-    for rule in lifecycle.configuration(bucket).rules if LIFECYCLE in bucket.documents else ():
+    if LIFECYCLE not in bucket.documents:
+        return
+    for rule in lifecycle.configuration(bucket).rules:
         prefix = rule.filter.prefix or ""
         overlaps = prefix.startswith(order.prefix) or order.prefix.startswith(prefix)
         if overlaps and (rule.noncurrent_days is not None or rule.newer_noncurrent is not None):

@@ -26,7 +26,8 @@ from bleepstore.s3.request import S3Request
 
 def submit(request: S3Request, order: Order) -> Job:
     """Start a job in the name of the request's caller, unless they have the same one running. Raises: S3Error."""
-    store, metadata = request.store, request.store.metadata
+    store = request.store
+    metadata = request.store.metadata
     if not (metadata.checks_guards and metadata.deletes_notes and metadata.keeps_identities):
         raise S3NotImplemented(f"The metadata engine {metadata.name} cannot rewind or fork buckets.")
     bucket = metadata.bucket(order.bucket)
@@ -78,7 +79,9 @@ def _check(store: Store, job: Job) -> None:
         check_bucket_name(order.target)
         batch.rights.require_creation()
         fork.require_free(store, order.target)
-    if not order.is_dry_run and (gaps := checks.gap_obstacles(store, order, batch.source)):
+    if order.is_dry_run:
+        return
+    if gaps := checks.gap_obstacles(store, order, batch.source):
         raise Refused(gaps[0])
 
 

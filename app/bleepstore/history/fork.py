@@ -62,14 +62,16 @@ class ForkBatch(Batch):
         if self.cut.at_ms == inf and copy.version_id == NULL_VERSION:
             self.likeness.load([found])
             with suppress(AccessDenied):
-                step = self.revised[copy.key] = self.decide(KeyHistory(found or copy, at_cut=found))
+                step = self.decide(KeyHistory(found or copy, at_cut=found))
+                self.revised[copy.key] = step
                 return step.copy
         return super().substitute(copy, found)
 
 
 def planned(store: Store, job: Job, source: Bucket, creator: Principal) -> Bucket:
     """Return the bucket that a job is going to create, without its policy."""
-    order, blocked = job.order, public_access.PublicAccessBlock(True, True, True, True)
+    order = job.order
+    blocked = public_access.PublicAccessBlock(True, True, True, True)
     documents = {
         FORK: Fork(source.name, job.began_ms if order.at_ms is None else order.at_ms, job.id).dump(),
         READ_ONLY: WHY_FROZEN if order.is_read_only else WHY_UNFINISHED,
@@ -84,7 +86,7 @@ def planned(store: Store, job: Job, source: Bucket, creator: Principal) -> Bucke
 
 
 def create(store: Store, new: Bucket, creator: Principal) -> None:
-    """Create a planned bucket, unless the name is taken. `own_bucket` then tells by whom."""
+    """Create a planned bucket, unless the name is taken. `own_bucket` then finds out whether this job has it."""
     location = None if store.region else new.region
     spec = BucketSpec(new.name, new.owner_id, location, policy=private_policy(new.name, creator))
     with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):
@@ -142,7 +144,8 @@ def _remove(store: Store, bucket: Bucket, rows: Sequence[Version]) -> None:
 
 
 def _taken(bucket: Bucket) -> Refused:
-    found, name = fork_of(bucket), bucket.name
+    found = fork_of(bucket)
+    name = bucket.name
     if found is not None and not found.is_finished:
         return Refused(
             f"The bucket {name} is an unfinished fork of {found.source}. If its job is not running, delete it with "

@@ -98,7 +98,8 @@ class Progress(NamedTuple):
         return self.counts.get(name, 0)
 
     def advanced(self, after: str, counts: Counter[str], seen: Sequence[Example] = ()) -> Progress:
-        examples, shown = list(self.examples), Counter(each.outcome for each in self.examples)
+        examples = list(self.examples)
+        shown = Counter(each.outcome for each in self.examples)
         for each in seen:
             shown[each.outcome] += 1
             if shown[each.outcome] <= EXAMPLES_MAX:
@@ -198,7 +199,8 @@ def retire(store: Store, job_id: str) -> None:
 
 
 def _running(store: Store, ids: Sequence[str]) -> list[Job]:
-    return [job for each in ids if (job := read(store, each)) and not job.has_ended]
+    found = (read(store, each) for each in ids)
+    return [job for job in found if job and not job.has_ended]
 
 
 def _abandoned(store: Store, listed: Mapping[str, object]) -> Iterator[str]:

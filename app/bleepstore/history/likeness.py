@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class Likeness:
-    """Answers for the versions that have been passed to `load`."""
+    """Compares versions, including their annotations. Each version must have been passed to `load` first."""
 
     def __init__(self, metadata: MetadataStore) -> None:
         self._metadata = metadata

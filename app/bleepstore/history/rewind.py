@@ -25,10 +25,15 @@ class RewindBatch(Batch):
         return Cut(self.job.order.at_ms, self.job.order.trusts_replicas)
 
     def decide(self, history: KeyHistory) -> Step:
-        newest, then = history.newest, history.then
+        newest = history.newest
+        then = history.then
         if self._is_own(newest):
             newest = history.previous or newest  # decide as the attempt that wrote it did
-        if newest is then or (newest.is_delete_marker if then is None else self._is_as_before(newest, then)):
+        if then is None:
+            is_unchanged = newest.is_delete_marker
+        else:
+            is_unchanged = newest is then or self._is_as_before(newest, then)
+        if is_unchanged:
             return Step(history, Outcome.UNCHANGED)
         if written_here_ms(newest) > self.job.began_ms:
             return Step(history, Outcome.CONCURRENT)
@@ -41,7 +46,8 @@ class RewindBatch(Batch):
         return Step(history, Outcome.DELETED)
 
     def write(self, steps: Sequence[Step]) -> None:
-        copies, removals = [], []
+        copies = []
+        removals = []
         for history, outcome, copy, _ in paced(steps):
             if self._is_own(history.newest):
                 if copy is not None:
@@ -72,7 +78,8 @@ class RewindBatch(Batch):
         return acl.without_public_grants() if block_of(self.target.documents).blocks_public_acls else acl
 
     def _removal(self, newest: Version) -> tuple[Removal, None, str]:
-        bucket, key = self.target, newest.key
+        bucket = self.target
+        key = newest.key
         removal = Removal(
             bucket.name, key, None, self.version_id(key), self.principal.id, self.now_ms(),
             replication=marker_state(bucket, key), guard=self.guard(newest),
@@ -85,7 +92,9 @@ class RewindBatch(Batch):
         if is_same_object(own, source) and not self.likeness.is_same(own, source):
             present = {each.name for each in metadata.annotations(own, "", "", COUNT_MAX)}
             for each in metadata.annotations(source, "", "", COUNT_MAX):
-                if each.name not in present and (found := metadata.annotation(source, each.name)):
+                if each.name in present:
+                    continue
+                if found := metadata.annotation(source, each.name):
                     metadata.put_annotation(own, *found, update_op_id(self.store, own))
 
 

@@ -33,7 +33,8 @@ class Rights:
         self._accepted: dict[object, Headers | None] = {}  # by the properties of the objects that they describe
         self._patterns = _resource_patterns(request.principal, source, target)
         self._permitted: set[object] = set()  # each stands for copies that the policies cannot tell apart
-        self._blocked = found.blocked if (found := encryption.configuration(target)) else ()
+        configuration = encryption.configuration(target)
+        self._blocked = configuration.blocked if configuration else ()
 
     def require_listing(self, action: str, prefix: str) -> None:
         self._require(self._reading, action, None, None, {"s3:prefix": (prefix,)})

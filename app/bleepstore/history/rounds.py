@@ -76,7 +76,9 @@ class HistoryRound(Round[Job]):
             self._end(State.FAILED, error=f"An internal error occurred ({type(error).__name__}). See the server's log.")
 
     def _advance(self) -> None:
-        own, ahead, self._ahead = None, self._ahead, None  # a repeated batch reads its keys again
+        ahead = self._ahead
+        self._ahead = None  # a repeated batch reads its keys again
+        own = None
         if self.job.order.kind is Kind.FORK and self.job.state is State.WRITING:
             own, document = self._own_bucket()
             if document.is_finished:
@@ -135,7 +137,8 @@ class HistoryRound(Round[Job]):
 
     def _own_bucket(self) -> tuple[Bucket, Fork]:
         """Return the job's fork. The first call creates it if necessary, and fences the earlier rounds."""
-        store, job = self.store, self.job
+        store = self.store
+        job = self.job
         if not self._is_fenced:
             if not job.progress.after:
                 self._confirm()
@@ -157,9 +160,11 @@ class HistoryRound(Round[Job]):
         self.job.caller.request(self.store, self.job.id)  # raises if the caller's rights have been revoked
         if bucket is None:
             self._conclude(None)
-        elif (document := fork_of(bucket)) is None or document.is_finished:
+            return
+        document = fork_of(bucket)
+        if document is None or document.is_finished:
             raise Refused(f"The fork {bucket.name} has finished in the meantime.")
-        elif document.job_id != self.job.id:
+        if document.job_id != self.job.id:
             fork.amend(self.store, bucket, document._replace(job_id=self.job.id))  # its own job must not finish it now
         elif count := fork.remove_page(self.store, bucket):
             self._record(progress=self.job.progress.advanced("", Counter(keys=count, deleted=count)))
@@ -175,7 +180,8 @@ class HistoryRound(Round[Job]):
     def _end(self, state: State, error: str = "", **changes: Any) -> None:
         caller = self.job.caller._replace(token=None, epoch=())
         self._record(state=state, error=error, caller=caller, ended_ms=self.store.now_ms(), **changes)
-        order, counts = self.job.order, self.job.progress.counts
+        order = self.job.order
+        counts = self.job.progress.counts
         fields = {"job": self.job.id, "kind": order.kind.value, "bucket": order.bucket, "dry_run": order.is_dry_run}
         if error:
             log.warning("history.failed", extra=fields | {"reason": error})
@@ -210,6 +216,7 @@ def _repeating(attempt: Callable[[], None]) -> None:
 
 def _bucket_of(store: Store, job: Job) -> Bucket | None:
     with suppress(NoSuchBucket):
-        if (bucket := store.metadata.bucket(job.order.bucket)).id == job.bucket_id:
+        bucket = store.metadata.bucket(job.order.bucket)
+        if bucket.id == job.bucket_id:
             return bucket
     return None

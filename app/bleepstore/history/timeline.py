@@ -60,15 +60,19 @@ class KeyHistory:
 
 def page_at(list_versions: Callable[[VersionQuery], Page[Version]], query: VersionQuery, cut: Cut) -> Page[KeyHistory]:
     """Return the keys of one page of versions. The next page starts after the key or common prefix `last`."""
-    page, found = list_versions(query), list[KeyHistory]()
+    page = list_versions(query)
+    found: list[KeyHistory] = []
     for row in paced(page.entries):
         if not found or found[-1].newest.key != row.key:
             found.append(KeyHistory(row))
         found[-1].add(row, cut)
-    rest = page
-    while found and found[-1].at_cut is None and rest.is_truncated and rest.last == found[-1].key:
-        rest = list_versions(replace(query, prefix=rest.last, after=rest.last, after_version_id=rest.last_id))
-        for row in paced(rest.entries):
-            if row.key == found[-1].key:
-                found[-1].add(row, cut)
+    if found:
+        # The page may have ended among the last key's versions, before the one at the cut.
+        last = found[-1]
+        rest = page
+        while last.at_cut is None and rest.is_truncated and rest.last == last.key:
+            rest = list_versions(replace(query, prefix=rest.last, after=rest.last, after_version_id=rest.last_id))
+            for row in paced(rest.entries):
+                if row.key == last.key:
+                    last.add(row, cut)
     return Page(tuple(found), page.common_prefixes, page.is_truncated, page.last)
