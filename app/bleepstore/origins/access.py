@@ -53,7 +53,8 @@ class Origins:
 
     def source_excluding(self, store: Store, name: str, patterns: tuple[str, ...]) -> Source:
         """Return a source with other patterns than the configured ones. Raises: OriginUnavailable."""
-        if (source := self.source(store, name)).settings.exclude == patterns:
+        source = self.source(store, name)
+        if source.settings.exclude == patterns:
             return source
         return source_for(replace(source.settings, exclude=patterns), self._config, lookup.store_id(store) or "")
 
@@ -77,7 +78,8 @@ class Origins:
         assert attachment is not None
         with self._logging_outage(store, attachment.origin), suppress(Unreadable):  # its GET gives that error
             if has_changed(self.source(store, attachment.origin), version):
-                self._on_failure(store, version, error := ObjectChanged())
+                error = ObjectChanged()
+                self._on_failure(store, version, error)
                 raise error
 
     def hides(self, bucket: Bucket, version: Version) -> bool:
@@ -97,11 +99,16 @@ class Origins:
         if screen := self.screen(bucket):
             read = cast("Callable[[], Page[L]]", partial(screen.page, store.metadata, query))
         page = read()
-        return read() if self._update_sizes(store, bucket, page.entries) else page
+        may_have_changed = self._update_sizes(store, bucket, page.entries)
+        return read() if may_have_changed else page
 
     def _update_sizes(self, store: Store, bucket: Bucket, listed: Sequence[Listed]) -> bool:
-        """Some clients store only as many bytes as a listing has announced. Return whether a row may have changed."""
-        attachment, resized = attachment_of(bucket), []
+        """Index again the listed objects whose size has changed, and return whether there were any.
+
+        Some clients store only as many bytes as a listing has announced.
+        """
+        attachment = attachment_of(bucket)
+        resized = []
 
         def update(key: str) -> None:
             row = store.metadata.look_up(bucket.name, key).version
@@ -132,7 +139,8 @@ class Origins:
         expected = expected_of(version)
         try:
             opened = source.read(version.key, token, start, length)
-            if length == version.size_bytes and (is_copy or (expected.digest and store.verified.is_enabled)):
+            needs_verifying = is_copy or (expected.digest and store.verified.is_enabled)
+            if needs_verifying and length == version.size_bytes:
                 body = opened.threads.offload(verifying, opened.body, expected)
                 opened = opened._replace(body=body, next_at_once=lambda: None)
         except (ObjectChanged, Unreadable, DamagedData) as error:
@@ -145,7 +153,9 @@ class Origins:
     def _on_failure(self, store: Store, version: Version, error: S3Error) -> None:
         """Index a changed object again, so that the reader's second attempt succeeds. Report any other failure."""
         found = store.metadata.look_up(version.bucket, version.key, NULL_VERSION)
-        bucket, row, attachment = found.bucket, found.version, attachment_of(found.bucket)
+        bucket = found.bucket
+        row = found.version
+        attachment = attachment_of(found.bucket)
         if attachment is None or row is None or row.content.blob != version.content.blob:
             return
         if not (attachment.is_scanned and isinstance(error, ObjectChanged)):

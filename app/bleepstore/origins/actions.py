@@ -103,7 +103,9 @@ def detach(round_: OriginRound, request: Request) -> None:
 
 def discard(round_: OriginRound, request: Request) -> None:
     """Delete a bucket that has not been taken over."""
-    store, query, done = round_.store, ListQuery(round_.bucket.name), 0
+    store = round_.store
+    query = ListQuery(round_.bucket.name)
+    done = 0
     if not round_.attachment.is_scanned:
         raise Refused("The bucket has been taken over in the meantime.")
     if not request.accepts_deletions:
@@ -119,7 +121,8 @@ def discard(round_: OriginRound, request: Request) -> None:
         for outcome in store.metadata.remove_all([rows.removal(row) for row in page]):
             if isinstance(outcome, S3Error) and not isinstance(outcome, PreconditionFailed):
                 raise outcome
-        round_.progress("discarding", done := done + len(page))
+        done += len(page)
+        round_.progress("discarding", done)
     delete_bucket(store, round_.confirm().name)
 
 
@@ -132,14 +135,16 @@ def _source(round_: OriginRound) -> Source:
 
 def _record_patterns(round_: OriginRound) -> None:
     """Tell commands, and servers that lack the origin's settings, what is excluded."""
-    settings, known = origins_of(round_.store).configured.get(round_.attachment.origin), findings_of(round_.bucket)
+    settings = origins_of(round_.store).configured.get(round_.attachment.origin)
+    known = findings_of(round_.bucket)
     if settings is not None and settings.exclude != known.patterns:
         is_searched = known.is_searched and not known.has_excluded_rows  # no scan has examined the hidden rows
         round_.note(patterns=settings.exclude, has_excluded_rows=bool(settings.exclude), is_searched=is_searched)
 
 
 def _check_location(round_: OriginRound, request: Request) -> None:
-    known, name = round_.attachment, round_.bucket.name
+    known = round_.attachment
+    name = round_.bucket.name
     location = origins_of(round_.store).location(known.origin)
     if location == known.location:
         return
@@ -163,7 +168,8 @@ def _check_complete(result: ScanResult) -> None:
 
 def _drop_excluded(round_: OriginRound, request: Request) -> None:
     """An ordinary bucket serves all its rows, so the hidden ones have to go."""
-    store, bucket = round_.store, round_.confirm()
+    store = round_.store
+    bucket = round_.confirm()
     if (screen := origins_of(store).screen(bucket)) is None:
         return
     if not request.accepts_deletions:
@@ -174,7 +180,8 @@ def _drop_excluded(round_: OriginRound, request: Request) -> None:
                     "afterwards. To delete them, add --accept-deletions. To serve them, stop excluding them."
                 )
     for page in iterate.pages(store.metadata.list_versions, VersionQuery(bucket.name)):
-        removals = [each for row in page if screen.hides(row) and (each := _removal(round_, row))]
+        candidates = (_removal(round_, row) for row in page if screen.hides(row))
+        removals = [each for each in candidates if each is not None]
         for outcome in store.metadata.remove_all(removals) if removals else ():
             if isinstance(outcome, PreconditionFailed):
                 raise Refused("An excluded object was changed while it was being removed. Repeat the command.")
@@ -185,7 +192,9 @@ def _drop_excluded(round_: OriginRound, request: Request) -> None:
 
 def _removal(round_: OriginRound, row: Version) -> tuple[Removal, None, str] | None:
     """Return the arguments that remove a null version, or None if it has been replaced."""
-    store, bucket, newest = round_.store, round_.bucket, row
+    store = round_.store
+    bucket = round_.bucket
+    newest = row
     if not row.is_current:
         newest = store.metadata.look_up(bucket.name, row.key).version or row
         null = store.metadata.look_up(bucket.name, row.key, NULL_VERSION).version
@@ -197,7 +206,8 @@ def _removal(round_: OriginRound, row: Version) -> tuple[Removal, None, str] | N
 
 
 def _check_late_writes(round_: OriginRound) -> None:
-    store, patterns = round_.store, findings_of(round_.confirm()).scanned_without
+    store = round_.store
+    patterns = findings_of(round_.confirm()).scanned_without
     try:
         LateWrites(round_, origins_of(store).source_excluding(store, round_.attachment.origin, patterns)).refuse()
     except OriginUnavailable as error:

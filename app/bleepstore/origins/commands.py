@@ -48,10 +48,8 @@ def attach(
             continue
         known = attachment_of(bucket)
         if known is None or known.origin != origin:
-            raise InvalidBucketState(
-                f"The bucket {spec.name} already exists{f' with the origin {known.origin}' if known else ''}. An "
-                "origin needs a new bucket."
-            )
+            detail = f" with the origin {known.origin}" if known else ""
+            raise InvalidBucketState(f"The bucket {spec.name} already exists{detail}. An origin needs a new bucket.")
         wanted = known._replace(copy=copy, scan_every_s=scan_every_s)
         if wanted == known or known.state is State.DETACHED:
             break
@@ -66,7 +64,8 @@ def attach(
 
 def submit(store: Store, bucket: Bucket, request: Request) -> None:
     """Ask for an action, unless it is done or running already. It replaces any other. Raises: InvalidBucketState."""
-    attachment, action = require_attachment(bucket), request.action
+    attachment = require_attachment(bucket)
+    action = request.action
     is_writable = READ_ONLY not in bucket.documents
     if action is Action.DISCARD and not attachment.is_scanned:
         raise InvalidBucketState("The bucket has been taken over. Empty and delete it like any other bucket.")
@@ -98,7 +97,8 @@ def require_attachment(bucket: Bucket) -> Attachment:
 
 
 def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
-    origins, metadata = origins_of(store), store.metadata
+    origins = origins_of(store)
+    metadata = store.metadata
     if attachment.origin not in origins.configured:
         known = ", ".join(origins.configured) or "none"
         raise InvalidArgument(f"storage.origins has no origin named {attachment.origin}. It has: {known}.")

@@ -31,7 +31,9 @@ _REMEDY: Final = "Repeat the changes that you need here, and then add --accept-s
 
 def require_copies(round_: OriginRound) -> None:
     """Open each copy. A disk may have lost one since it was made."""
-    store, rules, done = round_.store, rules_of(round_.confirm()), 0
+    store = round_.store
+    rules = rules_of(round_.confirm())
+    done = 0
 
     def check(row: Version) -> None:
         try:
@@ -47,7 +49,8 @@ def require_copies(round_: OriginRound) -> None:
     for page in iterate.pages(store.metadata.list_versions, VersionQuery(round_.bucket.name)):
         copies = [each for each in page if each.content.blob and not each.encryption and rules.has_origins_date(each)]
         runtime.gather([partial(check, each) for each in copies], REQUESTS_AT_ONCE)
-        round_.progress("checking", done := done + len(page))
+        done += len(page)
+        round_.progress("checking", done)
 
 
 def digest_of_tags(objects: Iterable[tuple[str, Tags]]) -> int:
@@ -59,9 +62,13 @@ class LateWrites:
     """Finds out whether a client has gone on writing to the origin since the take-over (I18)."""
 
     def __init__(self, round_: OriginRound, source: Source) -> None:
-        self._round, self._source, self._now_ms = round_, source, round_.store.now_ms()
-        self._listed, self._tags_digest = Fingerprint(), 0
-        self._changed, self._changed_example = 0, ""
+        self._round = round_
+        self._source = source
+        self._now_ms = round_.store.now_ms()
+        self._listed = Fingerprint()
+        self._tags_digest = 0
+        self._changed = 0
+        self._changed_example = ""
         self._retagged: list[str] = []
 
     def refuse(self) -> None:
@@ -92,13 +99,15 @@ class LateWrites:
             )
 
     def _read_origin(self, known: Fingerprint) -> None:
-        excluded, count = exclusions(self._source.settings.exclude), 0
+        excluded = exclusions(self._source.settings.exclude)
+        count = 0
         with closing(self._source.pages()) as pages:
             for page in pages:
                 entries = [each for each in page if not excluded.matched(each.key)]
                 self._listed = including(self._listed, entries, self._now_ms)
                 self._check_page(entries, known)
-                self._round.progress("listing", count := count + len(page))
+                count += len(page)
+                self._round.progress("listing", count)
 
     def _check_page(self, entries: Sequence[Entry], known: Fingerprint) -> None:
         questions = []
@@ -122,10 +131,11 @@ class LateWrites:
             ours, theirs = row.attributes, found.attributes
             if (ours.headers, ours.user_metadata) != (theirs.headers, theirs.user_metadata):
                 self._report(entry.key, "its metadata was changed after the take-over")
-            elif sorted(row.tags) != sorted(found.tags):
-                self._retagged += [entry.key] if len(self._retagged) < RETAGGED_MAX else []
+            elif sorted(row.tags) != sorted(found.tags) and len(self._retagged) < RETAGGED_MAX:
+                self._retagged.append(entry.key)
 
     def _report(self, key: str, reason: str) -> None:
         problem = Problem.of(key, reason)
         log_skipped(self._round.bucket, problem)
-        self._changed, self._changed_example = self._changed + 1, self._changed_example or problem.key
+        self._changed += 1
+        self._changed_example = self._changed_example or problem.key

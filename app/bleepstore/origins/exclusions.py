@@ -24,7 +24,7 @@ _WILDCARDS: Final = {"**/": "(?:.*/)?", "**": ".*", "*": "[^/]*", "?": "[^/]"}
 
 
 class Exclusions:
-    """`own_names` are keys, or folders with their slash."""
+    """`own_names` are those of this product's own backups and exports: keys, or folders with their slash."""
 
     def __init__(self, patterns: tuple[str, ...], own_names: tuple[str, ...] = ()) -> None:
         self._regex = re.compile("|".join(map(_regex_of, patterns)), re.DOTALL) if patterns else None

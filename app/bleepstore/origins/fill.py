@@ -45,7 +45,8 @@ def copy_in(store: Store, version: Version) -> None:
             inline_max_bytes=0,
             algorithm=version.checksum_algorithm,
         )
-    copy, sure_until_s = received.content.blob, time.monotonic() + SURE_S
+    copy = received.content.blob
+    sure_until_s = time.monotonic() + SURE_S
     assert copy is not None
     with ingest.discarding(store, copy):
         is_taken = store.metadata.fill_blob(version, copy, received.checksum, store.now_ms(), sure_until_s=sure_until_s)
@@ -66,8 +67,10 @@ class CopyPass:
     """Copies a bucket's objects from the stored cursor on. One that fails does not hold up those after it."""
 
     def __init__(self, round_: OriginRound) -> None:
-        self._round, self._store = round_, round_.store
-        self._done, self._total = 0, round_.status.uncopied or 0
+        self._round = round_
+        self._store = round_.store
+        self._done = 0
+        self._total = round_.status.uncopied or 0
         self._failure: OriginUnavailable | None = None
         self._failures_in_a_row = 0
 
@@ -86,12 +89,16 @@ class CopyPass:
 
     def _copy(self, version: Version) -> int:
         """Return the number of bytes copied."""
-        round_, store = self._round, self._store
+        round_ = self._round
+        store = self._store
         round_.progress("copying", min(self._done, self._total), self._total)
         try:
             retry(partial(copy_in, store, version), SlowDown, PAUSES_S)
         except (ObjectChanged, Unreadable, DamagedData, EntityTooLarge) as error:
-            if is_uncopied(store, version) and not (round_.attachment.is_scanned and isinstance(error, ObjectChanged)):
+            if not is_uncopied(store, version):
+                return 0
+            is_left_to_scan = round_.attachment.is_scanned and isinstance(error, ObjectChanged)
+            if not is_left_to_scan:
                 status.report_unreadable(store, round_.bucket, version.key, error)
             return 0
         except OriginUnavailable as error:  # a bad sector looks like an outage
@@ -101,7 +108,8 @@ class CopyPass:
             if self._failures_in_a_row >= FAILURES_IN_A_ROW_MAX:
                 raise self._failure from None
             return 0
-        self._done, self._failures_in_a_row = self._done + 1, 0
+        self._done += 1
+        self._failures_in_a_row = 0
         return version.size_bytes
 
 
@@ -114,7 +122,8 @@ def count_uncopied(round_: OriginRound) -> int:
     """Count and record the objects whose bytes only the origin has."""
     count = size_bytes = 0
     for version in _uncopied(round_, ""):
-        count, size_bytes = count + 1, size_bytes + version.size_bytes
+        count += 1
+        size_bytes += version.size_bytes
         round_.progress("counting", count)
     round_.record(lambda old: old._replace(uncopied=count, uncopied_bytes=size_bytes))
     return count
@@ -127,7 +136,8 @@ def is_uncopied(store: Store, version: Version) -> bool:
 
 
 def _advanced(key: str, sizes: list[int], old: status.Status) -> status.Status:
-    left, left_bytes = (old.uncopied or 0) - sum(map(bool, sizes)), old.uncopied_bytes - sum(sizes)
+    left = (old.uncopied or 0) - sum(map(bool, sizes))
+    left_bytes = old.uncopied_bytes - sum(sizes)
     return old._replace(copy_after=key, uncopied=max(left, 0), uncopied_bytes=max(left_bytes, 0))
 
 

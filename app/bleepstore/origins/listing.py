@@ -41,7 +41,8 @@ class SortedListing:
         self._count += len(rows)
 
     def __iter__(self) -> Iterator[Entry]:
-        runs, last_key = self._count // RUN_ROWS + 1, ""
+        runs = self._count // RUN_ROWS + 1
+        last_key = ""
         for row in merge(*(self._rows_of(run, max(MERGED_ROWS // runs, PAGE_ROWS_MIN)) for run in range(runs))):
             if row[0] != last_key:  # a changing origin may list a key twice
                 last_key = row[0]

@@ -18,7 +18,7 @@ REFUSAL_KEPT_S: Final = 1.0  # so that a bucket without copies is not looked up 
 
 
 class ReadCopies:
-    """One worker's queue. A kill loses it, and no more than that."""
+    """One worker's queue. If the worker is killed, the queued objects simply stay uncopied."""
 
     def __init__(self) -> None:
         self._waiting: dict[BlobRef, Version] = {}

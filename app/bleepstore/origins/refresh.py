@@ -19,7 +19,8 @@ WITNESSES_MAX: Final = 4  # from the start of the bucket, and again after the ke
 
 def refresh(store: Store, bucket: Bucket, attachment: Attachment, source: Source, row: Version) -> None:
     """Replace or remove a row that has no copy. Raises: OriginUnavailable, Unreadable."""
-    found, rows = source.describe(row.key), Rows(store, bucket, attachment)
+    found = source.describe(row.key)
+    rows = Rows(store, bucket, attachment)
     with suppress(PreconditionFailed):  # another read or a scan was first
         if found is None:
             is_doubtful = findings_of(bucket).held or status.read(store, bucket).scan_error
@@ -29,7 +30,8 @@ def refresh(store: Store, bucket: Bucket, attachment: Attachment, source: Source
         elif may_be_export(source, found.entry) and is_export(source, found.entry):
             store.metadata.remove(*rows.removal(row))
         elif publication := rows.publication(found, row, source):
-            store.metadata.publish(publication[0], None, publication[1])
+            new, op_id = publication
+            store.metadata.publish(new, None, op_id)
 
 
 def _has_other_objects(store: Store, source: Source, row: Version) -> bool:

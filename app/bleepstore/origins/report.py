@@ -66,8 +66,10 @@ def of_bucket(store: Store, bucket: Bucket) -> Report:
     """Raises: InvalidBucketState if the bucket has no origin, and NoSuchBucket."""
     # The bucket and its status must be of one moment, or a take-over could seem to have ended without effect.
     for _ in attempts_at("the bucket's origin"):
-        attachment, found = require_attachment(bucket), status.read(store, bucket)
-        before, bucket = bucket, store.metadata.bucket(bucket.name)
+        attachment = require_attachment(bucket)
+        found = status.read(store, bucket)
+        before = bucket
+        bucket = store.metadata.bucket(bucket.name)
         if (bucket.id, bucket.generation) == (before.id, before.generation):
             break
     state = attachment.state
@@ -117,10 +119,14 @@ def exposure(store: Store, bucket: Bucket) -> str:
 
 
 def _warnings(store: Store, bucket: Bucket, state: State) -> Iterator[str]:
-    if state is not State.DETACHED and (warning := exposure(store, bucket)):
-        yield warning
-    if state in (State.TAKEN_OVER, State.DETACHED) and (patterns := findings_of(bucket).patterns):
-        yield f"Only the origin has the names that were excluded: {', '.join(patterns)}"
+    if state is not State.DETACHED:
+        warning = exposure(store, bucket)
+        if warning:
+            yield warning
+    if state in (State.TAKEN_OVER, State.DETACHED):
+        patterns = findings_of(bucket).patterns
+        if patterns:
+            yield f"Only the origin has the names that were excluded: {', '.join(patterns)}"
 
 
 def _scan_error(store: Store, name: str, attachment: Attachment, found: Status) -> str | None:

@@ -46,7 +46,8 @@ class OriginRound(Round[Status]):
         if attachment is None or bucket.id != self.bucket.id:
             raise Superseded
         self._if_current(status.read(self.store, bucket))
-        self.bucket, self.attachment = bucket, attachment
+        self.bucket = bucket
+        self.attachment = attachment
         return bucket
 
     def progress(self, activity: str, done: int, total: int = 0) -> None:
@@ -77,8 +78,10 @@ class OriginRound(Round[Status]):
     def note(self, **changes: Any) -> None:
         """Change the bucket's findings."""
         for _ in attempts_at("the bucket's origin"):
-            old = findings_of(bucket := self.confirm())
-            if (new := old._replace(**changes)) == old:
+            bucket = self.confirm()
+            old = findings_of(bucket)
+            new = old._replace(**changes)
+            if new == old:
                 return
             with suppress(ConditionalRequestConflict):
                 self.store.metadata.put_document(

@@ -46,11 +46,13 @@ def is_ahead(entry: Entry, now_ms: int) -> bool:
 
 
 class Rows:
-    """Its commits fail with PreconditionFailed if the bucket, or the given row, has changed since it was read."""
+    """Builds commits that fail with PreconditionFailed if the bucket or the given row has changed since it was read."""
 
     def __init__(self, store: Store, bucket: Bucket, attachment: Attachment) -> None:
         assert attachment.is_scanned
-        self._store, self._bucket, self._origin = store, bucket, attachment.origin
+        self._store = store
+        self._bucket = bucket
+        self._origin = attachment.origin
         self._operation = FIRST_SCAN if attachment.state is State.INDEXING else ORIGIN
         self._now_ms = store.now_ms()
 
@@ -58,9 +60,8 @@ class Rows:
         """Return whether a listing shows no change. Times are compared in seconds, which is all that a HEAD reports."""
         if not entry.etag and is_copy(row) and is_md5_etag(row.etag):  # Google lists some objects without their MD5
             return (row.size_bytes, row.modified_ms) == (entry.size_bytes, entry.modified_ms)
-        return has_content(row, entry) and (
-            row.modified_ms // 1_000 == max(entry.modified_ms, 0) // 1_000 or is_ahead(entry, self._now_ms)
-        )
+        is_same_second = row.modified_ms // 1_000 == max(entry.modified_ms, 0) // 1_000
+        return has_content(row, entry) and (is_same_second or is_ahead(entry, self._now_ms))
 
     def keeps_copy(self, row: Version, entry: Entry, source: Source) -> bool:
         """After a new time, the same ETag proves the same bytes only if it is an MD5, which the copy has matched."""
@@ -69,9 +70,12 @@ class Rows:
 
     def publication(self, found: Description, row: Version | None, source: Source) -> tuple[NewVersion, str] | None:
         """Return a version with its operation id, or None if `row` is up to date. A copy of the same bytes is kept."""
-        bucket, entry, checksum = self._bucket, found.entry, found.checksum
+        bucket = self._bucket
+        entry = found.entry
+        checksum = found.checksum
         etag = (entry.etag or _derived_etag(entry)) if entry.size_bytes else _EMPTY_ETAG
-        if row and self.matches(row, entry) and (row.etag, row.attributes, row.tags) == (etag, *found[1:3]):
+        described = (etag, found.attributes, found.tags)
+        if row and self.matches(row, entry) and (row.etag, row.attributes, row.tags) == described:
             return None
         if not entry.size_bytes:
             content = _EMPTY
@@ -91,7 +95,8 @@ class Rows:
 
     def removal(self, row: Version) -> tuple[Removal, None, str]:
         """Return the arguments of `MetadataStore.remove`."""
-        bucket, guard = self._bucket, self._guard(row)
+        bucket = self._bucket
+        guard = self._guard(row)
         removal = Removal(bucket.name, row.key, None, NULL_VERSION, bucket.owner_id, self._now_ms, guard=guard)
         return removal, None, removal_op_id(self._store, bucket, row.key, None, self._operation)
 

@@ -44,13 +44,17 @@ class Pair(NamedTuple):
 
 class Scan:
     def __init__(self, round_: OriginRound, source: Source, request: Request, scratch_dir: str | None) -> None:
-        self._round, self._source, self._request = round_, source, request
-        self._store, self._known = round_.store, findings_of(round_.confirm())
+        self._round = round_
+        self._source = source
+        self._request = request
+        self._store = round_.store
+        self._known = findings_of(round_.confirm())
         self._listing = SortedListing(scratch_dir)
         self._counts = Counter[str]()
         self._skipped: list[Problem] = []
         self._fingerprint = Fingerprint()
-        self._excluded, self._missing = Excluded(source.settings, self._known), Missing(self._known)
+        self._excluded = Excluded(source.settings, self._known)
+        self._missing = Missing(self._known)
         self._is_searched = self._known.is_searched and not source.settings.include_backups
         self._is_held = False
         self._dot_file = ""
@@ -58,7 +62,9 @@ class Scan:
 
     def run(self) -> None:
         """Scan, and record the result. Raises: Refused, OriginUnavailable, and the errors of the metadata."""
-        counts, began_s, round_ = self._counts, self._store.monotonic(), self._round
+        counts = self._counts
+        began_s = self._store.monotonic()
+        round_ = self._round
         is_upgraded = self._store.all_nodes.observe_findings()
         with closing(self._listing):
             self._list()
@@ -112,12 +118,14 @@ class Scan:
                 self._round.progress("listing", self._counts["listed"])
 
     def _is_valid(self, key: str) -> bool:
-        if not (is_valid := is_key(key)):
+        is_valid = is_key(key)
+        if not is_valid:
             self._skip(key, f"its name is not 1 to {KEY_MAX_BYTES} bytes of UTF-8")
         return is_valid
 
     def _compare(self) -> None:
-        counts, rows = self._counts, self._rows()
+        counts = self._counts
+        rows = self._rows()
         for pair in self._pairs("comparing"):
             key, entry, row = pair
             counts["different"] += self._differs(rows, pair)
@@ -129,12 +137,13 @@ class Scan:
                 continue
             if row is not None:
                 self._count(row.content, row.size_bytes, 1)
-            if not self._dot_file and is_dot_file(key) and (row or (entry and not entry.obstacle)):
+            is_served = row or (entry and not entry.obstacle)
+            if is_served and not self._dot_file and is_dot_file(key):
                 self._dot_file = key
             if entry is None:
                 assert row is not None
                 self._missing.add(row)
-            elif entry.obstacle and (row is None or row.content.origin_ref or not has_content(row, entry)):
+            elif entry.obstacle and not _is_copy_of(row, entry):
                 self._skip(key, entry.obstacle)
             elif row is None:
                 counts["new"] += 1
@@ -163,19 +172,23 @@ class Scan:
 
     def _commit(self, batch: Sequence[Pair]) -> list[str]:
         """Bring some rows up to date. Return the keys whose commits met a concurrent change."""
-        described, metadata = self._describe_all(batch), self._store.metadata
+        described = self._describe_all(batch)
+        metadata = self._store.metadata
         rows = self._rows()
         gone = [row for row, found in described if row and not found and not self._is_held]
-        fresh = [
-            (row, new)
-            for row, found in runtime.paced(described)
-            if found and (new := rows.publication(found, row, self._source)) and not self._is_held_back(row, new[0])
-        ]
+        fresh = []
+        for row, found in runtime.paced(described):
+            publication = rows.publication(found, row, self._source) if found else None
+            if publication and not self._is_held_back(row, publication[0]):
+                fresh.append((row, publication))
         removed = metadata.remove_all([rows.removal(row) for row in gone])
         published = metadata.publish_each([new for _, new in fresh])
-        conflicts = [row.key for row, each in zip(gone, removed, strict=True) if not self._is_done(each, row, None)]
+        conflicts = []
+        for row, result in zip(gone, removed, strict=True):
+            if not self._count_commit(result, row, None):
+                conflicts.append(row.key)
         for (row, (version, _)), outcome in zip(fresh, published, strict=True):
-            if not self._is_done(outcome, row, version):
+            if not self._count_commit(outcome, row, version):
                 conflicts.append(version.key)
         return conflicts
 
@@ -189,7 +202,10 @@ class Scan:
         for key, entry, row in batch:
             if self._excluded.covering(key):
                 described.append((row, None) if row and not is_copy(row) else None)
-            elif entry is None or row is not None or (attributes := self._source.attributes_of(key)) is None:
+                continue
+            is_new = entry is not None and row is None
+            attributes = self._source.attributes_of(key) if is_new else None
+            if entry is None or attributes is None:
                 questions.append(partial(self._ask, key, entry, row))
             elif may_be_export(self._source, entry):
                 questions.append(partial(self._examine, None, Description(entry, attributes)))
@@ -208,7 +224,9 @@ class Scan:
             return None
         if found and entry and found.entry.token == entry.token:  # the next listing must match the row's time
             found = found._replace(entry=found.entry._replace(modified_ms=entry.modified_ms))
-        return self._examine(row, found) if found and may_be_export(self._source, found.entry) else (row, found)
+        if found and may_be_export(self._source, found.entry):
+            return self._examine(row, found)
+        return row, found
 
     def _examine(self, row: Version | None, found: Description) -> Described | None:
         """Leave an object out if it is an export. If its key has a copy, that is hidden and kept."""
@@ -222,16 +240,20 @@ class Scan:
         self._excluded.add_export(row.key)
         return None if is_copy(row) else (row, None)
 
-    def _is_done(self, outcome: object, old: Version | None, new: NewVersion | None) -> bool:
+    def _count_commit(self, outcome: object, old: Version | None, new: NewVersion | None) -> bool:
+        """Update the counts after a commit. Return False if it met a concurrent change, and raise any other error."""
         if isinstance(outcome, PreconditionFailed | BlobCondemned):
             return False
         if isinstance(outcome, S3Error):
             raise outcome
-        self._counts["added" if old is None else "removed" if new is None else "changed"] += 1
-        if old is not None and (name := self._excluded.covering(old.key)):
-            self._excluded.count_row(name, -1)
-        elif old is not None:
-            self._count(old.content, old.size_bytes, -1)
+        if old is None:
+            self._counts["added"] += 1
+        else:
+            self._counts["removed" if new is None else "changed"] += 1
+            if name := self._excluded.covering(old.key):
+                self._excluded.count_row(name, -1)
+            else:
+                self._count(old.content, old.size_bytes, -1)
         if new is not None:
             self._count(new.content, new.size_bytes, 1)
         return True
@@ -243,11 +265,13 @@ class Scan:
             self._counts["uncopied_bytes"] += sign * size_bytes
 
     def _skip(self, key: str, reason: str) -> None:
-        problem, round_ = Problem.of(key, reason), self._round
+        problem = Problem.of(key, reason)
+        round_ = self._round
         self._counts["skipped"] += 1
         if problem == self._last_skipped:  # another file in the same part of a repository
             return
-        self._skipped, self._last_skipped = sorted([*self._skipped, problem])[:EXAMPLES_MAX], problem
+        self._skipped = sorted([*self._skipped, problem])[:EXAMPLES_MAX]
+        self._last_skipped = problem
         if round_.status.request or round_.attachment.state is State.INDEXING:  # periodic scans would repeat it
             log_skipped(round_.bucket, problem)
 
@@ -268,6 +292,11 @@ def including(fingerprint: Fingerprint, page: Sequence[Entry], now_ms: int) -> F
     digest = sum(crc32(f"{each.token}/{each.key}".encode(errors="surrogateescape")) for each in page)
     newest_ms = max((each.modified_ms for each in page if not is_ahead(each, now_ms)), default=0)
     return Fingerprint(fingerprint.digest + digest, max(fingerprint.newest_ms, newest_ms))
+
+
+def _is_copy_of(row: Version | None, entry: Entry) -> bool:
+    """Return whether a row has an entry's content, and does not need the origin for it."""
+    return row is not None and not row.content.origin_ref and has_content(row, entry)
 
 
 def _merged(entries: Iterator[Entry], rows: Iterator[Version]) -> Iterator[Pair]:

@@ -28,7 +28,8 @@ def screen_of(bucket: Bucket, settings: Origin | None) -> Screen | None:
     found = findings_of(bucket)
     patterns = found.patterns if settings is None else settings.exclude
     own_names = () if settings and settings.include_backups else found.own_names
-    if own_names or (patterns and (found.has_excluded_rows or patterns != found.patterns)):
+    may_have_excluded_rows = found.has_excluded_rows or patterns != found.patterns
+    if own_names or (patterns and may_have_excluded_rows):
         return Screen(bucket, patterns, own_names)
     return None
 
@@ -36,10 +37,11 @@ def screen_of(bucket: Bucket, settings: Origin | None) -> Screen | None:
 class Screen:
     def __init__(self, bucket: Bucket, patterns: tuple[str, ...], own_names: tuple[str, ...]) -> None:
         self.patterns = patterns
-        self._excluded, self._rules = exclusions(patterns, own_names), rules_of(bucket)
+        self._excluded = exclusions(patterns, own_names)
+        self._rules = rules_of(bucket)
 
     def hides(self, row: Version) -> bool:
-        """What clients write after the take-over is never hidden."""
+        """Objects that clients write after the take-over are never hidden."""
         return bool(self._excluded.covering(row.key)) and self._rules.has_origins_date(row)
 
     def page(self, metadata: MetadataStore, query: Query) -> Page[Version]:
@@ -79,7 +81,8 @@ class Screen:
 
     def _hidden_folder(self, name: str) -> str:
         """Return a folder around `name` that has only hidden rows, or ""."""
-        attachment, folder = self._rules.attachment, self._excluded.covering(name)
+        attachment = self._rules.attachment
+        folder = self._excluded.covering(name)
         return folder if folder.endswith("/") and attachment and attachment.is_scanned else ""
 
 

@@ -34,7 +34,8 @@ def check(config: Config, store: Store) -> Iterator[str]:
     in_use = {attachment.origin for _, attachment in attached_buckets(store)}
     for origin in config.storage.origins:
         _check_client(origin, config)
-        if origin.attach_as and (bucket := _find(store, origin.attach_as)):
+        bucket = _find(store, origin.attach_as) if origin.attach_as else None
+        if bucket:
             _check_existing(origin, bucket)
         elif origin.attach_as and store.why_read_only():
             yield (
@@ -80,7 +81,8 @@ def attach_in_cluster(config: Config, store: Store, owner_id: str) -> None:
         except S3Error as error:
             reason = status.reason_of(error)
         if reason != logged:
-            status.log.warning("origin.attach_waits", extra={"reason": (logged := reason)})
+            logged = reason
+            status.log.warning("origin.attach_waits", extra={"reason": reason})
         runtime.sleep(RETRY_S)
 
 
@@ -110,9 +112,10 @@ def _is_installed(package: str) -> bool:
 def _check_existing(origin: Origin, bucket: Bucket) -> None:
     known = attachment_of(bucket)
     if known is None or known.origin != origin.name:
+        detail = f"with the origin {known.origin}" if known else "in this store"
         raise ConfigError(
-            f"the bucket {bucket.name} already exists {f'with the origin {known.origin}' if known else 'in this store'}"
-            f", so the origin {origin.name} cannot be attached under that name. Choose another name for the bucket"
+            f"the bucket {bucket.name} already exists {detail}, so the origin {origin.name} cannot be attached under "
+            "that name. Choose another name for the bucket"
         )
 
 

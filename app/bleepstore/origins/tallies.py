@@ -30,7 +30,9 @@ class Missing:
 
     def __init__(self, known: Findings) -> None:
         self._held = known.held
-        self._count, self._has_copies, self._has_held_key = 0, False, False
+        self._count = 0
+        self._has_copies = False
+        self._has_held_key = False
         self._sample: list[tuple[int, str]] = []
 
     def add(self, row: Version) -> None:
@@ -80,14 +82,17 @@ class Excluded:
         return entries
 
     def covering(self, key: str) -> str:
-        return key if key in self._exports else self._exclusions.own(key) or self._exclusions.matched(key)
+        if key in self._exports:
+            return key
+        return self._exclusions.own(key) or self._exclusions.matched(key)
 
     def add_export(self, key: str) -> None:
         self._exports.add(key)
         self.count_row(key, 1)
 
     def count_row(self, name: str, sign: int) -> None:
-        self._rows[name if name in self._own_names or name in self._exports else ""] += sign
+        is_own = name in self._own_names or name in self._exports
+        self._rows[name if is_own else ""] += sign
 
     def findings(self, *, is_certain: bool) -> dict[str, Any]:
         """Return the fields of `Findings` that hide the counted rows. Raises: Refused."""

@@ -32,7 +32,7 @@ RETRY_S: Final = (2.0, 300.0)  # the pause after a failure doubles from the firs
 
 
 class OriginJob(DurableJob):
-    """Times the pauses by this process's own clock, from when it has last seen a round. The first is due at once."""
+    """Measures each pause on this process's clock, from when it last saw a round. The first round is due at once."""
 
     def __init__(self, store: Store, bucket: Bucket) -> None:
         super().__init__(store, f"origin.{bucket.id}")
@@ -44,13 +44,16 @@ class OriginJob(DurableJob):
     def wait_s(self) -> float:
         with suppress(NoSuchBucket):
             bucket = self.store.metadata.bucket(self._bucket.name)
-            if bucket.id == self._bucket.id and (attachment := rules_of(bucket).attachment):
+            if bucket.id != self._bucket.id:
+                return inf
+            if attachment := rules_of(bucket).attachment:
                 return self._wait_s(attachment, status.read(self.store, bucket), _is_held(bucket))
         return inf
 
     def work(self) -> None:
         with suppress(NoSuchBucket):
-            self._work(round_ := OriginRound(self.store, self._bucket))
+            round_ = OriginRound(self.store, self._bucket)
+            self._work(round_)
             warning = exposure(self.store, round_.confirm())
             if warning not in ("", self._warned):
                 log.warning("origin.hidden_files_public", extra={"bucket": self._bucket.name, "reason": warning})
@@ -60,24 +63,32 @@ class OriginJob(DurableJob):
         log.warning("origin.failed", extra={"bucket": self._bucket.name, "reason": status.reason_of(error)})
 
     def _wait_s(self, attachment: Attachment, found: Status, is_held: bool) -> float:
-        now_s, seen, self._seen = self.store.monotonic(), self._seen, found
+        now_s = self.store.monotonic()
+        seen = self._seen
+        self._seen = found
         if seen is not None and (seen.round != found.round or seen.activity):
             self._idle_since_s = now_s
         if found.request is not None:
             return 0.0
         if found.is_suspended(attachment) or attachment.origin not in origins_of(self.store).configured:
             return inf
-        if found.activity or (found.copy_after and attachment.copy is Copy.ALL and not (found.failures or is_held)):
+        has_more_to_copy = found.copy_after and attachment.copy is Copy.ALL
+        may_copy = not (found.failures or is_held)
+        if found.activity or (has_more_to_copy and may_copy):
             return 0.0
         return self._idle_since_s + self._pause_s(attachment, found) - now_s
 
     def _pause_s(self, attachment: Attachment, found: Status) -> float:
-        settings, idle_s = origins_of(self.store).configured.get(attachment.origin), found.listing_ms / 1_000
+        settings = origins_of(self.store).configured.get(attachment.origin)
+        listing_s = found.listing_ms / 1_000
         shortest_s = DIRECTORY_SCAN_EVERY_S if settings and settings.backend == "directory" else SCAN_EVERY_S
-        pause_s = attachment.scan_every_s or max(shortest_s, IDLE_FACTOR * idle_s)
+        pause_s = attachment.scan_every_s or max(shortest_s, IDLE_FACTOR * listing_s)
         if not _scans_by_itself(attachment):
             pause_s = COUNT_EVERY_S
-        return min(pause_s, max(pause_after(found.failures, *RETRY_S), idle_s)) if found.failures else pause_s
+        if found.failures:
+            retry_s = max(pause_after(found.failures, *RETRY_S), listing_s)
+            return min(pause_s, retry_s)
+        return pause_s
 
     def _work(self, round_: OriginRound) -> None:
         asked = round_.status.request

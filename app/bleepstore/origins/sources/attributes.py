@@ -59,9 +59,9 @@ def milliseconds(date: str) -> int:
 
 def _sendable(value: str) -> str:
     """Encode a value with control characters by RFC 2047, as AWS does with those that are not ASCII."""
-    return (
-        f"=?UTF-8?b?{b64encode(value.encode('latin-1')).decode()}?=" if _CONTROL.search(value) else value.strip(" \t")
-    )
+    if _CONTROL.search(value):
+        return f"=?UTF-8?b?{b64encode(value.encode('latin-1')).decode()}?="
+    return value.strip(" \t")
 
 
 def _require_small(pairs: list[tuple[str, str]], what: str) -> None:

@@ -81,12 +81,18 @@ class S3Source(remote.RemoteSource):
         version = found.get("etag", "").strip('"')
         shape = _ETAG.fullmatch(version.lower())
         is_kms = found.get("x-amz-server-side-encryption", "").startswith("aws:kms")
-        etag = shape[0] if shape and not is_kms and (shape[1] or self.settings.verify_etags) else ""
+        etag = ""
+        if shape and not is_kms:
+            is_multipart = bool(shape[1])
+            if is_multipart or self.settings.verify_etags:
+                etag = shape[0]
         entry = _entry(name, int(found["content-length"]), milliseconds(found["last-modified"]), version, etag)
         return Description(entry, attributes_in(found, "x-amz-meta-"), tags, _checksum(found))
 
     def _get(self, name: str, version: str, size_bytes: int, start: int, end: int) -> upstream.Download:
-        version, time_s = found.groups() if (found := _CONSTANT.fullmatch(version)) else (version, None)
+        time_s = None
+        if constant := _CONSTANT.fullmatch(version):
+            version, time_s = constant.groups()
         wanted = [("if-match", f'"{version}"'), ("range", f"bytes={start}-{end - 1}")]
         for encoding in _ENCODINGS:
             with _about_object():
@@ -139,7 +145,8 @@ class S3Source(remote.RemoteSource):
 
     def _tags(self, name: str, count: str | None) -> Tags:
         """A missing count proves nothing: AWS hides it from keys that may not read the tags, and others omit it."""
-        if count == "0" or not self.settings.tags or not (count or self._may_hide_tags):
+        may_have_tags = count != "0" if count else self._may_hide_tags
+        if not (self.settings.tags and may_have_tags):
             return ()
         try:
             return tags_in(self._send("GET", name, [("tagging", "")]).whole(TAGS_MAX_BYTES, ValueError).body)
@@ -174,7 +181,8 @@ class S3Source(remote.RemoteSource):
                 ) from None
             if self._uses_chain and error.remote_code in _STALE_KEYS:
                 self._chain.replace()
-            self._client = client = client.redirected(error)
+            client = client.redirected(error)
+            self._client = client
         return client.download(*request, is_head=method == "HEAD")
 
     @cached_property
@@ -186,11 +194,13 @@ class S3Source(remote.RemoteSource):
 
 def client_for(origin: Origin, config: Config) -> Client:
     """Return a client that has the bucket in its host name, unless the settings, DNS or TLS rule that out."""
-    settings, bucket = origin.aws, origin.aws.bucket
+    settings = origin.aws
+    bucket = origin.aws.bucket
     region = settings.region or os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION") or "us-east-1"
     domain = "amazonaws.com.cn" if region.startswith("cn-") else "amazonaws.com"
     url = urlsplit(settings.endpoint_url or f"https://s3.{region}.{domain}")
-    host, path = url.netloc.rpartition("@")[2], url.path.rstrip("/")
+    host = url.netloc.rpartition("@")[2]
+    path = url.path.rstrip("/")
     is_label = re.fullmatch(r"[a-z0-9-]+" if url.scheme == "https" else r"[a-z0-9.-]+", bucket)
     if settings.use_path_style or not is_label or re.fullmatch(r"[0-9.:]+|\[.*", host):
         path += f"/{bucket}"
@@ -207,7 +217,8 @@ class _Stream(upstream.Download):
     def __init__(self, download: Download, size_bytes: int) -> None:
         self.size_bytes = size_bytes
         self._download: Download | None = download
-        self._pieces, self._rest = filter(None, download), b""
+        self._pieces = filter(None, download)
+        self._rest = b""
 
     def read(self, count: int) -> bytes:
         piece = self._rest or next(self._pieces, b"")
@@ -254,7 +265,8 @@ def _listed(item: Item, *, shows_restores: bool) -> Entry:
 
 def _entry(name: str, size_bytes: int, modified_ms: int, version: str, etag: str, obstacle: str = "") -> Entry:
     if _CONSTANT.fullmatch(version):
-        version, etag = f"{version}@{modified_ms // 1_000}", ""
+        version = f"{version}@{modified_ms // 1_000}"
+        etag = ""
     return remote.entry_of(name, size_bytes, modified_ms, version, etag, obstacle)
 
 

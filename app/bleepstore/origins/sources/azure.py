@@ -83,7 +83,8 @@ class AzureSource(remote.RemoteSource):
         """Send a request for a blob. With the headers `read`, the response is a stream."""
         if obstacle := _obstacle_in(name):
             raise Unreadable(obstacle)
-        container, headers = self._container, {"Accept-Encoding": "identity", **(read or {})}
+        container = self._container
+        headers = {"Accept-Encoding": "identity", **(read or {})}
         try:
             return container.send(method, name, query, headers, is_stream=read is not None)
         except errors.ResponseError as error:
@@ -93,7 +94,11 @@ class AzureSource(remote.RemoteSource):
             if status not in (403, 404, 412, 416):
                 raise
         # Raised out here, because `classify` also judges an error by its context.
-        raise remote.Forbidden if status == 403 else remote.NotFound if status == 404 else ObjectChanged
+        if status == 403:
+            raise remote.Forbidden
+        if status == 404:
+            raise remote.NotFound
+        raise ObjectChanged
 
     @cached_property
     def _container(self) -> backend.AzureUpstream:
@@ -101,7 +106,8 @@ class AzureSource(remote.RemoteSource):
 
 
 def _listed(blob: _Element) -> Entry | None:
-    name, found = blob.findtext("Name", ""), {each.tag: each.text or "" for each in blob.iterfind("Properties/*")}
+    name = blob.findtext("Name", "")
+    found = {each.tag: each.text or "" for each in blob.iterfind("Properties/*")}
     if blob.find("Name[@Encoded='true']") is not None:
         name = unquote(name, errors="surrogateescape")
     size_bytes = int(found["Content-Length"])

@@ -57,7 +57,8 @@ class GcpSource(remote.RemoteSource):
         texts = {header: found.get(field) for field, header in _HEADERS.items()}
         texts |= {_METADATA + key: value for key, value in (found.get("metadata") or {}).items()}
         attributes = attributes_in({_as_sent(key): _as_sent(value or "") for key, value in texts.items()}, _METADATA)
-        entry, crc = _entry(found), found.get("crc32c", "")
+        entry = _entry(found)
+        crc = found.get("crc32c", "")
         checksum = Checksum("CRC32C", crc) if is_checksum("CRC32C", crc) and is_supported("CRC32C") else None
         return Description(entry if self.settings.verify_etags else entry._replace(etag=""), attributes, (), checksum)
 
@@ -91,13 +92,16 @@ def _checked(response: Any) -> Any:
     if status == 404:
         raise remote.NotFound
     # A rate limit can have the status 403 too, and an anonymous request is refused with 401.
-    if status in (401, 403) and (trouble := errors.classify(error)) and trouble.kind is Kind.REFUSED:
-        raise remote.Forbidden
+    if status in (401, 403):
+        trouble = errors.classify(error)
+        if trouble and trouble.kind is Kind.REFUSED:
+            raise remote.Forbidden
     raise error
 
 
 def _entry(found: dict[str, Any]) -> Entry:
-    modified_ms, md5 = int(datetime.fromisoformat(found["updated"]).timestamp() * 1_000), found.get("md5Hash", "")
+    modified_ms = int(datetime.fromisoformat(found["updated"]).timestamp() * 1_000)
+    md5 = found.get("md5Hash", "")
     etag = b64decode(md5).hex() if is_checksum("MD5", md5) else ""
     obstacle = remote.CUSTOMER_KEY if found.get("customerEncryption") else ""
     return remote.entry_of(found["name"], int(found["size"]), modified_ms, str(found["generation"]), etag, obstacle)

@@ -66,7 +66,8 @@ class RemoteSource(Source):
         self._calls = _OriginCalls(origin.name, self._trouble)
 
     def pages(self) -> Generator[Sequence[Entry], None, None]:
-        cursor, seen = "", set[int]()
+        cursor = ""
+        seen: set[int] = set()
         while hash(cursor) not in seen and len(seen) < SCAN_PAGES_MAX:
             seen.add(hash(cursor))
             run = partial(self._calls.run, attempts_max=LATER_PAGE_ATTEMPTS_MAX if cursor else ATTEMPTS_MAX)

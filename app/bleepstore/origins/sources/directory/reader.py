@@ -36,11 +36,14 @@ class FileReader(Iterator[bytes]):
     def __init__(self, fd: int, token: str, start: int, length: int, *, is_local: bool) -> None:
         """Raises: ObjectChanged, OSError."""
         try:
-            self._before, self._file = _status(fd, token), FileIO(fd)
+            self._before = _status(fd, token)
+            self._file = FileIO(fd)
         except BaseException:
             os.close(fd)
             raise
-        self._offset, self._left, self._is_local = start, length, is_local
+        self._offset = start
+        self._left = length
+        self._is_local = is_local
 
     def __next__(self) -> bytes:
         if not self._left:

@@ -62,12 +62,14 @@ class Root:
         """Yield the descriptor of a key's folder, and the file's name. Raises: Unreadable."""
         fd = self.open()
         try:
-            if not (names := _names(key)):
+            names = _names(key)
+            if not names:
                 raise FileNotFoundError(errno.ENOENT, "no file can have this key")
             for name in names[:-1]:
                 if stat.S_ISLNK(os.lstat(name, dir_fd=fd).st_mode):  # its files are not deleted, so their copies stay
                     raise Unreadable("one of its folders is a symbolic link")
-                fd, parent_fd = self.open_folder(fd, name), fd
+                parent_fd = fd
+                fd = self.open_folder(parent_fd, name)
                 os.close(parent_fd)
             yield fd, names[-1]
         finally:
@@ -76,20 +78,26 @@ class Root:
     def open_at_once(self, key: str) -> int | None:
         """Return a descriptor, which need not be a regular file's, or None if opening might block or fails."""
         local = self._local
-        if local is None or not (names := _names(key)):
+        if local is None:
             return None
-        path, thread = b"/".join(names), get_ident()
+        names = _names(key)
+        if not names:
+            return None
+        path = b"/".join(names)
+        thread = get_ident()
         if (root_fd := self._held.get(thread)) is not None:
             return syscalls.open_cached_below(root_fd, path)
         if (root_fd := syscalls.open_cached_directory(self._encoded, local)) is None:
             return None
-        fd, self._held[thread] = syscalls.open_cached_below(root_fd, path), root_fd
+        fd = syscalls.open_cached_below(root_fd, path)
+        self._held[thread] = root_fd
         runtime.after_turn(lambda: os.close(self._held.pop(thread)))
         return fd
 
     def sizes_of(self, keys: Iterable[str]) -> dict[str, int]:
         """Return the sizes of the keys that exist. This follows links to folders, so it only hints at a change."""
-        fd, sizes = self.open(), {}
+        fd = self.open()
+        sizes = {}
         try:
             for key in keys:
                 try:  # `suppress` would cost as much as the call
@@ -109,12 +117,15 @@ class Root:
             raise OriginUnavailable(f"the directory {self.path} was replaced or unmounted while it was being read")
 
     def _check(self, fd: int) -> None:
-        table, root, identity = mounts(), Path(os.path.realpath(self.path)), _identity(os.fstat(fd))
+        table = mounts()
+        root = Path(os.path.realpath(self.path))
+        identity = _identity(os.fstat(fd))
         above = _identities([root, *root.parents])
         below = [each for each in table if Path(each.point).is_relative_to(root)]
         own: dict[Identity, str] = {}
         for path in map(os.path.realpath, self._own_paths):
-            itself, device = _identities([Path(path)]), mount_of(table, Path(path)).device
+            itself = _identities([Path(path)])
+            device = mount_of(table, Path(path)).device
             own |= dict.fromkeys(itself, path)
             served = [self.path, *(each.point for each in below if each.device == device)]
             is_nested = any(contains(each, path) or contains(path, each) for each in served)
@@ -124,7 +135,10 @@ class Root:
         self.require_in_place(fd)
         device = f"{os.major(identity[0])}:{os.minor(identity[0])}"  # that of a Btrfs subvolume is not in the table
         mount = next((each for each in table if each.device == device), mount_of(table, root))
-        self._own, self._checked, self._local = own, identity, identity if mount.kind in LOCAL_FILE_SYSTEMS else None
+        # Other threads skip this check once they see `_checked` or `_local`, so `_own` is set first.
+        self._own = own
+        self._checked = identity
+        self._local = identity if mount.kind in LOCAL_FILE_SYSTEMS else None
 
     def _overlap(self, own: str) -> OriginUnavailable:
         return OriginUnavailable(f"the directory {self.path} overlaps this store's own data at {own}")

@@ -54,7 +54,10 @@ def _entries(root: Root, excluded: Exclusions, fd: int, prefix: str) -> Iterator
                 status = child.stat(follow_symlinks=False)
                 if stat.S_ISDIR(status.st_mode):
                     key += "/"
-                    yield from [None] if excluded.matched(key) else _folder(root, excluded, fd, name, key)
+                    if excluded.matched(key):
+                        yield None
+                    else:
+                        yield from _folder(root, excluded, fd, name, key)
                 else:
                     root.require_foreign(status)
                     yield entry_of(key, status)
