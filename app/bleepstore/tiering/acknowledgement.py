@@ -15,7 +15,8 @@ PAUSE_MAX_S: Final = 0.25
 
 def await_cold(log: CommitLog, timeout_s: float, position: int | None = None) -> None:
     """Wait until the high-water mark reaches `position`, by default the last commit. Raises: ServiceUnavailable."""
-    began_s, state = time.monotonic(), log.state()
+    began_s = time.monotonic()
+    state = log.state()
     position = state.lwm if position is None else position
     while state.hwm < position:
         waited_s = time.monotonic() - began_s

@@ -51,5 +51,6 @@ def _differences(log: CommitLog, cold: ColdTier, hwm: int) -> Iterator[Blob | Bl
             yield first
             continue
         is_there = any(each.size_bytes == first.size_bytes for each in listed)
-        if first.position <= hwm and not first.is_dropped and (first.is_lost or not is_there):
+        is_expected = first.position <= hwm and not first.is_dropped
+        if is_expected and (first.is_lost or not is_there):
             yield first

@@ -24,9 +24,12 @@ def upload_checkpoint(tier: Tier, timeline: str, scratch_name: str, ship_blobs: 
 
     `ship_blobs` gets the snapshot's position, and returns when the cold tier has all blobs up to there (T4).
     """
-    metadata, path = tier.log.metadata, tier.hot.state_path(scratch_name)
+    metadata = tier.log.metadata
+    path = tier.hot.state_path(scratch_name)
     unlink(path)  # a killed process may have left it
-    if shutil.disk_usage(os.path.dirname(path)).free < (needed_bytes := tier.log.database_bytes()):
+    free_bytes = shutil.disk_usage(os.path.dirname(path)).free
+    needed_bytes = tier.log.database_bytes()
+    if free_bytes < needed_bytes:
         raise SlowDown(f"A checkpoint needs {needed_bytes} free bytes in {os.path.dirname(path)}.")
     committed = tier.log.state().lwm
     with metadata.copy(path, lambda _: None, keeps_commit_log=True) as copy:

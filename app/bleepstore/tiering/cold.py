@@ -63,7 +63,8 @@ class ColdTier:
 
     def read(self, file: LogFile) -> Iterator[bytes]:
         """Yield a file's contents. Raises: BlobMissing; Damaged, at the latest after the last chunk."""
-        inflater, digest = zlib.decompressobj(_GZIP), hashlib.sha256()
+        inflater = zlib.decompressobj(_GZIP)
+        digest = hashlib.sha256()
         with closing(self.storage.read_file(file.name)) as body, suppress(zlib.error):
             for packed in body:
                 while chunk := inflater.decompress(packed, CHUNK_MAX_BYTES):
@@ -87,7 +88,9 @@ class ColdTier:
         write_all(self.storage.create_file(file.name, 0), ())
 
     def put_segment(self, timeline: str, commits: Sequence[Commit]) -> None:
-        contents, first, last = history.encode(commits), commits[0], commits[-1]
+        contents = history.encode(commits)
+        first = commits[0]
+        last = commits[-1]
         span = last.position, first.position, last.committed_ms, first.committed_ms
         self.put(LogFile(timeline, *span, len(contents), hashlib.sha256(contents).hexdigest(), SEGMENT), [contents])
 

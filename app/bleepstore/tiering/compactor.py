@@ -86,7 +86,8 @@ class Compactor:
 
     def _prune(self, state: State, files: Sequence[LogFile]) -> None:
         """Delete the history before the newest checkpoint that is `keep_hours` old, and the blobs that only it needs."""
-        tier, by_name = self._tier, {file.name: file for file in files}
+        tier = self._tier
+        by_name = {file.name: file for file in files}
         cutoff_ms = self._steady_ms() - tier.settings.keep_hours * 3_600_000
         old = [each for each in tier.log.checkpoints() if each.steady_ms <= cutoff_ms and each.name in by_name]
         if not old:
@@ -101,7 +102,9 @@ class Compactor:
                 tier.cold.delete, [file for file in obsolete if (file.kind == CHECKPOINT) == is_checkpoint]
             )
         tier.log.forget_checkpoints(horizon.last)
-        while (blobs := tier.log.expired(horizon.last)) and not is_pinned(tier.store.metadata, tier.store.now_ms()):
+        while blobs := tier.log.expired(horizon.last):
+            if is_pinned(tier.store.metadata, tier.store.now_ms()):
+                break
             tier.ownership.require(state.timeline)
             tier.hot.remove(blobs)
             tier.concurrently(tier.cold.storage.delete, [blob.ref for blob in blobs])
@@ -120,6 +123,7 @@ def _runs(segments: Sequence[LogFile]) -> Iterator[list[LogFile]]:
         size_bytes += segment.size_bytes
         if run and (segment.timeline != run[0].timeline or size_bytes > SEGMENT_BYTES):
             yield run
-            run, size_bytes = [], segment.size_bytes
+            run = []
+            size_bytes = segment.size_bytes
         run.append(segment)
     yield run

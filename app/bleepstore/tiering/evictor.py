@@ -35,9 +35,12 @@ class Evictor:
         if not self.is_due() or self._tier.log.is_fenced():
             return not self.is_due()
         goal_bytes = STOP_SHARE * self._budget_bytes()
-        while (excess_bytes := hot.used_bytes - goal_bytes) > 0 and (page := list(islice(oldest, BATCH_BLOBS))):
+        while (excess_bytes := hot.used_bytes - goal_bytes) > 0:
+            page = list(islice(oldest, BATCH_BLOBS))
+            if not page:
+                return not self.is_due()
             self.evict(page, excess_bytes)
-        return excess_bytes <= 0 or not self.is_due()
+        return True
 
     def evict(self, refs: Sequence[BlobRef], excess_bytes: float = inf) -> None:
         """Evict those of the blobs that have been shipped, in order, until `excess_bytes` are free."""
@@ -53,7 +56,8 @@ class Evictor:
 
     def _remove(self, blobs: Sequence[Blob]) -> None:
         """Remove hot copies once the service has confirmed the cold ones (I14). Missing ones are uploaded again."""
-        tier, timeline = self._tier, self._tier.log.state().timeline
+        tier = self._tier
+        timeline = self._tier.log.state().timeline
         tier.ownership.require(timeline)
 
         def is_cold(blob: Blob) -> bool:

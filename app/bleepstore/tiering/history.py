@@ -99,7 +99,8 @@ def route(files: Iterable[LogFile], timeline: str, position: int) -> tuple[LogFi
 
 
 def _cover(files: Sequence[LogFile], base: LogFile, position: int) -> list[Replay]:
-    replays, reached = [], base
+    replays = []
+    reached = base
     for file in sorted(files, key=lambda each: (each.first, -each.last)):
         if file.kind == SEGMENT and reached.last < position and file.first <= reached.last + 1 <= file.last:
             replays.append(Replay(file, reached.last, min(file.last, position)))

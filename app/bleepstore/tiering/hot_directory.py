@@ -36,8 +36,10 @@ _SIZES_BYTES: Final = 16
 
 class HotDirectory(HotTier):
     def __init__(self, config: Config) -> None:
-        settings, storage = config.storage, _CountingStorage(config, self._count)
-        root_dir, reserve_bytes = settings.local.root_dir, chosen(settings.reserve_bytes, None)
+        settings = config.storage
+        storage = _CountingStorage(config, self._count)
+        root_dir = settings.local.root_dir
+        reserve_bytes = chosen(settings.reserve_bytes, None)
         super().__init__(storage, root_dir, config.data_dir or ".", settings.tiered.hot.max_bytes, reserve_bytes)
         self.files = LocalStorage(root_dir)  # never opened, so that it creates nothing below an empty mount point
 
@@ -46,7 +48,8 @@ class HotDirectory(HotTier):
         return self._sizes[_USED]
 
     def budget_bytes(self, database_bytes: int) -> int:
-        disk, wanted_bytes = shutil.disk_usage(self.address), self._sizes[_WANTED]
+        disk = shutil.disk_usage(self.address)
+        wanted_bytes = self._sizes[_WANTED]
         room_bytes = self.used_bytes + self._spare_bytes(disk.total, disk.free) - database_bytes
         return min(self.max_bytes, room_bytes - (wanted_bytes if wanted_bytes <= room_bytes else 0))
 

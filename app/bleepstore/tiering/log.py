@@ -149,7 +149,8 @@ class CommitLog:
         for position, changes_bytes, total_bytes in sizes:
             if changes_bytes is None or total_bytes is None:
                 break
-            last, changes_max_bytes = position, changes_max_bytes - changes_bytes
+            last = position
+            changes_max_bytes -= changes_bytes
             if changes_max_bytes <= 0 or total_bytes >= total_max_bytes:
                 break
         rows = self.read(

@@ -50,7 +50,8 @@ class Ownership:
 
     def check_at_start(self) -> str:
         """Set or lift the fence, and return its reason. If the service is slow or fails, the shipper does so later."""
-        state, seen = self._log.state(), []
+        state = self._log.state()
+        seen = []
 
         def look() -> None:
             with suppress(S3Error):
@@ -92,21 +93,24 @@ class Ownership:
 
     def _give_way_if_late(self, state: State, ours: OwnershipMarker) -> None:
         """Give the marker back if the previous owner shipped during the takeover: it may have confirmed writes."""
-        history, seen = followed(ours, self._cold.files()), parse_name(ours.newest_file)
+        history = followed(ours, self._cold.files())
+        seen = parse_name(ours.newest_file)
         if not history or (seen is not None and history[-1][:2] == seen[:2]):
             return
         newest = history[-1]
         is_logged = newest.last <= state.hwm or self._log.committed_ms(newest.last) == newest.last_ms
         if newest.timeline == ours.timeline or (newest.timeline == state.timeline and is_logged):
             return
-        if (current := self._log.state().timeline) != ours.timeline:  # or a second shipper has finished this takeover
+        current = self._log.state().timeline
+        if current != ours.timeline:  # otherwise a second shipper has finished this takeover
             store = ours.store if current else ""  # the rival of a new store has another id
             theirs = OwnershipMarker("", store, newest.timeline, FORMAT + 1, metadata="another database")
             self._cold.storage.write_mark(dump(theirs._replace(timeline=newest.timeline)).encode())
         raise Overtaken(f"Another server has shipped to {self._cold.address} during the takeover.")
 
     def _look(self, state: State) -> tuple[OwnershipMarker | None, list[LogFile]]:
-        marker, files = read_marker(self._cold, (state.timeline, state.next_timeline)), self._cold.files()
+        marker = read_marker(self._cold, (state.timeline, state.next_timeline))
+        files = self._cold.files()
         if marker is not None and self._is_late(state, marker, files):
             marker = marker._replace(timeline=state.timeline)
         return marker, files
@@ -114,22 +118,21 @@ class Ownership:
     def _is_late(self, state: State, marker: OwnershipMarker, files: Sequence[LogFile]) -> bool:
         """Return whether a node of this cluster was paused during an earlier takeover, and wrote its marker only now."""
         own = generation(state.timeline)
-        return (
-            self._log.is_shared
-            and state.is_owner
-            and 0 < generation(marker.timeline) < own
-            and marker.store == properties.STORE_ID.read(self._log.metadata)
-            and all(
-                generation(each.timeline) < own or each.timeline in (state.timeline, state.next_timeline)
-                for each in files
-            )
-        )
+        is_older = 0 < generation(marker.timeline) < own
+        if not (self._log.is_shared and state.is_owner and is_older):
+            return False
+        if marker.store != properties.STORE_ID.read(self._log.metadata):
+            return False
+        own_timelines = (state.timeline, state.next_timeline)
+        return all(generation(each.timeline) < own or each.timeline in own_timelines for each in files)
 
     def _judge(self, state: State, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> None:
         if state.fence == READ_ONLY:
             raise Fenced(READ_ONLY)
         token = takeover_token(self._cold, marker, files)
-        if token != state.approved_token and (reason := self._objection(state, marker, files)):
+        if token == state.approved_token:
+            return
+        if reason := self._objection(state, marker, files):
             self._fence(state, reason, token)
 
     def _objection(self, state: State, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> str:
@@ -139,7 +142,8 @@ class Ownership:
                 return "has no identity.json, so it is not this store's cold tier. Check the bucket and the prefix"
             found = first_blobs(self._cold.storage, SCANNED)
             return "holds data of another store" if files or len(self._log.blobs(found)) < len(found) else ""
-        if marker.timeline not in {state.next_timeline, state.timeline if state.is_owner else ""} - {""}:
+        owned_timeline = state.timeline if state.is_owner else ""
+        if not marker.timeline or marker.timeline not in (state.next_timeline, owned_timeline):
             return (
                 f"was last used by the server that started on {marker.seen or 'an unknown date'} with {marker.metadata}"
             )
@@ -147,11 +151,8 @@ class Ownership:
         beyond = (file for file in files if file.timeline == marker.timeline and file.last > state.hwm)
         if any(self._log.committed_ms(file.last) != file.last_ms for file in beyond):
             return "has newer commits than this database, which must be an old copy"
-        if (
-            marker.timeline == state.timeline
-            and state.hwm
-            and not any(file.timeline == state.timeline and file.last >= state.hwm for file in files)
-        ):
+        reaches_hwm = any(file.timeline == state.timeline and file.last >= state.hwm for file in files)
+        if marker.timeline == state.timeline and state.hwm and not reaches_hwm:
             return "lacks commits that were shipped to it, so it must be an old or incomplete copy"
         return ""
 
@@ -170,7 +171,8 @@ class Ownership:
         raise Fenced(fence)
 
     def _new_marker(self, timeline: str, history: Sequence[LogFile]) -> OwnershipMarker:
-        store, seen = properties.STORE_ID.read(self._log.metadata), iso_date(self._now_ms())
+        store = properties.STORE_ID.read(self._log.metadata)
+        seen = iso_date(self._now_ms())
         marker = OwnershipMarker("", store, timeline, FORMAT + 1, metadata=self._seen_as, seen=seen, timeline=timeline)
         return marker._replace(newest_file=history[-1].name if history else "")
 

@@ -53,7 +53,8 @@ def rebuild(
     The database appears only when it is complete. Unless `is_read_only`, its first server takes over the cold tier,
     provided that nothing has been shipped there in the meantime.
     """
-    marker, files = read_marker(cold), cold.files()
+    marker = read_marker(cold)
+    files = cold.files()
     token = "" if is_read_only else takeover_token(cold, marker, files)
     timeline, position = _target(cold, followed(marker, files), time_ms)
     if marker is None or all(file.timeline != marker.timeline for file in files):

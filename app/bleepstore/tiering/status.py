@@ -50,16 +50,17 @@ def read_status(tier: Tier) -> Status:
         numbers = (limits.get(name, 0) for name in _GAUGES)
         return Status._make((*numbers, False, None, {"not in use": log.why_unused()}, None))
     state = log.state()
-    waiting_since_ms, lost = log.committed_ms(state.hwm + 1), log.count_lost()
+    waiting_since_ms = log.committed_ms(state.hwm + 1)
+    lost = log.count_lost()
     newest = next((parse_name(each.name) for each in log.checkpoints()[-1:]), None)
     problems = {
         "not in use": log.why_unused(),
         **shared_problems(state, lost),
         "reads fail on this node": read_check.last_error(tier.hot.data_dir) if log.is_shared else "",
-        "hot tier too small": "uploads get SlowDown until the whole store is shipped; raise hot.max_bytes meanwhile"
-        if not state.hwm and tier.hot.used_bytes >= tier.hot.max_bytes
-        else "",
     }
+    if not state.hwm and tier.hot.used_bytes >= tier.hot.max_bytes:
+        advice = "uploads get SlowDown until the whole store is shipped; raise hot.max_bytes meanwhile"
+        problems["hot tier too small"] = advice
     return Status(
         state.lwm,
         state.hwm,

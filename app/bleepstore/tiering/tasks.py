@@ -68,18 +68,24 @@ def run(tier: Tier, finishing: threading.Event, lease: Lease) -> None:
 
 def _ship(tier: Tier, lease: Lease, finishing: threading.Event, has_shipped: threading.Event) -> None:
     """Ship in a new timeline for as long as this process holds the lease."""
-    shipper, is_eager = Shipper(tier), tier.settings.ack == "cold"
-    began_s, failures, last = 0.0, 0, 0
+    shipper = Shipper(tier)
+    is_eager = tier.settings.ack == "cold"
+    began_s = 0.0
+    failures = 0
+    last = 0  # while finishing, the position up to which to ship
     while lease.is_held():
-        if is_finishing := finishing.is_set():
+        is_finishing = finishing.is_set()
+        if is_finishing:
             last = last or tier.log.state().lwm  # other nodes may go on writing
-        state, idle_s = tier.log.recent_state(), time.monotonic() - began_s
+        state = tier.log.recent_state()
+        idle_s = time.monotonic() - began_s
         waiting = state.lwm - state.hwm
         if is_finishing and state.hwm >= last:
             return
         is_full = waiting >= PAGE_ROWS or state.lag_bytes >= shipper.batch_bytes
         is_due = waiting and (is_eager or is_finishing or is_full or idle_s >= SEAL_AFTER_S)
-        if not (is_due or failures or not shipper.is_owner or idle_s >= CHECK_OWNER_EVERY_S):
+        must_check_owner = not shipper.is_owner or idle_s >= CHECK_OWNER_EVERY_S
+        if not (is_due or failures or must_check_owner):
             finishing.wait(ACK_POLL_S if is_eager else POLL_S)
             continue
         began_s = time.monotonic()
@@ -97,17 +103,24 @@ def _ship(tier: Tier, lease: Lease, finishing: threading.Event, has_shipped: thr
 
 
 def _evict(tier: Tier, lease: Lease) -> None:
-    evictor, scanned_s, stuck_at, failures = Evictor(tier), -MAINTAIN_EVERY_S, None, 0
+    evictor = Evictor(tier)
+    scanned_s = -MAINTAIN_EVERY_S
+    stuck_at = None
+    failures = 0
     while True:
         time.sleep(POLL_S)
         if not lease.is_held():
             continue
         try:
-            hwm, idle_s = tier.log.recent_state().hwm, time.monotonic() - scanned_s
+            hwm = tier.log.recent_state().hwm
+            idle_s = time.monotonic() - scanned_s
             # If the last scan found too little to evict, another is useless until more has been shipped.
-            if idle_s >= MAINTAIN_EVERY_S or (evictor.is_due() and (hwm != stuck_at or idle_s >= RESCAN_AFTER_S)):
-                stuck_at = None if evictor.step() else hwm
-                scanned_s, failures = time.monotonic(), 0
+            is_worth_scanning = hwm != stuck_at or idle_s >= RESCAN_AFTER_S
+            if idle_s >= MAINTAIN_EVERY_S or (evictor.is_due() and is_worth_scanning):
+                has_freed_enough = evictor.step()
+                stuck_at = None if has_freed_enough else hwm
+                scanned_s = time.monotonic()
+                failures = 0
         except Exception as error:
             if not isinstance(error, Overtaken):  # normal while the shipper begins its timeline
                 log_failure("eviction", error)

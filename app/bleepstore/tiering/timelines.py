@@ -20,10 +20,14 @@ def followed(marker: OwnershipMarker | None, files: Sequence[LogFile]) -> list[L
     if not files:
         return []
     newest = max(_candidates(marker, files) or files, key=_progress).timeline
-    chosen, kept = {generation(newest): newest}, []
+    chosen = {generation(newest): newest}
+    kept = []
     for file in sorted(files, key=_progress, reverse=True):
         number = generation(file.timeline)
-        if number <= generation(newest) and chosen.setdefault(number, file.timeline) == file.timeline:
+        if number > generation(newest):
+            continue
+        chosen.setdefault(number, file.timeline)
+        if chosen[number] == file.timeline:
             kept.append(file)
             if file.kind == FORK:
                 chosen.setdefault(generation(file.link), file.link)

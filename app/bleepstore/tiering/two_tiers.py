@@ -97,12 +97,16 @@ class TwoTiers(Wrapper):
     def why_fenced(self) -> str:
         """Return a message for clients, or "" if the store is not fenced."""
         try:
-            return Fenced.default if (log := self._active_log()) and log.is_fenced() else ""
+            log = self._active_log()
+            return Fenced.default if log and log.is_fenced() else ""
         except S3Error as error:  # in doubt, change nothing
             return error.message
 
     def is_fenced_from_start(self) -> bool:
-        if self._has_timeline or (log := self._active_log()) is None:
+        if self._has_timeline:
+            return False
+        log = self._active_log()
+        if log is None:
             return False
         self._has_timeline = bool(log.recent_state().timeline)
         return not self._has_timeline and log.is_fenced()
@@ -180,7 +184,7 @@ class TwoTiers(Wrapper):
             return self._below.read(ref)
         except BlobMissing:
             found = self._blobs([ref])
-            if not found or found[0].is_lost or not (found[0].is_shipped or self.cold.has_blob(found[0], reads=False)):
+            if not (found and self._is_cold(found[0])):
                 raise
         return None
 
@@ -202,8 +206,12 @@ class TwoTiers(Wrapper):
             return False
         return bool(found)
 
+    def _is_cold(self, blob: Blob) -> bool:
+        return not blob.is_lost and (blob.is_shipped or self.cold.has_blob(blob, reads=False))
+
     def _read_hot(self, ref: BlobRef, start: int, length: int | None) -> Body:
-        body = (self.hot if self._is_open and self._active_log() else self._below).read(ref, start, length)
+        source = self.hot if self._is_open and self._active_log() else self._below
+        body = source.read(ref, start, length)
         self._note_read(ref)
         return body if isinstance(body, bytes | FileSpan) else self._outlasting_eviction(body, ref, start, length)
 
@@ -227,7 +235,8 @@ class TwoTiers(Wrapper):
         log = self._active_log()
         if log is None:
             return self.cold.storage.read(ref, start, length)
-        if not (found := log.blobs([ref])):
+        found = log.blobs([ref])
+        if not found:
             raise BlobMissing
         if refills and self._refills.refill(found[0]):
             with suppress(S3Error):
@@ -240,7 +249,8 @@ class TwoTiers(Wrapper):
 
     def _require_own_tier(self) -> None:
         """A blob is not lost just because a cold tier that may be the wrong one lacks it."""
-        if (log := self._active_log()) and (log.state().fence or log.why_unused()):
+        log = self._active_log()
+        if log and (log.state().fence or log.why_unused()):
             raise ServiceUnavailable("This cold tier lacks the object. See `bleepstore tier status`.") from None
 
     def _without_dropped(self, found: Iterator[BlobInfo]) -> Iterator[BlobInfo]:
@@ -254,7 +264,8 @@ class TwoTiers(Wrapper):
             self.hot.note_read(ref)
 
     def _blobs(self, refs: Sequence[BlobRef]) -> list[Blob]:
-        return log.blobs(refs) if (log := self._active_log()) else []
+        log = self._active_log()
+        return log.blobs(refs) if log else []
 
     def _active_log(self) -> CommitLog | None:
         return self.log if self.log is not None and self.log.is_active else None

@@ -51,7 +51,8 @@ def _upload(tier: Tier, timeline: str, blob: Blob) -> None:
 
 def _store(tier: Tier, blob: Blob) -> bool:
     """Upload a blob once, and return whether the cold copy is right."""
-    cold, is_stored = tier.cold, False
+    cold = tier.cold
+    is_stored = False
     # The service raises InternalError if it has other bytes than it was sent.
     with closing(chunks(_open_hot(tier, blob.ref))) as contents, suppress(InternalError):
         checked = verified(readable(contents), blob.size_bytes, blob.digest)

@@ -76,11 +76,13 @@ class HotPool(HotTier):
     log: RaftLog
 
     def __init__(self, config: Config, storage: ErasureStorage) -> None:
-        address, settings = describe_locations(config)["storage"], config.storage
+        address = describe_locations(config)["storage"]
+        settings = config.storage
         reserve_bytes = chosen(settings.reserve_bytes, None)
         super().__init__(storage, address, config.cluster.data_dir, settings.tiered.hot.max_bytes, reserve_bytes)
         self.answering: set[str] = set()  # the ids of the disks that answered when the budget was last measured
-        self._room_bytes, self._measured_s = 0, -inf
+        self._room_bytes = 0
+        self._measured_s = -inf
 
     @property
     def used_bytes(self) -> int:
@@ -98,7 +100,8 @@ class HotPool(HotTier):
     def seems_to_have(self, ref: BlobRef) -> bool:
         if ref in self._reads_ns or not REFERENCE.fullmatch(ref):
             return True
-        pool, layout = self.storage.pool, self.storage.pool.layout
+        pool = self.storage.pool
+        layout = pool.layout
         nearest = min(layout.disks_of(set_of(ref)), key=lambda each: (not pool.is_up(each), each.node != pool.node))
         if pool.disk(nearest).read_at_once(ref, layout.target.stored, 0, 0) is not None:
             return True
@@ -193,6 +196,7 @@ def _batches(blobs: Iterable[Blob], batch_bytes: int) -> Iterator[list[BlobRef]]
         size_bytes += blob.size_bytes
         if size_bytes >= batch_bytes:
             yield refs
-            refs, size_bytes = [], 0
+            refs = []
+            size_bytes = 0
     if refs:
         yield refs

@@ -55,7 +55,8 @@ class RaftLog(CommitLog):
     def is_active(self) -> bool:
         # The log is removed only while no server runs.
         if not self._is_active and time.monotonic() - self._asked_s >= VIEW_MAX_S:
-            self._is_active, self._asked_s = self.metadata.is_tiered, time.monotonic()
+            self._is_active = self.metadata.is_tiered
+            self._asked_s = time.monotonic()
         return self._is_active
 
     def why_unused(self) -> str:
@@ -72,11 +73,13 @@ class RaftLog(CommitLog):
         """Return the last view, or a new one if it is older than `age_max_s`. Only one of many callers waits for that."""
         if age_max_s is None:
             age_max_s = VIEW_MAX_S if self._allowance_bytes > 0 else EAGER_S
-        view, now_s = self._view, time.monotonic()
+        view = self._view
+        now_s = time.monotonic()
         if view is None or not age_max_s or now_s - self._asked_s >= age_max_s:
             self._asked_s = now_s
             *state, hot_bytes, database_bytes, cold_tier = self.read(_READ_VIEW)[0]
-            view = self._view = View(State(*state), hot_bytes, database_bytes, cold_tier)
+            view = View(State(*state), hot_bytes, database_bytes, cold_tier)
+            self._view = view
             room_bytes = min(self._settings.hot.max_bytes - hot_bytes, view.state.lag_max_bytes - view.state.lag_bytes)
             self._allowance_bytes = room_bytes // ROOM_SHARE
         return view

@@ -40,9 +40,11 @@ def run(tier: Tier) -> None:
     while True:
         try:
             tier.cold.storage.read_mark()
-            reason, failures = "", 0
+            reason = ""
+            failures = 0
         except Exception as error:
-            reason, failures = reason_of(error), failures + 1
+            reason = reason_of(error)
+            failures += 1
         try:
             _record(tier.hot.data_dir, reason)
         except OSError as error:

@@ -57,11 +57,13 @@ def prepare(tier: Tier, adopt: str, cold_tiers: Callable[[], Sequence[str | None
     """
     log = tier.log
     assert isinstance(log, RaftLog)
-    agreed, was_tiered = properties.COLD_TIER.text(log.metadata), log.metadata.is_tiered
+    agreed = properties.COLD_TIER.text(log.metadata)
+    was_tiered = log.metadata.is_tiered
     if agreed == DETACHED:
         return
     is_agreed = (was_tiered and agreed == log.cold_tier) or _is_agreed(log.cold_tier, cold_tiers(), was_tiered)
-    if (was_tiered or is_agreed) and not log.read(_IS_LOGGING) and _knows_schema(log):
+    needs_log = was_tiered or is_agreed
+    if needs_log and not log.read(_IS_LOGGING) and _knows_schema(log):
         _begin(log, tier.store.now_ms(), tier.settings.lag_limit_bytes)
     if is_agreed:
         properties.COLD_TIER.update(log.metadata, lambda _: log.cold_tier)
@@ -80,7 +82,8 @@ def _adopt(log: RaftLog, token: str) -> None:
 
 def detach(tier: Tier) -> None:
     """Remove the log. The pool must have every blob, and no server may be running."""
-    log, hot = tier.log, tier.hot
+    log = tier.log
+    hot = tier.hot
     assert isinstance(log, RaftLog)
     assert isinstance(hot, HotPool)
     survey_state.update(log.metadata, hot.storage.pool.layout, survey_state.SurveyState.restarted)

@@ -79,15 +79,19 @@ class _Recounts:
 
     def __init__(self, tier: Tier, lease: NodeLease) -> None:
         assert isinstance(tier.hot, HotPool)
-        self._hot, self._evictor, self._lease = tier.hot, Evictor(tier), lease
+        self._hot = tier.hot
+        self._evictor = Evictor(tier)
+        self._lease = lease
         self._counted: set[str] = set()  # the disks that have answered ever since the last recount began
         self._due_s = 0.0
 
     def step(self) -> None:
-        answering, began_s = self._hot.answering if self._lease.is_held() else set(), time.monotonic()
+        answering = self._hot.answering if self._lease.is_held() else set()
+        began_s = time.monotonic()
         self._counted &= answering
         if answering and (answering != self._counted or began_s >= self._due_s):
-            self._counted, pause_s = set(answering), tasks.RETRY_MAX_S
+            self._counted = set(answering)
+            pause_s = tasks.RETRY_MAX_S
             try:
                 for remnants in self._hot.recount():
                     self._evictor.evict(remnants)
