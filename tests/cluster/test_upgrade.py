@@ -46,7 +46,7 @@ def unpack_release(commit: str, folder: Path) -> Path:
 
 
 def allows_origins(node: RunningNode) -> bool:
-    return build_store(node.config()).do_nodes_check_guards()
+    return build_store(node.config()).all_nodes.check_guards()
 
 
 def allows_forks(node: RunningNode) -> bool:
@@ -56,7 +56,7 @@ def allows_forks(node: RunningNode) -> bool:
 
 
 def records_arrivals(node: RunningNode) -> bool:
-    return build_store(node.config()).are_nodes_upgraded()
+    return build_store(node.config()).all_nodes.know_arrivals()
 
 
 def warnings_of(status: dict[str, Any]) -> list[str]:

@@ -74,7 +74,7 @@ def test_a_copy_that_ends_after_its_object_was_deleted_leaves_nothing(store):
 
 def test_a_doubtful_scan_adds_nothing_while_an_older_node_could_follow_it(store, tmp_path):
     (tmp_path / "origin/kept").rename(tmp_path / "origin/renamed")
-    mixed = replace(store, do_nodes_observe_findings=lambda: False)
+    mixed = replace(store, all_nodes=replace(store.all_nodes, observe_findings=lambda: False))
 
     for each, expected in ((mixed, ["kept"]), (store, ["kept", "renamed"])):
         with pytest.raises(Refused, match="--accept-deletions"):

@@ -154,7 +154,7 @@ def test_noncurrent_days_count_from_a_replicas_arrival_if_that_is_recorded(world
     world.put_inline("k", b"good")
     then_ms, bucket = world.clock_ms + 1, world.metadata.bucket(BUCKET)
     world.later(5 * DAY_S)
-    store = replace(world.store, are_nodes_upgraded=lambda: is_upgraded)
+    store = replace(world.store, all_nodes=replace(world.store.all_nodes, know_arrivals=lambda: is_upgraded))
     replicas.add_marker(store, bucket, "k", "r" * 32, then_ms, OWNER)
     sent_on = rules_of(bucket).with_copy(rows(world)[-1], "1f2e3d4c", Copy(COMPLETED))
     assert sent_on.arrived_ms == (world.clock_ms if is_upgraded else 0)
