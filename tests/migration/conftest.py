@@ -9,7 +9,7 @@ import pytest
 from loadtests.support import peers
 from tests.clients.conftest import certificate  # noqa: F401 - a fixture
 from tests.support.commands import MASTER_KEY, administered
-from tests.support.components import require
+from tests.support.components import WITH_CONDA, require
 from tests.support.fault_proxy import FaultProxy
 from tests.support.servers import boto_client
 
@@ -24,6 +24,12 @@ def variables():
 def minio(tmp_path_factory, variables):
     environ = {"MINIO_KMS_SECRET_KEY": MASTER_KEY, **variables}
     with peers.minio(tmp_path_factory.mktemp("minio"), require("minio"), environ=environ) as server:
+        yield server.signer
+
+
+@pytest.fixture(scope="module")
+def seaweedfs(tmp_path_factory):
+    with peers.seaweedfs(tmp_path_factory.mktemp("weed"), require("weed", "seaweedfs/bin", WITH_CONDA)) as server:
         yield server.signer
 
 

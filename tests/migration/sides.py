@@ -11,9 +11,17 @@ from tests.support.comparer import assert_alike
 from tests.support.fault_proxy import Action, Exchange, receive_body
 from tests.support.servers import boto_client
 
+MIB = 1 << 20
+ENABLED = {"Status": "Enabled"}
+
 
 def keys_of(source: Any) -> dict[str, str]:
     return {"AWS_ACCESS_KEY_ID": source.access_key, "AWS_SECRET_ACCESS_KEY": source.secret_key}
+
+
+def destination(here: Any, url: str) -> tuple[str, str]:
+    """Return the flags that make a migration reach the S3 port at `url`."""
+    return f"--to={url}", f"--to-admin=http://{here.environ['BLEEPSTORE_SERVER_ADMIN_BIND']}"
 
 
 def migrate(here: Any, source: Any, *flags: str, url: str = "", status: int = 0, compares: bool = True) -> Any:

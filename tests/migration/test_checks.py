@@ -8,18 +8,16 @@ from hashlib import md5
 
 import pytest
 
-from bleepstore.cli.migrate.inventory import Inventory, read_further_keys
-from bleepstore.cli.migrate.report import Report
-from bleepstore.cli.migrate.service import Service
-from bleepstore.cli.migrate.transfer import BUFFERED_MAX_BYTES, Transfer
-from bleepstore.cli.migrate.versions import read_stored
 from bleepstore.config import ConfigError
+from bleepstore.migration.inventory import Inventory, read_further_keys
+from bleepstore.migration.report import Report
+from bleepstore.migration.service import Service
+from bleepstore.migration.transfer import BUFFERED_MAX_BYTES, Transfer
+from bleepstore.migration.versions import read_stored
 from bleepstore.s3_client.client import Client
 from bleepstore.s3_client.errors import Rejected
 from loadtests.support import peers
-from tests.migration.sides import client_of, migrate, put_parts, refusal, rewrite
-from tests.migration.test_later_runs import destination
-from tests.migration.test_other_services import ENABLED, MIB, seaweedfs  # noqa: F401 - a fixture
+from tests.migration.sides import ENABLED, MIB, client_of, destination, migrate, put_parts, refusal, rewrite
 from tests.s3.naming import fresh_name
 from tests.support.comparer import assert_alike
 from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, receive_body
@@ -42,7 +40,7 @@ class Source:
 
 
 @pytest.fixture
-def weed(seaweedfs):  # noqa: F811
+def weed(seaweedfs):
     with closing(Client(seaweedfs.endpoint, "", peers.REGION, seaweedfs.access_key, seaweedfs.secret_key)) as client:
         yield Source(seaweedfs, client)
 

@@ -17,7 +17,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from loadtests.support import peers
-from tests.migration.sides import client_of, keys_of, migrate, noted, put_parts, refusal, rewrite
+from tests.migration.sides import client_of, destination, keys_of, migrate, noted, put_parts, refusal, rewrite
 from tests.support.commands import administered, start_command
 from tests.support.comparer import assert_alike, assert_holds, snapshot
 from tests.support.components import require
@@ -32,10 +32,6 @@ def front(here):
     """A proxy in front of BleepStore."""
     with FaultProxy(here.endpoint) as started:
         yield started
-
-
-def destination(here, url):
-    return f"--to={url}", f"--to-admin=http://{here.environ['BLEEPSTORE_SERVER_ADMIN_BIND']}"
 
 
 def await_next_second():

@@ -10,32 +10,24 @@ from contextlib import closing
 
 import pytest
 
-from bleepstore.cli.migrate import inventory
-from bleepstore.cli.migrate.report import Report
-from bleepstore.cli.migrate.service import Service
+from bleepstore.migration import inventory
+from bleepstore.migration.report import Report
+from bleepstore.migration.service import Service
 from bleepstore.s3_client.client import Client
 from loadtests.support import peers
-from tests.migration.sides import client_of, migrate, noted, put_parts, refusal, rewrite
+from tests.migration.sides import ENABLED, MIB, client_of, migrate, noted, put_parts, refusal, rewrite
 from tests.support.comparer import assert_alike
 from tests.support.components import WITH_CONDA, require
 from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer
 
 pytestmark = pytest.mark.full
 
-MIB = 1 << 20
 TYPED = {"ContentType": "text/plain"}
-ENABLED = {"Status": "Enabled"}
 
 
 @pytest.fixture(scope="module")
 def garage(tmp_path_factory):
     with peers.garage(tmp_path_factory.mktemp("garage"), require("garage", how=WITH_CONDA)) as server:
-        yield server.signer
-
-
-@pytest.fixture(scope="module")
-def seaweedfs(tmp_path_factory):
-    with peers.seaweedfs(tmp_path_factory.mktemp("weed"), require("weed", "seaweedfs/bin", WITH_CONDA)) as server:
         yield server.signer
 
 

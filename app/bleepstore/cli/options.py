@@ -8,9 +8,8 @@ from argparse import ArgumentParser
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from bleepstore.cli import cluster_options, disk_options, tier_options
+from bleepstore.cli import cluster_options, disk_options, migration_options, tier_options
 from bleepstore.cli.invocation import Command, Commands
-from bleepstore.cli.migrate import options as migrate_options
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -22,13 +21,13 @@ if TYPE_CHECKING:
         health,
         identity_key,
         lifecycle,
+        migration,
         salvage,
         scrub,
         store,
         tier,
     )
     from bleepstore.cli.backup import command as backup, safety_copies
-    from bleepstore.cli.migrate import command as migrate
 else:
     backup = LazyModule("bleepstore.cli.backup.command")
     clock = LazyModule("bleepstore.cli.clock")
@@ -38,7 +37,7 @@ else:
     health = LazyModule("bleepstore.cli.health")
     identity_key = LazyModule("bleepstore.cli.identity_key")
     lifecycle = LazyModule("bleepstore.cli.lifecycle")
-    migrate = LazyModule("bleepstore.cli.migrate.command")
+    migration = LazyModule("bleepstore.cli.migration")
     safety_copies = LazyModule("bleepstore.cli.backup.safety_copies")
     salvage = LazyModule("bleepstore.cli.salvage")
     scrub = LazyModule("bleepstore.cli.scrub")
@@ -66,7 +65,7 @@ def add_store_commands(commands: Commands, groups: Collection[str]) -> None:
     parser = commands.add("reset-identity-key", lambda call: identity_key.reset(call), text)
     parser.add_argument("--dry-run", action="store_true", help="only show what would stop working")
     text = "Copy a running MinIO or another S3 service into a running BleepStore."
-    migrate_options.add_options(commands.add("migrate", lambda call: migrate.migrate(call), text, "SOURCE"))
+    migration_options.add_options(commands.add("migrate", lambda call: migration.migrate(call), text, "SOURCE"))
 
 
 def add_healthcheck(commands: Commands) -> None:

@@ -24,7 +24,7 @@ LAYERS = (
     ("managed_rqlite", "s3_client"),
     ("registry", "core"),
     ("backup", "events", "healing", "origins", "replication", "select"),
-    ("jobs", "tiering"),
+    ("jobs", "migration", "tiering"),
     ("cluster",),
     ("s3", "cli"),
     ("history",),

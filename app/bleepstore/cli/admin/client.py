@@ -20,9 +20,12 @@ from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError
 from bleepstore.config.kinds import fill, host_and_port
 from bleepstore.config.sections.client import ClientCertificate
 from bleepstore.config.values.addresses import AUTO
+from bleepstore.domain.admin_error import AdminError
 from bleepstore.domain.principals import Principal
 from bleepstore.util import logins
 from bleepstore.util.tls_client import why_refused
+
+__all__ = ["ENDPOINT_VARIABLE", "AdminClient", "AdminError"]
 
 ENDPOINT_VARIABLE: Final = "BLEEPSTORE_ADMIN_ENDPOINT"
 TIMEOUT_S: Final = 60.0
@@ -31,17 +34,6 @@ RESPONSE_MAX_BYTES: Final = 64 << 20
 _CONFIG_HINT: Final = "If the server has a configuration file, name it with --config or BLEEPSTORE_CONFIG"
 
 Query = Mapping[str, str | None]  # parameters that are None or empty are not sent
-
-
-class AdminError(Exception):
-    """The server rejected a request or could not be reached. The message is meant for the command-line user.
-
-    `status` is the HTTP status of the response, or 0 if there was no response. `code` is the API's error code.
-    """
-
-    def __init__(self, text: str, status: int = 0, code: str = "") -> None:
-        super().__init__(text)
-        self.status, self.code = status, code
 
 
 class AdminClient:

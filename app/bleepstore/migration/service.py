@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import os
 import re
+import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cached_property, partial
 from typing import Final, TypeVar
 from urllib.parse import unquote
 
-from bleepstore.cli.trust import trusting
 from bleepstore.config import ConfigError
-from bleepstore.config.sections.client import ClientCertificate
 from bleepstore.runtime.back_off import retry
 from bleepstore.s3_client.client import Client, Pairs, Response
 from bleepstore.s3_client.errors import Rejected, Unavailable, may_pass
@@ -125,7 +124,7 @@ class Service:
         return download.whole(max_bytes, partial(TooLarge, reason))
 
 
-def open_source(given: str, cert_file: str, own: ClientCertificate) -> Service:
+def open_source(given: str, tls: ssl.SSLContext) -> Service:
     """Return the service at a URL, with the keys from that URL or from the environment. Raises: ConfigError."""
     names = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"
     access_key, secret_key, token = (os.environ.get(name, "").strip() for name in names)
@@ -135,7 +134,6 @@ def open_source(given: str, cert_file: str, own: ClientCertificate) -> Service:
     if not (access_key and access_key.isascii() and secret_key):
         raise ConfigError("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the keys of the source")
     region = os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION") or "us-east-1"
-    tls = trusting(cert_file, own)
     client = Client(url, "", region, access_key, secret_key, token=token, tls=tls, is_read_only=True)
     return Service("the source", client)
 

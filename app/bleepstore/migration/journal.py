@@ -12,8 +12,8 @@ from typing import Any, Final, NamedTuple
 
 import apsw
 
-from bleepstore.cli.migrate.versions import Properties
 from bleepstore.config import ConfigError
+from bleepstore.migration.versions import Properties
 
 APPLICATION_ID: Final = 0x426C4D67
 SOURCE: Final = "source/"

@@ -1,4 +1,4 @@
-"""The command line of `bleepstore migrate`."""
+"""The command line of `bleepstore migrate`. The command is in migration.py."""
 
 from __future__ import annotations
 

@@ -20,13 +20,13 @@ from typing import Final
 import apsw
 
 from bleepstore import runtime
-from bleepstore.cli.migrate.listing import VERSIONS, in_order, listed, pages, versions_of
-from bleepstore.cli.migrate.report import Report
-from bleepstore.cli.migrate.service import Service, patiently
-from bleepstore.cli.migrate.versions import Listed
 from bleepstore.config import ConfigError
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.types import NULL_VERSION
+from bleepstore.migration.listing import VERSIONS, in_order, listed, pages, versions_of
+from bleepstore.migration.report import Report
+from bleepstore.migration.service import Service, patiently
+from bleepstore.migration.versions import Listed
 from bleepstore.s3_client.errors import Rejected
 from bleepstore.s3_client.listing import OBJECTS
 from bleepstore.util.text_files import read_text

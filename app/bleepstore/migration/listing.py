@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 from urllib.parse import parse_qsl
 
 from bleepstore import runtime
-from bleepstore.cli.migrate.service import Service
-from bleepstore.cli.migrate.versions import CUSTOMER_KEY, Listed, Properties, encoded_tags
 from bleepstore.config.state_file.bucket_settings import Element
+from bleepstore.migration.service import Service
+from bleepstore.migration.versions import CUSTOMER_KEY, Listed, Properties, encoded_tags
 from bleepstore.replication import headers
 from bleepstore.s3_client.client import Pairs
 from bleepstore.s3_client.errors import Rejected

@@ -10,12 +10,12 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from bleepstore.cli.migrate.journal import SOURCE, Journal
-from bleepstore.cli.migrate.report import Report
-from bleepstore.cli.migrate.service import Service
 from bleepstore.config import ConfigError
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.names import HOST_ID
+from bleepstore.migration.journal import SOURCE, Journal
+from bleepstore.migration.report import Report
+from bleepstore.migration.service import Service
 from bleepstore.s3_client.errors import Rejected, Unavailable
 
 BUCKET_PAGES_MAX: Final = 1_000

@@ -10,15 +10,16 @@ from collections.abc import Collection
 from hashlib import sha256
 from typing import Any, Final
 
-from bleepstore.cli.admin.client import AdminClient, AdminError
-from bleepstore.cli.migrate.comparison import Losses
-from bleepstore.cli.migrate.journal import Journal
-from bleepstore.cli.migrate.minio_iam import tidied
-from bleepstore.cli.migrate.report import ONLY_HERE, Report
-from bleepstore.cli.migrate.service import Service
 from bleepstore.config.state_file import bucket_settings
 from bleepstore.config.state_file.schema import Entry, Invalid, Location, State, conformed, name_of
+from bleepstore.domain.admin_error import AdminError
 from bleepstore.domain.config.names import MINIO_VERSIONING_ELEMENTS
+from bleepstore.migration.admin_api import AdminApi
+from bleepstore.migration.comparison import Losses
+from bleepstore.migration.journal import Journal
+from bleepstore.migration.minio_iam import tidied
+from bleepstore.migration.report import ONLY_HERE, Report
+from bleepstore.migration.service import Service
 from bleepstore.s3_client.client import Pairs
 from bleepstore.s3_client.errors import Rejected
 from bleepstore.util import xml_reader
@@ -91,7 +92,7 @@ def _quota(source: Service, name: str) -> Entry | None:
 class SettingsMerge:
     """The methods raise AdminError."""
 
-    def __init__(self, admin: AdminClient, journal: Journal, report: Report) -> None:
+    def __init__(self, admin: AdminApi, journal: Journal, report: Report) -> None:
         self._admin, self._journal, self._report = admin, journal, report
 
     def can_encrypt(self) -> bool:

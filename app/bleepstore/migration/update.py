@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from bleepstore.cli.migrate.journal import Copied
-from bleepstore.cli.migrate.versions import Properties
+from bleepstore.migration.journal import Copied
+from bleepstore.migration.versions import Properties
 
 EARLIER_MAX: Final = 10
 

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from bleepstore.cli.migrate.journal import Copied
-from bleepstore.cli.migrate.versions import Listed, time_in
 from bleepstore.domain.types import NULL_VERSION
+from bleepstore.migration.journal import Copied
+from bleepstore.migration.versions import Listed, time_in
 
 FEW_KEYS: Final = 10  # a source that still has some of a bucket's keys may lose this many without a question
 

@@ -7,13 +7,13 @@ import json
 import zipfile
 from typing import Any, Final
 
-from bleepstore.cli.migrate.report import Report
-from bleepstore.cli.migrate.service import Service
 from bleepstore.config import ConfigError
 from bleepstore.config.state_file.schema import Entry, State
 from bleepstore.core.identities.records import BUILT_IN
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.identities import ROOT
+from bleepstore.migration.report import Report
+from bleepstore.migration.service import Service
 from bleepstore.s3_client.errors import Rejected
 from bleepstore.util.text_files import TEXT_MAX_BYTES, read_bytes
 

@@ -10,11 +10,11 @@ from email.header import decode_header, make_header
 from typing import Final, NamedTuple
 from urllib.parse import quote, urlencode
 
-from bleepstore.cli.migrate.service import Service, TooLarge
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.names import VERSION_TIME_DIGITS, has_version_time, is_version_id
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import NULL_VERSION
+from bleepstore.migration.service import Service, TooLarge
 from bleepstore.replication import headers
 from bleepstore.s3_client.client import Response
 from bleepstore.s3_client.errors import Rejected

@@ -10,15 +10,18 @@ from typing import Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.auth.canonical import encode_path
-from bleepstore.cli.migrate import update
-from bleepstore.cli.migrate.comparison import Action, Losses, Task, is_copy, own_write, side_by_side, tasks_for
-from bleepstore.cli.migrate.inventory import Inventory
-from bleepstore.cli.migrate.journal import SOURCE, Copied, Journal
-from bleepstore.cli.migrate.listing import histories, history, versions_of
-from bleepstore.cli.migrate.report import ONLY_HERE, Report
-from bleepstore.cli.migrate.service import Service, patiently
-from bleepstore.cli.migrate.transfer import KMS_KEY, Transfer, abort_interrupted
-from bleepstore.cli.migrate.versions import (
+from bleepstore.domain.dates import parse_date
+from bleepstore.domain.names import is_seed_id
+from bleepstore.domain.types import NULL_VERSION
+from bleepstore.migration import update
+from bleepstore.migration.comparison import Action, Losses, Task, is_copy, own_write, side_by_side, tasks_for
+from bleepstore.migration.inventory import Inventory
+from bleepstore.migration.journal import SOURCE, Copied, Journal
+from bleepstore.migration.listing import histories, history, versions_of
+from bleepstore.migration.report import ONLY_HERE, Report
+from bleepstore.migration.service import Service, patiently
+from bleepstore.migration.transfer import KMS_KEY, Transfer, abort_interrupted
+from bleepstore.migration.versions import (
     CUSTOMER_KEY,
     Listed,
     Properties,
@@ -27,9 +30,6 @@ from bleepstore.cli.migrate.versions import (
     read_stored,
     require_readable,
 )
-from bleepstore.domain.dates import parse_date
-from bleepstore.domain.names import is_seed_id
-from bleepstore.domain.types import NULL_VERSION
 from bleepstore.replication.headers import ENCRYPTION
 from bleepstore.replication.remote import REPLICA, send_marker
 from bleepstore.s3_client.errors import Rejected, Unavailable

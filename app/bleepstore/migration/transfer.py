@@ -16,14 +16,14 @@ from itertools import accumulate
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.cli.migrate.journal import Journal
-from bleepstore.cli.migrate.service import Service, patiently
-from bleepstore.cli.migrate.versions import ACCEPT_GZIP, METADATA, Listed, read_properties, read_stored
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES
 from bleepstore.domain import digests
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import HOST_ID
+from bleepstore.migration.journal import Journal
+from bleepstore.migration.service import Service, patiently
+from bleepstore.migration.versions import ACCEPT_GZIP, METADATA, Listed, read_properties, read_stored
 from bleepstore.replication.headers import ENCRYPTION, Headers
 from bleepstore.replication.remote import PARTS_AT_ONCE, REPLICA, REPLICATING, completion
 from bleepstore.s3_client.client import Download, Pairs, Response, Stream

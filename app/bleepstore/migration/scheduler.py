@@ -10,9 +10,9 @@ from tempfile import TemporaryFile
 from typing import IO, Final
 
 from bleepstore import runtime
-from bleepstore.cli.migrate.comparison import Action, Task
-from bleepstore.cli.migrate.objects import Mirror
-from bleepstore.cli.migrate.report import Report
+from bleepstore.migration.comparison import Action, Task
+from bleepstore.migration.objects import Mirror
+from bleepstore.migration.report import Report
 
 POLL_S: Final = 0.2
 BATCH_KEYS: Final = 100

@@ -1,0 +1,93 @@
+"""The `bleepstore migrate` command. The package `migration` does the work."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+import sys
+from typing import Final, NoReturn
+
+import apsw
+
+from bleepstore import runtime
+from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient, AdminError
+from bleepstore.cli.endpoint import endpoint
+from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, Invocation
+from bleepstore.cli.migration_options import JOBS_MAX
+from bleepstore.cli.migration_output import TerminalOperator, print_as_json, print_as_text
+from bleepstore.cli.origin_guard import require_outside
+from bleepstore.cli.progress import Display
+from bleepstore.cli.trust import trusting
+from bleepstore.config import Config, ConfigError
+from bleepstore.domain.errors import S3Error
+from bleepstore.migration import run
+from bleepstore.migration.report import Report
+from bleepstore.migration.service import Service, checked_url, open_source
+from bleepstore.s3_client.client import Client
+
+ADMIN_WAIT_MAX_S: Final = 3_600
+
+
+def migrate(invocation: Invocation) -> int:
+    config, options = invocation.config, invocation.options
+    plan = _plan(config, options)
+    options.to_admin = options.to_admin or os.environ.get(ENDPOINT_VARIABLE, "")
+    if bool(options.to) != bool(options.to_admin):
+        raise ConfigError(f"give both --to and --to-admin (or {ENDPOINT_VARIABLE}), or neither")
+    require_outside(config, None, plan.journal_file)
+    with Display() as display:
+        operator = TerminalOperator(display, prints_differences=options.all_differences)
+        report = Report(is_dry=options.dry_run, agrees=options.yes, operator=operator)
+        for name in plan.skipped:
+            report.note("Left out by --skip", name)
+        runtime.enable_gevent()
+        for number in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(number, _stop)
+        try:
+            source = open_source(options.source, trusting(options.source_cert_file, config.client))
+            run.migrate(source, *_destination(config, options), plan, report)
+        except (S3Error, AdminError, OSError, apsw.Error) as error:
+            report.fail("stopped", f"{plan.journal_file}: {error}" if isinstance(error, apsw.Error) else str(error))
+    if options.as_json:
+        print_as_json(report)
+    else:
+        print_as_text(report)
+    return PROBLEMS if report.problems else OK
+
+
+def _plan(config: Config, options: argparse.Namespace) -> run.Plan:
+    skipped = [name for each in options.skip for name in each.split(",")]
+    if unknown := set(skipped) - set(run.SKIPPABLE):
+        raise ConfigError(f"--skip: {unknown.pop()} is not one of {', '.join(run.SKIPPABLE)}")
+    if not 1 <= options.jobs <= JOBS_MAX:
+        raise ConfigError(f"--jobs: expected a number from 1 to {JOBS_MAX}")
+    return run.Plan(
+        buckets=options.bucket,
+        skipped=skipped,
+        deletes=options.delete,
+        rechecks=options.recheck,
+        jobs=options.jobs,
+        journal_file=options.journal,
+        keys_file=options.keys,
+        iam_export_file=options.iam_export,
+        state_file=config.server.state_file,
+    )
+
+
+def _destination(config: Config, options: argparse.Namespace) -> tuple[Service, AdminClient]:
+    url = checked_url("--to", options.to or endpoint(config))
+    cert_file = options.cert_file or ("" if options.to else config.server.tls.cert_file)
+    try:
+        admin = AdminClient(config, options.to_admin, cert_file)
+    except ConfigError as error:
+        raise ConfigError(str(error).replace("--endpoint", "--to-admin")) from None
+    admin.wait_up_to(ADMIN_WAIT_MAX_S)
+    keys, tls = (config.auth.access_key, config.auth.secret_key), trusting(cert_file, config.client)
+    return Service("BleepStore", Client(url, "", config.server.region or "us-east-1", *keys, tls=tls)), admin
+
+
+def _stop(*_: object) -> NoReturn:
+    """Exit at once. A run must survive kill -9, so there is nothing to clean up."""
+    os.write(sys.stderr.fileno(), b"\nbleepstore: interrupted; run the command again to continue\n")
+    os._exit(INTERRUPTED)

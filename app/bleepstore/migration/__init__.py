@@ -1,0 +1,11 @@
+"""Copies a running S3 service into a running BleepStore, for `bleepstore migrate` (docs/migration.md).
+
+Versions travel as replicas (specs/replicas.md), and everything else as a declared state. See specs/decisions/0065.
+In this package, *here* means the destination, and a *run* is one execution of the command.
+
+* `run` is the entry point, and `report` collects the results. Nothing in this package prints or prompts.
+* `service` reaches the two ends, `identity` recognises them, and `journal` records what earlier runs have copied.
+* `listing` and `inventory` find the `versions`, and `comparison` decides what to do with each.
+* `scheduler` and `objects` do that, with `transfer` for new versions and `update` for changed ones.
+* `settings` merges the buckets' settings, and the identities that `minio_iam` reads, through `admin_api`.
+"""
