@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bleepstore.cli.invocation import Command, Commands
+from bleepstore.cli.spellings import add_dry_run, whole_seconds
 
 
 def add_commands(group: Commands, run: Command) -> None:
@@ -11,7 +12,11 @@ def add_commands(group: Commands, run: Command) -> None:
     )
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
     parser.add_argument(
-        "--wait", type=int, default=0, metavar="SECONDS", help="first wait up to this long until a node can be stopped"
+        "--wait",
+        type=whole_seconds,
+        default=0,
+        metavar="DURATION",
+        help="first wait until a node can be stopped, for up to this long, in seconds or as in 30m",
     )
     group.add("init", run, "Turn a stopped store with SQLite and the local backend into the first node of a cluster.")
     parser = group.add("join", run, "Add a new node, which must be running with an empty data directory.", "HOST:PORT")
@@ -32,9 +37,9 @@ def add_commands(group: Commands, run: Command) -> None:
         "--address", default="", dest="node_address", metavar="HOST:PORT", help="the node's address, if it has changed"
     )
     parser = group.add(
-        "rebalance", run, "Spread the blobs and voters anew, after zones or sizes of disks have changed."
+        "rebalance", run, "Spread the blobs and voters again, after zones or sizes of disks have changed."
     )
-    parser.add_argument("--dry-run", action="store_true", help="only show what would change, and how much would move")
+    add_dry_run(parser, "only show what would change, and how much would move")
     group.add("move", run, "Continue at new addresses, after half of the nodes or more were started with new ones.")
     parser = group.add("snapshot", run, "Make every node compact its Raft log. This is not a backup.")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")

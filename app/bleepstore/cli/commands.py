@@ -130,7 +130,7 @@ def presign(invocation: Invocation) -> int:
 
     options, config = invocation.options, invocation.config
     access_key, secret_key = _credentials(config, options.user)
-    endpoint = options.endpoint.rstrip("/") or endpoint_of(config)
+    endpoint = options.endpoint_url.rstrip("/") or endpoint_of(config)
     if "://" not in endpoint:
         endpoint = f"{'https' if config.server.tls.cert_file else 'http'}://{endpoint}"
     url = f"{endpoint}/{encode_path(options.bucket)}/{encode_path(options.key)}"
@@ -213,10 +213,10 @@ def _add_tools(commands: Commands, groups: Collection[str]) -> None:
         from bleepstore.cli.admin import command as admin
 
         admin.add_commands(group)
-    shells = commands.add_parser("completion", help="Print a shell completion script.")
+    shells = commands.add_parser("completion", "Print a shell completion script.")
     shells.add_argument("shell", choices=("bash", "zsh", "tcsh"), help="the shell to generate the script for")
     shells.set_defaults(prints=_completion)
-    commands.add_parser("version", help="Print the version.").set_defaults(prints=lambda _: VERSION_LINE)
+    commands.add_parser("version", "Print the version.").set_defaults(prints=lambda _: VERSION_LINE)
 
 
 def _add_server(parser: _Parser) -> None:

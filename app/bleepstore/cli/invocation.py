@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
 from collections.abc import Callable, Collection
-from functools import partial
+from typing import Any
 
 from bleepstore.config import Config
 from bleepstore.util.frozen import frozen_dataclass
 
 OK, PROBLEMS, USAGE = 0, 1, 2
 INTERRUPTED = 130
+# Further names that every command of a name has. The help does not show them.
+COMMAND_ALIASES = {"add": ("create",)}
 
 
 @frozen_dataclass
@@ -43,10 +45,15 @@ class Commands:
         words: Collection[str] | None = None,
     ) -> None:
         self.parser, self._settings, self._path, self._words = parser, settings, path, words
+        self._subparsers = parser.add_subparsers(metavar="COMMAND", required=True)
+
+    def add_parser(self, name: str, text: str, **details: Any) -> ArgumentParser:
+        """Add a bare parser, without the flags of the settings. `details` are arguments of ArgumentParser."""
         # A new setting could change the meaning of an abbreviated flag.
-        self.add_parser = partial(
-            parser.add_subparsers(metavar="COMMAND", required=True).add_parser, allow_abbrev=False
-        )
+        parser = self._subparsers.add_parser(name, help=text, allow_abbrev=False, **details)
+        for alias in COMMAND_ALIASES.get(name, ()):
+            self._subparsers.choices[alias] = parser  # the help would show argparse's own aliases
+        return parser
 
     def add(
         self, name: str, command: Command, text: str, arguments: str = "", settings: ArgumentParser | None = None
@@ -55,15 +62,15 @@ class Commands:
         # Write the usage line by hand. A generated one would list the flag of every setting and bury error messages.
         usage = f"{self._path} {name} [OPTION …] {arguments}".rstrip()
         parents = [settings or self._settings] if self.may_run(name) else []
-        parser = self.add_parser(name, help=text, description=text, parents=parents, usage=usage)
+        parser = self.add_parser(name, text, description=text, parents=parents, usage=usage)
         parser.set_defaults(command=command, action=name)
         return parser
 
     def may_run(self, name: str) -> bool:
-        return self._words is None or name in self._words
+        return self._words is None or any(each in self._words for each in (name, *COMMAND_ALIASES.get(name, ())))
 
     def group(self, name: str, text: str, description: str | None = None) -> Commands:
-        parser = self.add_parser(name, help=text, description=description)
+        parser = self.add_parser(name, text, description=description)
         return Commands(parser, self._settings, f"{self._path} {name}", self._words)
 
 

@@ -18,6 +18,7 @@ from bleepstore.cli.migration_options import JOBS_MAX
 from bleepstore.cli.migration_output import TerminalOperator, print_as_json, print_as_text
 from bleepstore.cli.origin_guard import require_outside
 from bleepstore.cli.progress import Display
+from bleepstore.cli.spellings import ENDPOINT_URL
 from bleepstore.cli.trust import trusting
 from bleepstore.config import Config, ConfigError
 from bleepstore.domain.errors import S3Error
@@ -81,7 +82,7 @@ def _destination(config: Config, options: argparse.Namespace) -> tuple[Service, 
     try:
         admin = AdminClient(config, options.to_admin, cert_file)
     except ConfigError as error:
-        raise ConfigError(str(error).replace("--endpoint", "--to-admin")) from None
+        raise ConfigError(str(error).replace(ENDPOINT_URL, "--to-admin")) from None
     admin.wait_up_to(ADMIN_WAIT_MAX_S)
     keys, tls = (config.auth.access_key, config.auth.secret_key), trusting(cert_file, config.client)
     return Service("BleepStore", Client(url, "", config.server.region or "us-east-1", *keys, tls=tls)), admin

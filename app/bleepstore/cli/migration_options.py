@@ -5,6 +5,8 @@ from __future__ import annotations
 import argparse
 from typing import Final
 
+from bleepstore.cli.spellings import add_dry_run
+
 JOBS: Final = 64
 JOBS_MAX: Final = 256
 
@@ -17,7 +19,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         metavar="SOURCE",
         help="URL of the service, such as http://minio:9000; its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
     )
-    add("--dry-run", action="store_true", help="say what would be copied and what cannot be, and change nothing")
+    add_dry_run(parser, "say what would be copied and what cannot be, and change nothing")
     add("--bucket", action="append", default=[], metavar="NAME", help="copy only this bucket; can be repeated")
     add(
         "--skip",

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from bleepstore.cli import cluster_options, disk_options, migration_options, tier_options
 from bleepstore.cli.invocation import Command, Commands
+from bleepstore.cli.spellings import add_dry_run, add_endpoint_url, whole_seconds
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -63,7 +64,7 @@ def add_store_commands(commands: Commands, groups: Collection[str]) -> None:
     _add_export(commands)
     text = "Let the server start without the secret that encrypted the users' keys. Those keys stop working."
     parser = commands.add("reset-identity-key", lambda call: identity_key.reset(call), text)
-    parser.add_argument("--dry-run", action="store_true", help="only show what would stop working")
+    add_dry_run(parser, "only show what would stop working")
     text = "Copy a running MinIO or another S3 service into a running BleepStore."
     migration_options.add_options(commands.add("migrate", lambda call: migration.migrate(call), text, "SOURCE"))
 
@@ -84,17 +85,12 @@ def add_presign(commands: Commands, run: Command) -> None:
     parser.add_argument("key", metavar="KEY")
     parser.add_argument(
         "--expires",
-        type=int,
+        type=whole_seconds,
         default=3_600,
-        metavar="SECONDS",
-        help="how long the URL is valid; default: 3600, maximum: 604800",
+        metavar="DURATION",
+        help="how long the URL is valid, in seconds or as in 30m; default: 1h, maximum: 7d",
     )
-    parser.add_argument(
-        "--endpoint",
-        default="",
-        metavar="URL",
-        help="URL of the server; default: built from server.host and server.port",
-    )
+    add_endpoint_url(parser, "URL of the server; default: built from server.host and server.port")
     parser.add_argument(
         "--user", default="", metavar="NAME", help="user whose key signs the URL; default: the root user"
     )
@@ -142,7 +138,7 @@ def _add_moves(commands: Commands) -> None:
     parser = commands.add("move-bucket", lambda call: store.move_bucket(call), text, "BUCKET BACKEND")
     parser.add_argument("bucket", metavar="BUCKET")
     parser.add_argument("backend", metavar="BACKEND", help="a name from storage.backends, or main for storage.backend")
-    parser.add_argument("--dry-run", action="store_true", help="show what would be moved, without moving it")
+    add_dry_run(parser, "show what would be moved, without moving it")
 
     text = "Rename all objects under a prefix while the bucket is in use. No data is copied."
     parser = commands.add(
@@ -250,9 +246,7 @@ def _add_export(commands: Commands) -> None:
 
 def _add_repository_options(parser: ArgumentParser) -> None:
     parser.add_argument("repository", metavar="PLACE", help="the backup repository: a directory, or s3://bucket/prefix")
-    parser.add_argument(
-        "--endpoint-url", default="", metavar="URL", help="URL of an S3-compatible service other than AWS"
-    )
+    add_endpoint_url(parser, "URL of an S3-compatible service other than AWS")
     parser.add_argument(
         "--metadata-only", action="store_true", help="skip object data, which must be protected by other means"
     )

@@ -6,6 +6,7 @@ import argparse
 from datetime import datetime
 
 from bleepstore.cli.invocation import Command, Commands
+from bleepstore.cli.spellings import seconds
 
 
 def add_commands(group: Commands, run: Command) -> None:
@@ -14,7 +15,11 @@ def add_commands(group: Commands, run: Command) -> None:
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
     parser = group.add("flush", run, "Wait until the cold tier has every write so far. Works with or without a server.")
     parser.add_argument(
-        "--timeout", type=float, default=600, metavar="SECONDS", help="start no attempt after this time; default: 600"
+        "--timeout",
+        type=seconds,
+        default=600,
+        metavar="DURATION",
+        help="start no attempt after this long, in seconds or as in 2h; default: 10m",
     )
     parser.add_argument(
         "--checkpoint", action="store_true", help="then take a checkpoint, and do the cold tier's other maintenance"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import difflib
 import sys
 from collections.abc import Iterator
@@ -10,6 +11,7 @@ from typing import Any, Final
 
 from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Add, Options, print_rows, prints_json
+from bleepstore.cli.spellings import add_dry_run, whole_seconds
 from bleepstore.cli.terminal import printable_lines
 from bleepstore.config import ConfigError
 from bleepstore.config.state_file.file import StateFile
@@ -28,12 +30,17 @@ Row = dict[str, Any]
 def add_apply(add: Add) -> None:
     parser = add("apply", _apply, "Create or update the buckets, identities and targets that a file declares.", "FILE")
     parser.add_argument("file", metavar="FILE", help="a state file in YAML, TOML or JSON")
-    parser.add_argument("--diff", action="store_true", help="show what would change, and change nothing")
+    add_dry_run(parser, "show what would change, and change nothing")
+    parser.add_argument("--diff", action="store_true", dest="dry_run", help=argparse.SUPPRESS)
     parser.add_argument(
         "--prune", action="store_true", help="also remove what the file's lists omit, except buckets with objects"
     )
     parser.add_argument(
-        "--wait", type=int, default=0, metavar="SECONDS", help="how long to wait for the server to become available"
+        "--wait",
+        type=whole_seconds,
+        default=0,
+        metavar="DURATION",
+        help="how long to wait for the server to become available, in seconds or as in 5m",
     )
     parser = add("dump", _dump, "Print the server's buckets, identities and targets as a file for `apply`.")
     parser.add_argument("--with-secrets", action="store_true", help="include secret keys and the targets' secrets")
@@ -52,7 +59,7 @@ def _apply(client: AdminClient, options: Options) -> None:
     _wait(client, min(options.wait, WAIT_MAX_S))
     client.wait_up_to(WAIT_MAX_S)
     result = client.request(
-        "POST", "state", body={"state": file.state, "prune": options.prune, "dry_run": options.diff}
+        "POST", "state", body={"state": file.state, "prune": options.prune, "dry_run": options.dry_run}
     )
     rows, problems = result["changes"], result["problems"][:PROBLEMS_MAX]
     reasons = "\n".join(file.explain(each["at"], each["message"]) for each in problems)
@@ -61,13 +68,13 @@ def _apply(client: AdminClient, options: Options) -> None:
     try:
         if problems:
             raise AdminError(reasons)
-        rows.extend(_seed(client, file, is_dry=options.diff))
+        rows.extend(_seed(client, file, is_dry=options.dry_run))
     finally:  # if a request fails, still print the changes that were already applied
-        if options.diff and not options.as_json:
+        if options.dry_run and not options.as_json:
             sys.stdout.writelines(printable_lines(line) for row in rows for line in _diff(row))
         elif rows or options.as_json or not problems:
             print_rows(
-                rows if options.diff else [{key: row[key] for key in _COLUMNS} for row in rows], _COLUMNS, options
+                rows if options.dry_run else [{key: row[key] for key in _COLUMNS} for row in rows], _COLUMNS, options
             )
 
 

@@ -55,7 +55,7 @@ class AdminClient:
         self._url = url.rstrip("/") if "://" in url else f"http://{url.rstrip('/')}"
         parts = urlsplit(self._url)
         if parts.scheme not in ("http", "https") or not parts.hostname or parts.path:
-            raise ConfigError(f"--endpoint: expected http://HOST:PORT or https://HOST:PORT, not {url}")
+            raise ConfigError(f"--endpoint-url: expected http://HOST:PORT or https://HOST:PORT, not {url}")
         self._auth = config.auth
         self._region = config.server.region or "us-east-1"
         self._connection = _connection(self._url, cert_file, config.client)
@@ -154,7 +154,7 @@ def _automatic_address(config: Config) -> str:
             return address
     raise ConfigError(
         f"the address of the administration API is not known. {_CONFIG_HINT}. The server needs server.admin_bind, for "
-        "example 127.0.0.1:9002. For any other server, use --endpoint http://HOST:PORT or the variable "
+        "example 127.0.0.1:9002. For any other server, use --endpoint-url http://HOST:PORT or the variable "
         f"{ENDPOINT_VARIABLE}"
     )
 

@@ -29,6 +29,7 @@ from bleepstore.cli.admin.common import (
 from bleepstore.cli.admin.events import add_events
 from bleepstore.cli.admin.replication import add_replication
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
+from bleepstore.cli.spellings import add_endpoint_url
 from bleepstore.cli.terminal import printable, printable_lines
 from bleepstore.config.display import Shown
 from bleepstore.util.sqlite_files import DAMAGED
@@ -62,11 +63,8 @@ def add_commands(commands: Commands) -> None:
 
 
 def _add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--endpoint",
-        default="",
-        metavar="URL",
-        help=f"address of the administration API; default: {ENDPOINT_VARIABLE}, otherwise server.admin_bind",
+    add_endpoint_url(
+        parser, f"address of the administration API; default: {ENDPOINT_VARIABLE}, otherwise server.admin_bind"
     )
     parser.add_argument(
         "--cert-file",
@@ -86,7 +84,7 @@ def _run(action: Action, invocation: Invocation) -> int:
     atexit.register(gc.freeze)  # a final collection would only delay the exit
     options = invocation.options
     client = AdminClient(
-        invocation.config, options.endpoint or os.environ.get(ENDPOINT_VARIABLE, ""), options.cert_file
+        invocation.config, options.endpoint_url or os.environ.get(ENDPOINT_VARIABLE, ""), options.cert_file
     )
     try:
         with closing(client):

@@ -121,11 +121,11 @@ def command_line(options: Options, *words: str) -> str:
 
     Secrets are left out, but not the files that hold them.
     """
-    endpoint = options.endpoint or os.environ.get(ENDPOINT_VARIABLE)
+    endpoint = options.endpoint_url or os.environ.get(ENDPOINT_VARIABLE)
     given = {
         "config": options.config,
         "data-dir": options.data_dir,
-        "endpoint": endpoint,
+        options.endpoint_flag.removeprefix("--"): endpoint,
         "cert-file": options.cert_file,
     }
     given = {name: value for name, value in given.items() if value}

@@ -31,9 +31,7 @@ _KEY_COLUMNS: Final = ("access_key", "user", "enabled", "expires", "source", "cr
 def add_users(add: Add) -> None:
     add("list", partial(list_all, "users", _USER_COLUMNS), "List all users.")
     named(add("show", _show_user, "Show a user and their access keys.", "NAME"))
-    parser = named(
-        add("add", _create_user, "Add a user. Then create an access key with: admin keys create NAME.", "NAME")
-    )
+    parser = named(add("add", _create_user, "Add a user. Then add an access key with: admin keys add NAME.", "NAME"))
     parser.add_argument(
         "--policy", action="append", default=[], metavar="POLICY", help="attach this policy; may be repeated"
     )
@@ -80,9 +78,7 @@ def _revoke_sessions(client: AdminClient, options: Options) -> None:
 def add_keys(add: Add) -> None:
     parser = add("list", _list_keys, "List access keys.")
     parser.add_argument("--user", metavar="USER", help="list only this user's keys")
-    parser = add(
-        "create", _create_key, "Create an access key and print its secret key, which is shown only once.", "USER"
-    )
+    parser = add("add", _create_key, "Add an access key and print its secret key, which is shown only once.", "USER")
     parser.add_argument("user", metavar="USER", help="the user who owns the key")
     parser.add_argument("--access-key", metavar="ID", help="the access key ID; default: random")
     _add_key_options(parser)

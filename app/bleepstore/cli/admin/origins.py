@@ -13,6 +13,7 @@ from bleepstore.cli import tables
 from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Action, Add, Options, command_line, named, prints_json
 from bleepstore.cli.admin.waiting import Activity, Report, Work, wait
+from bleepstore.cli.spellings import DURATION, duration_s
 from bleepstore.cli.terminal import printable
 from bleepstore.util.sizes import binary_size
 
@@ -49,11 +50,11 @@ def add_origins(add: Add) -> None:
     parser.add_argument("--copy", choices=("never", "on-read", "all"), help="when to copy objects; at first: never")
     parser.add_argument(
         "--scan-every",
-        type=_seconds,
+        type=_scan_pause_s,
         default=argparse.SUPPRESS,
         dest="scan_every_s",
-        metavar="SECONDS",
-        help="the pause between scans, 0 for only on request, or auto; at first: auto",
+        metavar="DURATION",
+        help="the pause between scans, in seconds or as in 5m; 0 for only on request, or auto; at first: auto",
     )
     add("list", _list, "List the attached buckets and the configured origins.")
     named(add("status", _status, "Show a bucket's state, its last scan and any problems.", "BUCKET"), "BUCKET")
@@ -78,10 +79,12 @@ def add_origins(add: Add) -> None:
     waiting("discard", _discard, text, deletions="also delete the objects that have been copied")
 
 
-def _seconds(text: str) -> int | None:
-    if text != "auto" and not (text.isascii() and text.isdigit()):
-        raise argparse.ArgumentTypeError(f"expected a whole number of seconds or auto, not {text}")
-    return None if text == "auto" else int(text)
+def _scan_pause_s(text: str) -> int | None:
+    if text == "auto":
+        return None
+    if (found := int(text) if text.isascii() and text.isdigit() else duration_s(text)) is None:
+        raise argparse.ArgumentTypeError(f"expected auto, {DURATION}, not {text}")
+    return found
 
 
 def _list(client: AdminClient, options: Options) -> None:

@@ -12,14 +12,14 @@ import sys
 import time
 from typing import Any, Final
 
+from bleepstore.cli.spellings import duration_s
 from bleepstore.config import ConfigError
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.util.text_files import SECRET_MAX_BYTES, decoded, read_bytes, text_stream
 
 FILE_MAX_BYTES: Final = 256 << 10
 NEVER: Final = ""
-_SECONDS: Final = {"m": 60, "h": 3_600, "d": 86_400, "w": 604_800}
-_DURATION = re.compile(r"([0-9]{1,6})([mhdw])", re.ASCII)
+DURATION_MAX_S: Final = 1_000_000 * 604_800  # a million weeks; much later dates cannot be formatted
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
 
 
@@ -27,12 +27,12 @@ def expiry(text: str) -> str:
     """Parse an expiry time into an ISO 8601 timestamp, or into NEVER for "never". Raises: ArgumentTypeError.
 
     Accepts a duration ("90d"), a timestamp, or a date ("2030-12-31"), which means the end of that day in UTC.
+    A duration needs its unit here, because a bare number could be meant as days or as a year.
     """
     if text == "never":
         return NEVER
-    duration = _DURATION.fullmatch(text)
-    if duration:
-        return iso_date(int(time.time() + int(duration[1]) * _SECONDS[duration[2]]) * 1000)
+    if (lifetime_s := duration_s(text)) is not None and lifetime_s < DURATION_MAX_S:
+        return iso_date(int(time.time() + lifetime_s) * 1000)
     moment_s = parse_date(f"{text}T23:59:59Z" if _DAY.fullmatch(text) else text)
     if moment_s is None:
         raise argparse.ArgumentTypeError(f"expected 90d, 12h, 30m, a date such as 2030-12-31, or never, not {text}")

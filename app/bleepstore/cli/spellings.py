@@ -1,0 +1,56 @@
+"""The flags and values that several commands share, so that each has one spelling (docs/commands.md)."""
+
+from __future__ import annotations
+
+import argparse
+from argparse import ArgumentParser, ArgumentTypeError
+from contextlib import suppress
+from typing import Final
+
+DRY_RUN: Final = "--dry-run"
+ENDPOINT_URL: Final = "--endpoint-url"
+# Spellings that work, but that the help does not show, and the flags that they stand for.
+FLAG_ALIASES: Final = {"--diff": DRY_RUN, "--endpoint": ENDPOINT_URL}
+DURATION: Final = "a number of seconds, or a duration such as 30m, 7d or 1d12h"
+
+
+def add_dry_run(parser: ArgumentParser, text: str) -> None:
+    parser.add_argument(DRY_RUN, action="store_true", help=text)
+
+
+def add_endpoint_url(parser: ArgumentParser, text: str) -> None:
+    """Add the flag with its alias. `options.endpoint_flag` is the spelling that the user chose."""
+    parser.add_argument(ENDPOINT_URL, default="", metavar="URL", help=text)
+    parser.add_argument("--endpoint", action=_EndpointAlias, dest="endpoint_url", default="", help=argparse.SUPPRESS)
+    parser.set_defaults(endpoint_flag=ENDPOINT_URL)
+
+
+def whole_seconds(text: str) -> int:
+    """Parse a whole number of seconds, or a duration with units. Raises: ArgumentTypeError."""
+    with suppress(ValueError):
+        return int(text)
+    if (found := duration_s(text)) is None:
+        raise ArgumentTypeError(f"expected {DURATION}, not {text}")
+    return found
+
+
+def seconds(text: str) -> float:
+    """Like `whole_seconds`, but also accept a fraction."""
+    with suppress(ValueError):
+        return float(text)
+    return whole_seconds(text)
+
+
+def duration_s(text: str) -> int | None:
+    """Return the length of a duration with units, as the age of a rewind is written, or None for any other text."""
+    from bleepstore.domain import past_times
+
+    with suppress(ValueError):
+        if isinstance(age_ms := past_times.parse(text), int):
+            return age_ms // 1_000
+    return None
+
+
+class _EndpointAlias(argparse.Action):
+    def __call__(self, _: ArgumentParser, options: argparse.Namespace, url: object, flag: str | None = None) -> None:
+        options.endpoint_url, options.endpoint_flag = url, flag
