@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Commands, Invocation, with_command
 from bleepstore.config import ConfigError, all_settings, load_with_sources
-from bleepstore.config.kinds import Setting, nearest
+from bleepstore.config.kinds import Setting
 from bleepstore.config.minio import data_dir as minio_data, options as minio
 from bleepstore.config.sources.readers import EXCLUDE_FLAGS, ORIGIN_FLAGS, data_dir
 from bleepstore.util.file_modes import with_user_advice
@@ -170,8 +170,11 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     """Return the options, or exit with a usage error. The parser is local, so that a server does not keep it."""
     parser = _parser(groups=arguments[:1], words=arguments)
     options, unknown = parser.parse_known_args(arguments)
+    chosen = vars(options).pop("parser")
     if unknown:
-        parser.error(_unknown(unknown))
+        from bleepstore.cli.help import unrecognized
+
+        parser.error(unrecognized(unknown, chosen))
     return options
 
 
@@ -186,9 +189,10 @@ def _parser(
     is_server = "serve" in groups or "server" in groups
     settings = _settings_parser(SHORT_FLAGS if is_server else ())
     server_settings = _settings_parser(SHORT_FLAGS) if words is None else settings
-    parser = argparse.ArgumentParser("bleepstore", description="An S3-compatible object store.", allow_abbrev=False)
-    parser.add_argument("--version", action="version", version=VERSION_LINE, help="print the version and exit")
+    parser = _Parser("bleepstore", description="An S3-compatible object store.", add_help=False, allow_abbrev=False)
     commands = Commands(parser, settings, words=words)
+    parser.add_argument("-h", "--help", action=_ListCommands, nargs=0, const=commands, help="list the commands")
+    parser.add_argument("--version", action="version", version=VERSION_LINE, help="print the version and exit")
     add = partial(commands.add, settings=server_settings)
     add("serve", serve, "Run the server. Options without a command do the same.")
     _add_server(add("server", server, "Run the server with MinIO's command line: server DIR --address :9000."))
@@ -238,6 +242,16 @@ def _add_server(parser: _Parser) -> None:
     parser.set_defaults(defaults=minio.DEFAULTS)
 
 
+class _ListCommands(argparse.Action):
+    """The argparse action for `bleepstore --help`. Its `const` holds the `Commands`."""
+
+    def __call__(self, parser: _Parser, *_: object) -> None:
+        from bleepstore.cli.help import overview
+
+        print(overview(parser, self.const.summaries))
+        parser.exit()
+
+
 class _ExplainSettings(argparse.Action):
     """The argparse action for `--help-settings`, which prints the help for all settings.
 
@@ -268,21 +282,6 @@ def _settings_parser(explained: Collection[str] = (), usage: str | None = None) 
         text = _help(setting) if setting.path in explained else argparse.SUPPRESS
         group.add_argument(*names, dest=setting.path, metavar="VALUE", help=text)
     return parser
-
-
-def _unknown(arguments: Sequence[str]) -> str:
-    """Return the error message for unrecognised command-line arguments."""
-    from bleepstore.util.logins import masked
-
-    flag = masked(arguments[0]).partition("=")[0]  # the value of a mistyped flag may be a secret
-    known = ["--config", "--data-dir", *SHORT_FLAGS.values(), *(setting.flag for setting in all_settings().values())]
-    if not flag.startswith("-"):
-        return f"unrecognized arguments: {flag}; a command must come before its options"
-    known += ["--origin", "--origin-exclude", "--help"]
-    advice = {each[2:]: each for each in known}  # the dashes would make short flags look alike
-    advice["version"] = "`bleepstore --version`"  # no command has this flag
-    near = nearest(flag[2:], list(advice)) if flag.startswith("--") else None
-    return f"unrecognized arguments: {flag}" + (f"; did you mean {advice[near]}?" if near else "")
 
 
 def _help(setting: Setting) -> str:

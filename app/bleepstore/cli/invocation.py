@@ -45,12 +45,15 @@ class Commands:
         words: Collection[str] | None = None,
     ) -> None:
         self.parser, self._settings, self._path, self._words = parser, settings, path, words
+        self.summaries: dict[str, str] = {}  # by the command's name
         self._subparsers = parser.add_subparsers(metavar="COMMAND", required=True)
 
     def add_parser(self, name: str, text: str, **details: Any) -> ArgumentParser:
         """Add a bare parser, without the flags of the settings. `details` are arguments of ArgumentParser."""
         # A new setting could change the meaning of an abbreviated flag.
         parser = self._subparsers.add_parser(name, help=text, allow_abbrev=False, **details)
+        parser.set_defaults(parser=parser)  # the innermost one wins, and is used to advise on a mistyped flag
+        self.summaries[name] = text
         for alias in COMMAND_ALIASES.get(name, ()):
             self._subparsers.choices[alias] = parser  # the help would show argparse's own aliases
         return parser

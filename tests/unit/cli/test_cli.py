@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -72,11 +73,45 @@ def test_the_error_for_a_mistyped_flag_suggests_the_closest_match(capsys: pytest
         assert "my-password" not in error
 
 
+@pytest.mark.parametrize(
+    ("line", "ending"),
+    [
+        ("backup b --kep 3", "--kep; did you mean --keep?"),
+        ("backup b --meta", "--meta; did you mean --metadata-only?"),
+        ("admin users create ann --polcy=secret", "--polcy; did you mean --policy?"),
+        ("admin status --endpont x", "--endpont; did you mean --endpoint-url?"),
+        ("move-bucket b main --diff", "--diff; did you mean --dry-run?"),
+        ("server /data --adress :1", "--adress; did you mean --address?"),
+        ("fsck --server.prot 1", "--server.prot; did you mean --server.port?"),
+        ("fsck --kep 3", "--kep"),
+        ("admin buckets fork a b --to 2h", "--to"),
+        ("version --config x", "--config"),
+        ("admin --json status", "--json; a command must come before its options"),
+    ],
+)
+def test_advice_on_a_flag_comes_from_the_commands_own_flags(
+    line: str, ending: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with pytest.raises(SystemExit) as ended:
+        main(line.split())
+    assert ended.value.code == 2
+    assert capsys.readouterr().err.endswith(f"unrecognized arguments: {ending}\n")
+
+
 def help_of(capsys: pytest.CaptureFixture[str], *arguments: str) -> str:
     with pytest.raises(SystemExit) as ended:
         main(list(arguments))
     assert ended.value.code == 0
     return capsys.readouterr().out
+
+
+def test_the_main_help_lists_each_command_once_under_a_subject(capsys: pytest.CaptureFixture[str]) -> None:
+    text = help_of(capsys, "--help")
+    with pytest.raises(SystemExit):
+        main(["no-such-command"])
+    choices = re.findall(r"[a-z-]+", capsys.readouterr().err.partition("choose from")[2])
+    assert sorted(re.findall(r"^  ([a-z][a-z-]+)  ", text, re.MULTILINE)) == sorted(choices)
+    assert "\nCheck and repair:\n  fsck  " in text
 
 
 def test_help_settings_lists_every_setting(capsys: pytest.CaptureFixture[str]) -> None:

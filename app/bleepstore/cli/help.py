@@ -1,0 +1,66 @@
+"""Helps a user find a command or a flag: the text of `bleepstore --help`, and the advice on a mistyped flag."""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import textwrap
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from bleepstore.cli.spellings import FLAG_ALIASES
+from bleepstore.config.kinds import nearest
+from bleepstore.util.logins import masked
+
+SUBJECTS: Final = {
+    "Run a server": ("serve", "server", "config", "healthcheck"),
+    "Manage users and data": ("admin", "presign", "mv", "move-bucket", "lifecycle"),
+    "Back up and migrate": ("backup", "restore", "safety-copies", "export", "import", "migrate"),
+    "Check and repair": ("fsck", "scrub", "sweep", "salvage", "clock", "reset-identity-key"),
+    "Manage disks, tiers and nodes": ("disk", "tier", "cluster"),
+    "Other commands": ("completion", "version"),
+}
+_OPTIONS: Final = {"-h, --help": "show this help message and exit", "--version": "print the version and exit"}
+_NAME_COLUMNS: Final = 22
+_WIDTH_MIN: Final = 50
+
+
+def overview(parser: argparse.ArgumentParser, summaries: Mapping[str, str]) -> str:
+    """Return the main help, with the commands' `summaries` by subject. argparse can only print them as one list."""
+    sections = [_section(title, {name: summaries[name] for name in names}) for title, names in SUBJECTS.items()]
+    ending = "Run `bleepstore COMMAND --help` for a command's own options."
+    usage = parser.format_usage().strip()
+    return "\n\n".join([usage, parser.description or "", *sections, _section("Options", _OPTIONS), ending])
+
+
+def unrecognized(arguments: Sequence[str], command: argparse.ArgumentParser) -> str:
+    """Return the error message for arguments that were not understood. `command` is the chosen command's parser."""
+    word = masked(arguments[0]).partition("=")[0]  # the value of a mistyped flag may be a secret
+    flags = [flag for action in command._actions for flag in action.option_strings]  # argparse has no public list
+    if not word.startswith("-") or word in flags:
+        return f"unrecognized arguments: {word}; a command must come before its options"
+    meant = _meant(word, flags) if word.startswith("--") else None
+    return f"unrecognized arguments: {word}" + (f"; did you mean {meant}?" if meant else "")
+
+
+def _section(title: str, entries: Mapping[str, str]) -> str:
+    width = max(shutil.get_terminal_size().columns - 2, _WIDTH_MIN)
+    indent = " " * _NAME_COLUMNS
+    lines = (
+        textwrap.fill(text, width, initial_indent=f"  {name}".ljust(_NAME_COLUMNS), subsequent_indent=indent)
+        for name, text in entries.items()
+    )
+    return "\n".join([f"{title}:", *lines])
+
+
+def _meant(typed: str, flags: Sequence[str]) -> str | None:
+    """Return the flag that `typed` is an abbreviation or a misspelling of. An alias leads to its preferred spelling."""
+    spellings = {flag: flag for flag in flags if flag.startswith("--")}
+    spellings |= {alias: flag for alias, flag in FLAG_ALIASES.items() if flag in flags}
+    # Settings have dots in their names, and are so many that most abbreviations would match one.
+    completions = {flag for each, flag in spellings.items() if each.startswith(typed) and "." not in each}
+    if len(completions) == 1:
+        return completions.pop()
+    spellings["--version"] = "`bleepstore --version`"  # no command has this flag
+    near = nearest(typed[2:], [each[2:] for each in spellings])  # the dashes would make short flags look alike
+    return spellings[f"--{near}"] if near else None
