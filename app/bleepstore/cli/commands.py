@@ -118,37 +118,6 @@ def server(invocation: Invocation) -> int:
     return run(with_directory_buckets(invocation.config), lambda: with_directory_buckets(reread()))
 
 
-def presign(invocation: Invocation) -> int:
-    import time
-
-    from bleepstore.auth.canonical import encode_path
-    from bleepstore.auth.credentials import Credential
-    from bleepstore.auth.signing import presign as sign
-    from bleepstore.bootstrap.store_factory import DEFAULT_REGION
-    from bleepstore.cli.endpoint import endpoint as endpoint_of
-    from bleepstore.domain.principals import Principal
-
-    options, config = invocation.options, invocation.config
-    access_key, secret_key = _credentials(config, options.user)
-    endpoint = options.endpoint_url.rstrip("/") or endpoint_of(config)
-    if "://" not in endpoint:
-        endpoint = f"{'https' if config.server.tls.cert_file else 'http'}://{endpoint}"
-    url = f"{endpoint}/{encode_path(options.bucket)}/{encode_path(options.key)}"
-    try:
-        signed = sign(
-            options.method.upper(),
-            url,
-            Credential(access_key, secret_key, Principal(id="")),
-            expires_s=options.expires,
-            region=config.server.region or DEFAULT_REGION,
-            now_s=time.time(),
-        )
-    except ValueError as error:
-        raise ConfigError(str(error)) from None
-    print(signed)
-    return OK
-
-
 def config_check(invocation: Invocation) -> int:
     from bleepstore.cli.config_check import check
 
@@ -201,7 +170,7 @@ def _parser(
 
         options.add_store_commands(commands, groups)
         options.add_healthcheck(commands)
-        options.add_presign(commands, presign)
+        options.add_presign(commands)
         _add_tools(commands, groups)
     return parser
 
@@ -346,16 +315,6 @@ def _check_for_minio_data(config: Config) -> None:
     minio_data.check_minio_data(config.data_dir)
     if warning := minio_data.minio_data_warning(config.data_dir):
         print(f"bleepstore: {warning}", file=sys.stderr)
-
-
-def _credentials(config: Config, user_name: str) -> tuple[str, str]:
-    if not user_name or user_name == "root":
-        return config.auth.access_key, config.auth.secret_key
-    for user in config.auth.users:
-        if user.name == user_name:
-            return user.access_key, user.secret_key
-    names = ", ".join(["root", *(user.name for user in config.auth.users)])
-    raise ConfigError(f"--user: there is no user {user_name}; the users are {names}")
 
 
 def _completion(options: argparse.Namespace) -> str:

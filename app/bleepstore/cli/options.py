@@ -9,7 +9,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from bleepstore.cli import cluster_options, disk_options, migration_options, tier_options
-from bleepstore.cli.invocation import Command, Commands
+from bleepstore.cli.invocation import Commands
 from bleepstore.cli.spellings import add_dry_run, add_endpoint_url, whole_seconds
 from bleepstore.util.lazy_import import LazyModule
 
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
         identity_key,
         lifecycle,
         migration,
+        presign,
         salvage,
         scrub,
         store,
@@ -39,6 +40,7 @@ else:
     identity_key = LazyModule("bleepstore.cli.identity_key")
     lifecycle = LazyModule("bleepstore.cli.lifecycle")
     migration = LazyModule("bleepstore.cli.migration")
+    presign = LazyModule("bleepstore.cli.presign")
     safety_copies = LazyModule("bleepstore.cli.backup.safety_copies")
     salvage = LazyModule("bleepstore.cli.salvage")
     scrub = LazyModule("bleepstore.cli.scrub")
@@ -76,9 +78,9 @@ def add_healthcheck(commands: Commands) -> None:
     parser.set_defaults(is_anonymous=True, needs_no_data=True)
 
 
-def add_presign(commands: Commands, run: Command) -> None:
+def add_presign(commands: Commands) -> None:
     text = "Print a presigned URL, which lets anyone make the given request without credentials."
-    parser = commands.add("presign", run, text, "METHOD BUCKET KEY")
+    parser = commands.add("presign", lambda call: presign.run(call), text, "METHOD BUCKET KEY")
     parser.set_defaults(needs_no_data=True)
     parser.add_argument("method", metavar="METHOD", help="GET, PUT, HEAD, DELETE")
     parser.add_argument("bucket", metavar="BUCKET")
@@ -92,7 +94,10 @@ def add_presign(commands: Commands, run: Command) -> None:
     )
     add_endpoint_url(parser, "URL of the server; default: built from server.host and server.port")
     parser.add_argument(
-        "--user", default="", metavar="NAME", help="user whose key signs the URL; default: the root user"
+        "--user",
+        default="",
+        metavar="NAME",
+        help="configured or stored user whose key signs the URL; default: the root user",
     )
 
 

@@ -254,8 +254,8 @@ def test_a_presigned_url_may_name_another_endpoint_and_user(
     assert "Credential=ann-key%2F" in url
     assert main(["presign", "PUT", "b", "k", "--endpoint", "127.0.0.1:9000"]) == 0
     assert capsys.readouterr().out.startswith("http://127.0.0.1:9000/b/k?")
-    assert main(["presign", "PUT", "b", "k", "--user", "bob"]) == 2
-    assert "the users are root, ann" in capsys.readouterr().err
+    assert main(["presign", "PUT", "b", "k", "--user", "bob", "--metadata.engine", "memory"]) == 2
+    assert "the users are root, ann. The keys of stored users cannot be read: " in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("seconds", ["0", "604801"])
