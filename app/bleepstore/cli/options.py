@@ -116,6 +116,7 @@ def _add_checks(commands: Commands) -> None:
         help="first rewrite the checksums of a database that another program, such as sqlite3, has copied or "
         "modified; the server must be stopped",
     )
+    parser.add_argument("--json", action="store_true", help="print the result as JSON")
 
     text = "Copy the readable rows of a damaged SQLite database into a new one, and report what is lost."
     parser = commands.add("salvage", lambda call: salvage.run(call), text)
@@ -196,6 +197,7 @@ def _add_backup(commands: Commands) -> None:
         dest="supersedes",
         help="back up even if this store is read-only, or older than the newest snapshot in PLACE",
     )
+    parser.add_argument("--json", action="store_true", help="print the result or the list as JSON")
     text = "Restore a backup or a safety copy into an empty data directory, database or cluster."
     parser = commands.add("restore", lambda call: backup.restore(call), text, "PLACE")
     _add_repository_options(parser)

@@ -8,13 +8,15 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
-from typing import TYPE_CHECKING, TypeAlias
+from dataclasses import asdict
+from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
 from bleepstore.bootstrap.lost_database import require_database
 from bleepstore.bootstrap.store_factory import build_store, check_tiered, root
 from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import Invocation
 from bleepstore.cli.suspend import deferring_suspend
+from bleepstore.cli.terminal import printable_json
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths.relative import METADATA_PATHS
 from bleepstore.core.clock.store_clock import StoreClock
@@ -52,6 +54,11 @@ class Progress:
             print(f"… {_counts(report)}", file=sys.stderr, flush=True)
 
 
+class _Adoption(NamedTuple):
+    report: AdoptionReport
+    missing_disks: list[str]  # they may have further orphans, so deletes stay suspended
+
+
 def fsck(invocation: Invocation) -> int:
     """Check the store for inconsistencies. Return 0 if there are no problems, otherwise 1.
 
@@ -69,7 +76,9 @@ def fsck(invocation: Invocation) -> int:
     with opened(config) as store:
         try:
             store.require_rebuilt()
-            is_settled = not options.adopt or _adopt(config, store)
+            adoption = _adopt(config, store) if options.adopt else None
+            if adoption and not options.json:
+                _print_adoption(adoption)
             report = run(store, Progress(), verify_bytes=not options.quick)
         except S3Error as error:
             return print_error(error)
@@ -77,6 +86,14 @@ def fsck(invocation: Invocation) -> int:
         for name, path in databases_of(config).items():
             if name != "metadata":
                 unmark_damaged(path)  # the `sqlite` backend has no check of its own, but all its blobs have been read
+    if options.json:
+        print(printable_json(_fsck_json(report, adoption), indent=2))
+    else:
+        _print_fsck(report)
+    return 1 if report.exit_code or (adoption and adoption.missing_disks) else 0
+
+
+def _print_fsck(report: FsckReport) -> None:
     for finding in report.findings:
         print(_format_finding(finding))
     hidden = sum(report.counts.values()) - len(report.findings)
@@ -85,7 +102,18 @@ def fsck(invocation: Invocation) -> int:
     if report.uncopied.objects:
         print(f"fsck: skipped {report.uncopied}")
     print(f"fsck: {_counts(report)}")
-    return min(report.exit_code, 1) if is_settled else 1
+
+
+def _fsck_json(report: FsckReport, adoption: _Adoption | None) -> dict[str, object]:
+    """Return the document that docs/commands.md describes."""
+    return {
+        **_numbers(report),
+        "uncopied": report.uncopied.objects,
+        "uncopied_bytes": report.uncopied.size_bytes,
+        "counts": report.counts,
+        "findings": [asdict(each) | {"severity": each.severity.name.lower()} for each in report.findings],
+        "adopted": adoption and asdict(adoption.report) | {"missing_disks": adoption.missing_disks},
+    }
 
 
 def _renew_checksums(config: Config) -> bool:
@@ -112,8 +140,8 @@ def _renew_checksums(config: Config) -> bool:
     return True
 
 
-def _adopt(config: Config, store: Store) -> bool:
-    """Turn orphans (blobs that have no metadata) into objects. Return false if a disk may have more. Raises: S3Error."""
+def _adopt(config: Config, store: Store) -> _Adoption:
+    """Turn orphans (blobs that have no metadata) into objects. Raises: S3Error."""
     from bleepstore.core.maintenance.lost_and_found import adopt_orphans
 
     if store.why_root_only():
@@ -122,7 +150,11 @@ def _adopt(config: Config, store: Store) -> bool:
     missing = (
         _missing_disks(config, store) if config.storage.uses_pool and store.delete_gate.why_suspended(MAIN) else []
     )
-    report = adopt_orphans(store, root(config).id, Progress(), resumes_deletes=not missing)
+    return _Adoption(adopt_orphans(store, root(config).id, Progress(), resumes_deletes=not missing), missing)
+
+
+def _print_adoption(adoption: _Adoption) -> None:
+    report, missing = adoption
     where = f" in the bucket {report.bucket}" if report.bucket else ""
     print(f"fsck --adopt: {_counts(report)}{where}")
     if missing:
@@ -131,7 +163,6 @@ def _adopt(config: Config, store: Store) -> bool:
             f"{', '.join(missing)}. Bring them back, or replace them and follow `bleepstore disk status`. "
             "Then run this command again"
         )
-    return not missing
 
 
 def _missing_disks(config: Config, store: Store) -> list[str]:
@@ -296,5 +327,9 @@ def _format_finding(finding: Finding) -> str:
 
 
 def _counts(report: Report) -> str:
-    names = [name for name in report.__slots__ if isinstance(getattr(report, name), int) and name != "sequence"]
-    return ", ".join(f"{name.replace('_', ' ')} {getattr(report, name)}" for name in names)
+    return ", ".join(f"{name.replace('_', ' ')} {number}" for name, number in _numbers(report).items())
+
+
+def _numbers(report: Report) -> dict[str, int]:
+    values = {name: getattr(report, name) for name in report.__slots__ if name != "sequence"}
+    return {name: value for name, value in values.items() if isinstance(value, int)}

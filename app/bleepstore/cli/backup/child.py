@@ -56,6 +56,7 @@ def _back_up(config: Config, *, has_succeeded: bool) -> int:
         scratch=settings.scratch_dir or config.data_dir or tempfile.gettempdir(),
         skips_damaged=False,
         supersedes=False,
+        json=False,
     )
     return command.back_up(options, config, partial(_mounted_repository, config, has_succeeded=has_succeeded))
 

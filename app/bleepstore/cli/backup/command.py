@@ -15,11 +15,12 @@ from bleepstore import registry
 from bleepstore.backup import format as backup_format, schedule
 from bleepstore.backup.create import Backup
 from bleepstore.backup.format import Manifest
-from bleepstore.backup.prune import Pruned, prune
+from bleepstore.backup.prune import prune
 from bleepstore.backup.repository import BackupError, Repository, RepositoryError
 from bleepstore.backup.restore import Restore, SnapshotReader, find
 from bleepstore.backup.workers import BackupReport
 from bleepstore.cli.backup import engines
+from bleepstore.cli.backup.output import BackupOutput, ListOutput, described
 from bleepstore.cli.backup.repo_factory import (
     locked_for_reading,
     open_repository,
@@ -37,21 +38,15 @@ from bleepstore.cli.progress import Display
 from bleepstore.cli.store import opened
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
-from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.server.locks import DataLocked
 from bleepstore.server.recovery import run_recovery
 from bleepstore.util.safety_copies import is_copy
-from bleepstore.util.sizes import decimal_size
 
 NICE = 10  # lowers the CPU priority, so that a server on this machine takes precedence
 RESTORE_STATE_FILE = "restore.json"  # see backup/restore_marker.py
-_NOT_PRUNED = (
-    "no old snapshot was removed, because deletes are suspended until `bleepstore fsck --adopt`. The old snapshots may "
-    "have what the store has lost"
-)
 
 
 def backup(invocation: Invocation) -> int:
@@ -97,7 +92,7 @@ def back_up(
         reject_own_bucket(target, store.metadata)
         display = stack.enter_context(Display())
         os.nice(NICE)
-        run = Backup(store, target, directory, display)
+        run, output = Backup(store, target, directory, display), BackupOutput(is_json=options.json)
         try:
             manifest = run.run(
                 has_objects=not options.metadata_only,
@@ -105,17 +100,13 @@ def back_up(
                 supersedes=options.supersedes,
             )
             display.end()
-            copied = run.report.copied_bytes + run.report.metadata_bytes
-            print(
-                f"backup: {_described(manifest)}; {run.report.copied} blobs and {decimal_size(copied)} were "
-                f"new to {target.location}"
-            )
+            output.made(manifest, run.report, target.location)
             _warn_of_origins("backup", manifest)
             _warn_of_salvage("backup", bool(store.why_root_only()))
             if warning := shared_disk_warning(options.repository, config):
                 print(f"backup: warning: {warning}", file=sys.stderr)
             if options.keep and store.awaits_review():
-                print(f"backup: {_NOT_PRUNED}")
+                output.deletes_suspended()
             elif options.keep and not manifest.damaged:
                 run.report.begin("removing old snapshots")
                 pruned = prune(
@@ -127,7 +118,7 @@ def back_up(
                     made=manifest.id,
                 )
                 display.end()
-                print(f"backup: {_removed(pruned)}")
+                output.pruned(pruned)
             if not manifest.damaged and _is_as_scheduled(options, config):
                 with suppress(S3Error):  # the next scheduled backup then comes early
                     schedule.of_backups(config).succeed(store)
@@ -136,6 +127,7 @@ def back_up(
             _show(run.report.problems)
             with suppress(RepositoryError):  # do not mask an earlier error; a leftover lock expires soon
                 run.repository_lock.leave()
+            output.end(run.report.problems)
     return 1 if manifest.damaged else 0
 
 
@@ -148,13 +140,15 @@ def _is_as_scheduled(options: argparse.Namespace, config: Config) -> bool:
 
 
 def _list(options: argparse.Namespace, config: Config) -> int:
+    output = ListOutput(is_json=options.json)
     with open_repository(options.repository, options.endpoint_url, config.client, makes=False) as target:
         snapshots = backup_format.complete(backup_format.snapshot_files(target))
         for snapshot in snapshots:
             try:
-                print(_described(backup_format.read_manifest(target, snapshot)))
+                output.snapshot(backup_format.read_manifest(target, snapshot))
             except BackupError as error:
-                print(f"{snapshot}: {error}")
+                output.unreadable(snapshot, error)
+    output.end()
     if not snapshots:
         print(f"there is no complete backup in {options.repository}", file=sys.stderr)
     return 0 if snapshots else 1
@@ -179,7 +173,7 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
             display.end()
             _show(reader.report.problems)
     verdict = "incomplete" if manifest.damaged else "intact, but needs its origins" if manifest.uncopied else "whole"
-    print(f"restore: this backup is {verdict}: {_described(manifest)}")
+    print(f"restore: this backup is {verdict}: {described(manifest)}")
     if advice := engines.advice(config, manifest.metadata_bytes):
         print(f"restore: {advice}")
     return 1 if manifest.damaged else 0
@@ -237,7 +231,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
             _show(run.report.problems)
     where = "in the database" if metadata.is_remote else f"in {directory}"
     where = "in the cluster" if config.is_cluster else "on the disks" if config.manages_rqlite else where
-    print(f"restore: {_described(manifest)} is {where}")
+    print(f"restore: {described(manifest)} is {where}")
     _warn_of_origins("restore", manifest)
     _warn_of_salvage("restore", run.is_unaccepted_salvage)
     return 1 if run.report.problems or manifest.damaged else 0
@@ -309,17 +303,6 @@ def _adopt_cold_tier(config: Config) -> None:
             tier.ownership.approve()
 
 
-def _described(manifest: Manifest) -> str:
-    if manifest.has_objects:
-        text = f"{manifest.blobs} blobs with {decimal_size(manifest.blobs_bytes)}"
-        text += f", metadata {decimal_size(manifest.metadata_bytes)}"
-    else:
-        text = f"metadata alone, {decimal_size(manifest.metadata_bytes)}"
-    damaged = f", without {manifest.damaged} damaged objects" if manifest.damaged else ""
-    uncopied = f", without {Uncopied(manifest.uncopied, manifest.uncopied_bytes)}" if manifest.uncopied else ""
-    return f"{manifest.id}: {text}{damaged}{uncopied}, version {manifest.version}"
-
-
 def _warn_of_origins(command: str, manifest: Manifest) -> None:
     if manifest.uncopied:
         print(
@@ -335,14 +318,6 @@ def _progress_callback(display: Display, renew: Callable[[], object]) -> Callabl
         display(report)
 
     return on_progress
-
-
-def _removed(pruned: Pruned) -> str:
-    if pruned.must_wait:
-        return "old snapshots were not removed, because another command is using this repository"
-    return (
-        f"removed {pruned.snapshots} old snapshots and {decimal_size(pruned.size_bytes)} that no other snapshot needs"
-    )
 
 
 def _show(problems: list[str]) -> None:
