@@ -9,7 +9,9 @@ import pytest
 
 from tests.admin.api import Admin
 from tests.admin.conftest import user_with
-from tests.support.commands import command
+from tests.conftest import StartServer
+from tests.support import commands
+from tests.support.commands import admin_request, command
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
 
@@ -56,3 +58,13 @@ def test_each_refusal_names_its_cause(administered: RunningServer, admin: Admin,
     admin.ask("POST", "/admin/credentials", {"user": name})
     admin.ask("PATCH", f"/admin/users/{name}", {"enabled": False})
     assert "is disabled" in presign(administered, name, status=2)[1]
+
+
+@pytest.mark.full
+def test_presigning_never_changes_the_passphrase_of_the_identity_key(start_server: StartServer) -> None:
+    server = start_server(environ=commands.administered(BLEEPSTORE_AUTH_IDENTITY_KEY="the-passphrase-in-use"))
+    admin_request(server, "POST", "users", body={"name": "ann"})
+    key = admin_request(server, "POST", "credentials", body={"user": "ann"})["access_key"]
+    planned = ("--auth.identity_key", "the-next-passphrase", "--auth.former_identity_key", "the-passphrase-in-use")
+    assert "cannot be read" in presign(server, "ann", *planned, status=2)[1]
+    assert signer_of(presign(server, "ann")[0]) == key
