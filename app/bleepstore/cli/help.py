@@ -23,12 +23,16 @@ SUBJECTS: Final = {
 _OPTIONS: Final = {"-h, --help": "show this help message and exit", "--version": "print the version and exit"}
 _NAME_COLUMNS: Final = 22
 _WIDTH_MIN: Final = 50
+# Every command accepts every setting. But for the others, a word without a dot can hardly mean any setting except
+# those that say how to reach the server.
+_USE_ALL_SETTINGS: Final = ("serve", "server", "config")
+_CONNECTING: Final = ("--server.", "--client.", "--auth.")
 
 
 def overview(parser: argparse.ArgumentParser, summaries: Mapping[str, str]) -> str:
     """Return the main help, with the commands' `summaries` by subject. argparse can only print them as one list."""
     sections = [_section(title, {name: summaries[name] for name in names}) for title, names in SUBJECTS.items()]
-    ending = "Run `bleepstore COMMAND --help` for a command's own options."
+    ending = "To see a command's own options, put --help after its name."
     usage = parser.format_usage().strip()
     return "\n\n".join([usage, parser.description or "", *sections, _section("Options", _OPTIONS), ending])
 
@@ -39,6 +43,8 @@ def unrecognized(arguments: Sequence[str], command: argparse.ArgumentParser) -> 
     flags = [flag for action in command._actions for flag in action.option_strings]  # argparse has no public list
     if not word.startswith("-") or word in flags:
         return f"unrecognized arguments: {word}; a command must come before its options"
+    if "." not in word and command.prog.split()[1] not in _USE_ALL_SETTINGS:
+        flags = [flag for flag in flags if "." not in flag or flag.startswith(_CONNECTING)]
     meant = _meant(word, flags) if word.startswith("--") else None
     return f"unrecognized arguments: {word}" + (f"; did you mean {meant}?" if meant else "")
 
@@ -57,10 +63,12 @@ def _meant(typed: str, flags: Sequence[str]) -> str | None:
     """Return the flag that `typed` is an abbreviation or a misspelling of. An alias leads to its preferred spelling."""
     spellings = {flag: flag for flag in flags if flag.startswith("--")}
     spellings |= {alias: flag for alias, flag in FLAG_ALIASES.items() if flag in flags}
-    # Settings have dots in their names, and are so many that most abbreviations would match one.
-    completions = {flag for each, flag in spellings.items() if each.startswith(typed) and "." not in each}
-    if len(completions) == 1:
+    # The settings' flags have dots in their names. They are so many that one of them resembles almost any word.
+    own = [each for each in spellings if "." not in each and "." not in typed]
+    if len(completions := {spellings[each] for each in own if each.startswith(typed)}) == 1:
         return completions.pop()
     spellings["--version"] = "`bleepstore --version`"  # no command has this flag
-    near = nearest(typed[2:], [each[2:] for each in spellings])  # the dashes would make short flags look alike
-    return spellings[f"--{near}"] if near else None
+    for candidates in (own, spellings):
+        if near := nearest(typed[2:], [each[2:] for each in candidates]):  # dashes would make short flags look alike
+            return spellings[f"--{near}"]
+    return None
