@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.admin.api import Admin
 from tests.admin.conftest import user_with
-from tests.server.test_audit import lines as audit_lines
+from tests.server.monitoring.test_audit import lines as audit_lines
 from tests.server.wire import Wire
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, sign

@@ -10,8 +10,8 @@ from bleepstore.version import __version__
 from tests.admin.api import Admin
 from tests.admin.conftest import CONFIGURED, ROOT, TOKEN
 from tests.admin.test_identities import client_of
-from tests.server.test_audit import lines as audit_lines
-from tests.server.test_scrape import START_EARLY_S
+from tests.server.monitoring.test_audit import lines as audit_lines
+from tests.server.monitoring.test_scrape import START_EARLY_S
 from tests.support.servers import SECRET_KEY, RunningServer
 from tests.support.waiting import eventually
 

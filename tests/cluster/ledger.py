@@ -12,7 +12,7 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from tests.reliability.caller import Caller, CutOff, NotSent
-from tests.reliability.writers import Unexpected
+from tests.reliability.crashes.writers import Unexpected
 from tests.s3.raw import NAMESPACE, Reply
 from tests.support.servers import RunningServer
 from tests.support.waiting import attempts

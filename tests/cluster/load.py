@@ -11,12 +11,12 @@ from typing import Self
 
 from tests.cluster import ledger
 from tests.cluster.ledger import Ledger
-from tests.reliability import writers
 from tests.reliability.caller import Caller, CutOff, NotSent
-from tests.reliability.history import History
-from tests.reliability.storm import VERSIONING
+from tests.reliability.crashes import writers
+from tests.reliability.crashes.history import History
+from tests.reliability.crashes.storm import VERSIONING
+from tests.reliability.crashes.writers import Tally, Unexpected, Writer
 from tests.reliability.ticks import tick
-from tests.reliability.writers import Tally, Unexpected, Writer
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.waiting import PATIENCE_S, eventually, let_pass
 

@@ -17,9 +17,9 @@ from tests.cluster import faults, hurried, ledger
 from tests.cluster.faults import Fault
 from tests.cluster.load import Load
 from tests.guard import long_timeouts, no_safety_net
-from tests.reliability import writers
 from tests.reliability.caller import Caller
-from tests.reliability.history import ABSENT, State
+from tests.reliability.crashes import writers
+from tests.reliability.crashes.history import ABSENT, State
 from tests.reliability.ticks import tick
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.servers import RunningServer

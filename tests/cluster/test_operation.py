@@ -11,7 +11,7 @@ import pytest
 from tests.admin.api import Admin, Keys, operations
 from tests.clients.mc import Mc
 from tests.cluster.operating import assert_serves, copies_on, fails, fill, gives_up, healthy, status, succeeds
-from tests.server.test_listeners import ask
+from tests.server.monitoring.test_listeners import ask
 from tests.support import comparer
 from tests.support.bucket_jobs import BucketJobs
 from tests.support.cluster import Cluster, RunningNode

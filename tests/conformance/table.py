@@ -28,10 +28,10 @@ _EVERY_OPERATION = (
 )
 # Parameters that have the same meaning in every operation, each with the test that covers all operations.
 EVERYWHERE = {
-    "Bucket": "tests/s3/test_unconfigured.py::test_unsupported_operation_on_a_missing_bucket_returns_no_such_bucket",
+    "Bucket": "tests/s3/protocol/test_unconfigured.py::test_unsupported_operation_on_a_missing_bucket_returns_no_such_bucket",
     "ExpectedBucketOwner": "tests/conformance/test_parameters.py::test_a_wrong_expected_bucket_owner_is_rejected",
     "ContentMD5": "tests/conformance/test_parameters.py::test_a_content_md5_mismatch_leaves_the_object_unchanged",
-    "RequestPayer": "tests/s3/test_public_access_settings.py::test_requester_pays_needs_consent_of_non_owners",
+    "RequestPayer": "tests/s3/access/test_public_access_settings.py::test_requester_pays_needs_consent_of_non_owners",
     "ChecksumAlgorithm": "tests/conformance/test_headers.py::test_every_checksum_algorithm_is_verified",
 }
 _WITHOUT_MEANING = (
@@ -49,11 +49,11 @@ OF_PARAMETERS = {
     "ObjectLockEventHoldDurationYears": _EVENT_HOLD,
 }
 OF_UNCONFIGURED = {
-    "GET": (NOTHING, "tests/s3/test_unconfigured.py::test_unset_bucket_configuration_is_not_found"),
-    "DELETE": (NOTHING, "tests/s3/test_unconfigured.py::test_deleting_an_unsupported_configuration_succeeds"),
+    "GET": (NOTHING, "tests/s3/protocol/test_unconfigured.py::test_unset_bucket_configuration_is_not_found"),
+    "DELETE": (NOTHING, "tests/s3/protocol/test_unconfigured.py::test_deleting_an_unsupported_configuration_succeeds"),
     "PUT": (
         REFUSED,
-        "tests/s3/test_unconfigured.py::test_unsupported_writes_are_rejected_by_name_without_parsing_the_body",
+        "tests/s3/protocol/test_unconfigured.py::test_unsupported_writes_are_rejected_by_name_without_parsing_the_body",
     ),
 }
 OF_UNCONFIGURED["POST"] = OF_UNCONFIGURED["PUT"]

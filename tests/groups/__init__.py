@@ -99,7 +99,7 @@ FULL = {
     "s3-cluster-degraded": in_cluster(on_cluster.DEGRADED, EACH_STORE),
     # Mutants are excluded, because only the fixed examples are certain to detect them.
     "random": Group(
-        "unit contract server iam reliability/test_reference_model.py",
+        "unit contract server iam reliability/models/test_reference_model.py",
         f"hypothesis and not full and {USUAL}",
         arguments=("-k", "not mutant"),
         has_random_examples=True,

@@ -12,7 +12,7 @@ import pytest
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.iam.conftest import Account, code_of
-from tests.server.test_reload import Configured
+from tests.server.processes.test_reload import Configured
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
 from tests.support.waiting import PATIENCE_S, eventually
 

@@ -16,15 +16,15 @@ from tests.limits.conftest import Figure
 from tests.limits.laps import Laps
 from tests.server import conftest as apps
 from tests.server.conftest import StartApp
-from tests.server.test_connections import (
+from tests.server.fast_path.ways import stream_of
+from tests.server.http.test_connections import (
     UNEVEN_MAX,
     connect_beside_a_paused_worker,
     difference,
     replace_the_fullest,
     spread,
 )
-from tests.server.test_fairness import TURNS, requests_for
-from tests.server.ways import stream_of
+from tests.server.http.test_fairness import TURNS, requests_for
 from tests.server.wire import Wire, get
 
 start_app = apps.start_app

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.limits.conftest import Figure
-from tests.reliability.body_check import check_refused, cut_bodies, make_place
+from tests.reliability.requests.body_check import check_refused, cut_bodies, make_place
 from tests.security.conftest import make_scene
 from tests.security.document_check import bait, send_document
 from tests.security.test_sizes import OVERSIZED, check_bounds

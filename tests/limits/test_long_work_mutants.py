@@ -8,7 +8,7 @@ import pytest
 
 from tests.limits.conftest import Figure
 from tests.mutants.conftest import StartMutant, start_mutant  # noqa: F401 - a fixture
-from tests.reliability.heavy_requests import WAIT_MAX_S, Heavy, attributes, longest_wait_s, wildcards
+from tests.reliability.requests.heavy_requests import WAIT_MAX_S, Heavy, attributes, longest_wait_s, wildcards
 
 
 @pytest.mark.parametrize(

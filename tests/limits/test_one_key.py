@@ -6,7 +6,7 @@ import time
 from typing import Any
 
 from tests.limits.conftest import Figure
-from tests.reliability.races import check_one_key
+from tests.reliability.concurrency.races import check_one_key
 from tests.support.servers import RunningServer
 
 

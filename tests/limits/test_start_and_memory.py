@@ -17,8 +17,8 @@ from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.reliability.caller import Caller
-from tests.reliability.test_client_aborts import warmed_up
-from tests.server.embedded_use import use
+from tests.reliability.requests.test_client_aborts import warmed_up
+from tests.server.processes.embedded_use import use
 from tests.support.footprint import MIB, own_bytes, resident_bytes
 from tests.support.servers import RunningServer
 

@@ -10,9 +10,16 @@ from tests.limits.conftest import Figure
 from tests.limits.laps import Laps
 from tests.server import conftest as apps
 from tests.server.conftest import StartApp
-from tests.server.test_listeners import replace_workers_and_stop
-from tests.server.test_locks import LOCAL, kill_the_master_alone, start_twice
-from tests.server.test_processes import flood, interrupt, kill_the_master, kill_workers, stand_still, stop_in_flight
+from tests.server.monitoring.test_listeners import replace_workers_and_stop
+from tests.server.processes.test_locks import LOCAL, kill_the_master_alone, start_twice
+from tests.server.processes.test_processes import (
+    flood,
+    interrupt,
+    kill_the_master,
+    kill_workers,
+    stand_still,
+    stop_in_flight,
+)
 from tests.support.ports import free_port
 
 start_app = apps.start_app

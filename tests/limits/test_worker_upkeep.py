@@ -8,10 +8,10 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
-from tests.server.test_first_start import start_on_a_port_in_use
-from tests.server.test_metrics import lags_with_one_halted, wait_for_workers
-from tests.server.test_scrape import scraped
-from tests.server.test_service_paths import IN_MEMORY, replace_worker
+from tests.server.monitoring.test_metrics import lags_with_one_halted, wait_for_workers
+from tests.server.monitoring.test_scrape import scraped
+from tests.server.monitoring.test_service_paths import IN_MEMORY, replace_worker
+from tests.server.startup.test_first_start import start_on_a_port_in_use
 
 
 @pytest.mark.parametrize("option", ["--port", "--observability.metrics_bind"])

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.mutants.conftest import StartMutant
-from tests.reliability.body_check import check_cut_bodies
-from tests.reliability.test_bodies import check_wrong_bodies
+from tests.reliability.requests.body_check import check_cut_bodies
+from tests.reliability.requests.test_bodies import check_wrong_bodies
 
 
 @pytest.mark.parametrize(

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from tests.mutants.conftest import StartMutant
-from tests.reliability import races
-from tests.reliability.freshness import Freshness
-from tests.reliability.test_disabled_keys import check_switches
+from tests.reliability.concurrency import races
+from tests.reliability.concurrency.freshness import Freshness
+from tests.reliability.concurrency.test_disabled_keys import check_switches
 
 
 def test_server_with_stale_cached_reads_fails_the_linearisability_check(start_mutant: StartMutant) -> None:

@@ -12,7 +12,7 @@ import yaml
 
 from tests import ROOT
 from tests.prometheus.conftest import RULES, TOKEN, Scene
-from tests.server.test_listeners import ask, bearer
+from tests.server.monitoring.test_listeners import ask, bearer
 from tests.support.components import require_promtool
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from tests import ROOT
 from tests.reliability.caller import Caller
-from tests.reliability.history import History, State
-from tests.reliability.writers import BUCKET, read_target
+from tests.reliability.crashes.history import History, State
+from tests.reliability.crashes.writers import BUCKET, read_target
 from tests.s3.raw import NAMESPACE
 from tests.support.data_files import blob_files
 from tests.support.servers import RunningServer

@@ -30,7 +30,12 @@ pytestmark = [
 
 # Bucket names that tests use on their own servers, and one that looks like a bucket of another run.
 FOREIGN = ("abc", "a.b", "absent-bucket", "region", f"{PREFIX}00000000-test-0000")
-PART = ("test_buckets.py", "test_object_lock.py", "test_versioning_http.py", "test_uploads_http.py")
+PART = (
+    "buckets/test_buckets.py",
+    "objects/test_object_lock.py",
+    "buckets/test_versioning_http.py",
+    "objects/test_uploads_http.py",
+)
 
 
 def variables(server: RunningServer) -> dict[str, str]:
@@ -105,7 +110,7 @@ def test_wrong_credentials_give_one_error_and_are_ignored_with_other_test_direct
     assert status == pytest.ExitCode.USAGE_ERROR
     assert "SignatureDoesNotMatch" in line
     assert "a-mistyped-secret" not in line
-    both = ("tests/s3/test_versioning_http.py", "tests/conformance/test_table.py")
+    both = ("tests/s3/buckets/test_versioning_http.py", "tests/conformance/test_table.py")
     status, output = run_pytest(tmp_path, environ, *both)
     assert status == 0, output
 

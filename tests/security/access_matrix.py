@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from bleepstore.s3.routing.rule import Rule
-from tests.reliability.races import completion
+from tests.reliability.concurrency.races import completion
 from tests.s3.naming import fresh_name
 from tests.security.acl_matrix import ALICE, ANYBODY, BOB, ROOT, UNSIGNED_PAYLOAD, World
 from tests.security.auth_matrix import RULES, Scene, draft_of

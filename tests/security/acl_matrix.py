@@ -11,7 +11,7 @@ from typing import Any
 
 from bleepstore.domain.names import canonical_id
 from bleepstore.s3.routing.rule import Level, Rule
-from tests.reliability.races import completion
+from tests.reliability.concurrency.races import completion
 from tests.security.auth_matrix import MODES, RULES, Scene, draft_of
 from tests.security.conftest import user_keys
 from tests.server.wire import Answer

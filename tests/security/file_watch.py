@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests import ROOT
-from tests.reliability.strace_order import is_attached
+from tests.reliability.crashes.strace_order import is_attached
 from tests.support.components import require
 from tests.support.data_files import paths_below
 from tests.support.waiting import wait_until

@@ -13,7 +13,7 @@ from typing import Any
 
 import apsw
 
-from tests.reliability.races import completion
+from tests.reliability.concurrency.races import completion
 from tests.security.auth_matrix import Scene
 from tests.support.exchange import exchange
 from tests.support.signing import Draft, sign

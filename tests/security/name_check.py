@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from tests.reliability.racing import wire_of_each_worker
+from tests.reliability.concurrency.racing import wire_of_each_worker
 from tests.security.file_watch import foreign_files, foreign_paths, watched_files
 from tests.security.odd_names import KEYS, escaped, escaped_whole
 from tests.server.wire import Answer

@@ -15,9 +15,9 @@ from typing import Any
 import boto3
 import pytest
 
-from tests.reliability.racing import wire_of_each_worker
+from tests.reliability.concurrency.racing import wire_of_each_worker
 from tests.server.clocked import Clock
-from tests.server.test_audit import lines as audit_lines
+from tests.server.monitoring.test_audit import lines as audit_lines
 from tests.server.wire import Answer, Wire
 from tests.support.exchange import exchange
 from tests.support.servers import RunningServer

@@ -27,7 +27,7 @@ from bleepstore.tiering.history import route
 from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.tier import Tier
 from tests.reliability import aftermath
-from tests.reliability.storm import Plan, Storm
+from tests.reliability.crashes.storm import Plan, Storm
 from tests.support import fault_proxy, tiers
 from tests.support.damage import flip
 from tests.support.fault_proxy import ALWAYS, Fault

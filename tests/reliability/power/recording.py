@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.reliability.strace_order import Call, parse
+from tests.reliability.crashes.strace_order import Call, parse
 from tests.support.components import require
 from tests.support.process_tree import tree
 from tests.support.servers import RunningServer

@@ -20,7 +20,7 @@ from bleepstore.domain.errors import AccessDenied
 from tests.security.policies import policy, statement
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.server.grpc_api.conftest import BOB, Start, fails, logged, port_of, status_of, unfinished_upload
-from tests.server.test_audit import lines
+from tests.server.monitoring.test_audit import lines
 from tests.support.grpc_client import MIB, Client, connect, credentials
 from tests.support.ports import free_port
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer

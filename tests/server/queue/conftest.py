@@ -15,7 +15,7 @@ import pytest
 from tests import ROOT
 from tests.admin.api import Admin
 from tests.conftest import StartServer
-from tests.server.test_listeners import ask
+from tests.server.monitoring.test_listeners import ask
 from tests.support.brokers import Broker, Kafka, RabbitMq, RedisStreams
 from tests.support.components import require_python
 from tests.support.ports import free_port

@@ -11,8 +11,8 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
+from tests.server.monitoring.test_listeners import status
 from tests.server.queue.conftest import Channel, Node, StartNode, environment
-from tests.server.test_listeners import status
 from tests.support.brokers import PASSWORD, RedisStreams
 from tests.support.databases import Redis
 from tests.support.gateways import BUCKET, aws_environment

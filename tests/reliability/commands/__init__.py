@@ -1,0 +1,1 @@
+"""Commands that work on the data of a running server, such as `move-bucket` and `mv`."""

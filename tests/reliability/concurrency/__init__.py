@@ -1,0 +1,1 @@
+"""Races between requests, workers and other processes."""

@@ -1,0 +1,1 @@
+"""Damaged blobs and database pages."""

@@ -1,0 +1,1 @@
+"""Comparisons with independent models of a bucket, of its listings and of the commit protocol."""

@@ -1,0 +1,1 @@
+"""Full disks, locked databases, and storage services that are unavailable."""

@@ -1,0 +1,1 @@
+"""Requests that are cut off, wrong, expensive or very numerous."""

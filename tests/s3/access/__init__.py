@@ -1,0 +1,1 @@
+"""Who may do what: ACLs, bucket policies and the public access block."""

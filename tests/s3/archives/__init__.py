@@ -1,0 +1,1 @@
+"""Uploads and downloads of many objects as one archive."""

@@ -1,0 +1,1 @@
+"""Buckets, their listings and their simple settings."""

@@ -1,0 +1,1 @@
+"""Server-side encryption, master keys and key management services."""

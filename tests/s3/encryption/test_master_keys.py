@@ -1,0 +1,83 @@
+"""Tests a real server that is given the wrong master key for a name: at startup, on reload, and after an import."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.iam.test_sts_key import refusal
+from tests.s3.conftest import ring
+from tests.s3.encryption.test_encryption import command
+from tests.server.processes.test_reload import Configured
+from tests.support.servers import RunningServer
+
+FIRST, SECOND = ring("first"), ring("second")
+IMPOSTOR = SECOND.replace("second:", "first:")
+REFUSAL = "the key named first is not the one that this store has used"
+
+
+@pytest.fixture
+def server(tmp_path: Path) -> Iterator[Configured]:
+    found = Configured(tmp_path / "data")
+    give(found, FIRST)
+    yield found
+    found.kill9()
+
+
+def give(server: Configured, *keys: str) -> None:
+    server.file.write_text(json.dumps({"encryption": {"keys": keys, "by_default": True}}))
+
+
+def write(server: RunningServer) -> None:
+    server.client().create_bucket(Bucket="b-ucket")
+    server.client().put_object(Bucket="b-ucket", Key="k", Body=b"bytes")
+
+
+def read(server: RunningServer) -> bytes:
+    return bytes(server.client().get_object(Bucket="b-ucket", Key="k")["Body"].read())
+
+
+@pytest.mark.ci
+def test_server_refuses_to_start_with_a_different_key_under_a_known_name(server: Configured) -> None:
+    """This test fails if recovery does not compare the keys."""
+    write(server.start())
+    server.kill9()
+    give(server, IMPOSTOR)
+    assert REFUSAL in refusal(server)
+    give(server, SECOND, FIRST.replace("first:", "renamed:"))
+    assert read(server.start()) == b"bytes"
+
+
+@pytest.mark.full
+@pytest.mark.needs_sqlite
+def test_reload_records_new_keys_and_rejects_wrong_ones(server: Configured) -> None:
+    """This test fails if a reload does not compare the keys."""
+    give(server, ring("early"))
+    write(server.start())
+    for keys in ((FIRST, ring("early")), (ring("early"),)):
+        give(server, *keys)
+        server.reload()
+    give(server, IMPOSTOR, ring("early"))
+    assert REFUSAL in server.refuse_reload()
+    assert read(server) == b"bytes"
+
+
+@pytest.mark.full
+@pytest.mark.needs_sqlite
+@pytest.mark.parametrize(("out", "back"), [("export", "import"), ("backup", "restore")])
+def test_exports_and_backups_include_the_key_check_values(
+    server: Configured, tmp_path: Path, out: str, back: str
+) -> None:
+    """The store has no encrypted object that could reveal a wrong key, so the export must include the check values."""
+    server.start().kill9()
+    other = RunningServer(tmp_path / "other", environ={"BLEEPSTORE_ENCRYPTION_KEYS": IMPOSTOR})
+    for store, verb in ((server, out), (other, back)):
+        done = command(store, verb, str(tmp_path / "copy"))
+        assert done.returncode == 0, done.stderr
+    try:
+        assert REFUSAL in refusal(other)
+    finally:
+        other.kill9()

@@ -1,0 +1,1 @@
+"""Bucket notifications and listeners."""

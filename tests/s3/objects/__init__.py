@@ -1,0 +1,1 @@
+"""Operations on single objects and on multipart uploads."""

@@ -1,0 +1,1 @@
+"""Inventories, analytics exports and metrics configurations."""

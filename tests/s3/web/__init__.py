@@ -1,0 +1,1 @@
+"""What browsers use: CORS and static websites."""

@@ -1,0 +1,1 @@
+"""Real servers on particular storage backends and metadata engines."""

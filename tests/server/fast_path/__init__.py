@@ -1,0 +1,1 @@
+"""The fast path and its caches, compared with the WSGI path and with an earlier release."""

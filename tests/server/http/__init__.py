@@ -1,0 +1,1 @@
+"""The HTTP layer: request heads, bodies, responses, connections and their limits."""

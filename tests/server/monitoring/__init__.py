@@ -1,0 +1,1 @@
+"""Health checks, metrics, traces and the audit log."""

@@ -1,0 +1,1 @@
+"""TLS: sessions, the renewal of certificates, and client certificates."""
