@@ -14,12 +14,18 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
+from tests import ROOT
 from tests.guard import sitecustomize  # noqa: F401 - importing it is what it takes
 from tests.guard.long_timeouts import real_timeouts
 from tests.support import emulators, engines, storages
 from tests.support.components import MISSING
 from tests.support.nowhere import NO_IDENTITY
 from tests.support.servers import RunningServer
+
+# pytest shows the values in a failed assertion only for test modules, and for the modules that are registered here.
+for shared in (ROOT / "tests").rglob("*.py"):
+    if shared.stem.endswith(("_checks", "_suite")) and not shared.stem.startswith("test_"):
+        pytest.register_assert_rewrite(".".join(shared.relative_to(ROOT).with_suffix("").parts))
 
 # By default, every run draws the same examples. To vary them, tests/groups passes --hypothesis-seed together with a
 # random profile.

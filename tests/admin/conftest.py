@@ -8,7 +8,7 @@ import secrets
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pytest
 
@@ -17,7 +17,7 @@ from tests.admin.api import Admin, Keys
 from tests.admin.callers import Caller
 from tests.support import signing
 from tests.support.ports import free_port
-from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
 
 TOKEN = "token-of-the-operator-0123456789"
 ROOT = Keys(ACCESS_KEY, SECRET_KEY)
@@ -99,3 +99,7 @@ def run(
         return Done(status, *capsys.readouterr())
 
     return run
+
+
+def client_of(server: RunningServer, keys: Keys) -> Any:
+    return boto_client(server.endpoint, *keys)

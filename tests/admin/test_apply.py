@@ -12,8 +12,7 @@ from botocore.exceptions import ClientError
 
 from bleepstore.runtime import back_off
 from tests.admin.api import Admin, Keys
-from tests.admin.conftest import TOKEN, Run
-from tests.admin.test_identities import client_of
+from tests.admin.conftest import TOKEN, Run, client_of
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 

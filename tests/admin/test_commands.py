@@ -9,8 +9,7 @@ import pytest
 import yaml
 
 from tests.admin.api import Admin, Keys
-from tests.admin.conftest import ROOT, TOKEN, Run
-from tests.admin.test_identities import client_of
+from tests.admin.conftest import ROOT, TOKEN, Run, client_of
 from tests.support.nowhere import ADDRESS
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer

@@ -2,18 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 from botocore.exceptions import ClientError
 
 from tests.admin.api import Admin, Keys
-from tests.admin.conftest import CONFIGURED, user_with
-from tests.support.servers import RunningServer, boto_client
-
-
-def client_of(server: RunningServer, keys: Keys) -> Any:
-    return boto_client(server.endpoint, *keys)
+from tests.admin.conftest import CONFIGURED, client_of, user_with
+from tests.support.servers import RunningServer
 
 
 def may_list(server: RunningServer, keys: Keys, bucket: str) -> bool:

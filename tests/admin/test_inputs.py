@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.admin.api import Admin, Keys
-from tests.admin.conftest import Run
-from tests.admin.test_identities import client_of
+from tests.admin.conftest import Run, client_of
 from tests.support.saved_as import ENCODED, WAYS, saved_as
 from tests.support.servers import RunningServer
 

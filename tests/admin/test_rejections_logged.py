@@ -6,8 +6,8 @@ from pathlib import Path
 
 from tests.admin.api import Admin
 from tests.admin.conftest import user_with
-from tests.server.monitoring.test_audit import lines as audit_lines
 from tests.server.wire import Wire
+from tests.support.audit_log import audit_records as audit_lines
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, sign
 from tests.support.waiting import eventually

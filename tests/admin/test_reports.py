@@ -11,8 +11,7 @@ import pytest
 
 from tests.admin.api import Admin, Keys
 from tests.admin.callers import Caller, Statement, allow, deny, text
-from tests.admin.conftest import CONFIGURED, Run
-from tests.admin.test_identities import client_of
+from tests.admin.conftest import CONFIGURED, Run, client_of
 from tests.s3.naming import refusal
 from tests.s3.report_files import keys_in, put_analytics, put_inventory, read, rows_of, wait_for_manifest
 from tests.support.servers import RunningServer

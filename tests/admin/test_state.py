@@ -8,10 +8,9 @@ from pathlib import Path
 
 from bleepstore.version import __version__
 from tests.admin.api import Admin
-from tests.admin.conftest import CONFIGURED, ROOT, TOKEN
-from tests.admin.test_identities import client_of
-from tests.server.monitoring.test_audit import lines as audit_lines
-from tests.server.monitoring.test_scrape import START_EARLY_S
+from tests.admin.conftest import CONFIGURED, ROOT, TOKEN, client_of
+from tests.support.audit_log import audit_records as audit_lines
+from tests.support.metrics import START_EARLY_S
 from tests.support.servers import SECRET_KEY, RunningServer
 from tests.support.waiting import eventually
 

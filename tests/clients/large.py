@@ -15,6 +15,7 @@ import pytest
 from boto3.s3.transfer import TransferConfig
 
 from tests.clients.conftest import tls_flags
+from tests.clients.scenarios import PART_BYTES
 from tests.conftest import StartServer
 from tests.support.servers import RunningServer
 
@@ -28,6 +29,7 @@ TRANSFER = TransferConfig(multipart_chunksize=64 * MIB, max_concurrency=4)
 
 # The pattern's period is not a multiple of any part or chunk size, so misplaced bytes are detected.
 _PERIOD = MIB + 7
+IN_PARTS = TransferConfig(multipart_threshold=PART_BYTES, multipart_chunksize=PART_BYTES, max_concurrency=4)
 
 
 @cache

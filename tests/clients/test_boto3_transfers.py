@@ -8,15 +8,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from boto3.s3.transfer import TransferConfig
 
+from tests.clients.large import IN_PARTS
 from tests.clients.scenarios import ODD_KEY, PART_BYTES
 from tests.support.components import require_python
 from tests.support.servers import RunningServer
 
 pytestmark = [pytest.mark.ci, pytest.mark.each_backend]
 
-IN_PARTS = TransferConfig(multipart_threshold=PART_BYTES, multipart_chunksize=PART_BYTES, max_concurrency=4)
 CHECKSUM_TYPES = [
     ("CRC32", "COMPOSITE"),
     ("CRC32", "FULL_OBJECT"),

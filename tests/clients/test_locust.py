@@ -22,15 +22,14 @@ from tests import ROOT
 from tests.clients.conftest import tls_flags
 from tests.clients.drivers import TIMEOUT_S
 from tests.support.components import require_python
+from tests.support.locust_runs import COUNTER, REQUESTS_MIN, counting
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
-from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
+from tests.support.waiting import PATIENCE_S, eventually
 
 KEYS = 250
 SIZES = ("--medium-size", "256KiB", "--large-size", "1MiB")
-REQUESTS_MIN = 100
 LOCUSTFILE = ROOT / "loadtests/locustfile.py"
-COUNTER = Path(__file__).with_name("locust_count.py")
 
 SMALL = {"GET object 1 KiB", "PUT object 1 KiB"}
 REQUESTS = {
@@ -56,15 +55,6 @@ REQUESTS = {
         "GET pack 256 KiB", "DELETE pack",
     },
 }  # fmt: skip
-
-
-def counting(wanted: Collection[str], requests_min: int = REQUESTS_MIN) -> dict[str, str]:
-    """Return the variables that tell locust_count.py when a run is complete. Users then finish their tasks."""
-    return {
-        "REQUESTS_WANTED": json.dumps(sorted(wanted)),
-        "REQUESTS_MIN": str(requests_min),
-        "LOCUST_STOP_TIMEOUT": str(NEVER_S),
-    }
 
 
 @dataclass(frozen=True)

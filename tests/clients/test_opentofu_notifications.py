@@ -7,12 +7,14 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.clients.test_opentofu import PROVIDER, TIMEOUT_S, Tofu, at, dead_end, tofu  # noqa: F401 - fixtures
+from tests.clients.tofu_project import PROVIDER, TIMEOUT_S, Tofu, at, dead_end, tofu
 from tests.conftest import StartServer
 from tests.s3.notified import messages, summary, webhooks
 from tests.support.components import require_opentofu
 from tests.support.servers import RunningServer
 from tests.support.webhooks import Receiver
+
+__all__ = ["dead_end", "tofu"]  # fixtures
 
 RESOURCES = """
 resource "aws_s3_bucket" "photos" {
@@ -59,7 +61,7 @@ def server(start_server: StartServer, receiver: Receiver) -> RunningServer:
 
 
 @pytest.mark.timeout(TIMEOUT_S)
-def test_the_second_plan_is_empty(server: RunningServer, receiver: Receiver, tofu: Tofu) -> None:  # noqa: F811
+def test_the_second_plan_is_empty(server: RunningServer, receiver: Receiver, tofu: Tofu) -> None:
     mirror = require_opentofu()[1]
     (provider,) = mirror.glob("*/*/aws")
     required = {"terraform": {"required_providers": {"aws": {"source": str(provider.relative_to(mirror))}}}}

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.clients.test_opentofu import AT_FIRST, CHANGED, PROVIDER, TIMEOUT_S, Tofu, at, dead_end, server, tofu
+from tests.clients.tofu_project import AT_FIRST, CHANGED, PROVIDER, TIMEOUT_S, Tofu, at, dead_end, server, tofu
 from tests.support.components import require_opentofu
 from tests.support.servers import RunningServer
 

@@ -16,8 +16,8 @@ import pytest
 
 from tests.clients.conftest import tls_flags
 from tests.clients.drivers import AwsCli, Boto3Call
+from tests.clients.large import IN_PARTS
 from tests.clients.scenarios import ODD_KEY, PART_BYTES, RECENT_SCENARIOS, SCENARIOS, Scenario, objects
-from tests.clients.test_boto3_transfers import IN_PARTS
 from tests.support.servers import RunningServer, boto_client
 
 

@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import json
 import random
+import re
 import signal
 from collections.abc import Callable, Iterable
+from contextlib import closing
 from dataclasses import replace
+from http.client import HTTPConnection
 from typing import Any
 
 from tests.support.cluster import RunningNode
+from tests.support.plain_http import ask
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, attempts
 
 Objects = dict[str, bytes]
+MAINTENANCE = "/minio/health/cluster?maintenance=true"
 
 
 def succeeds(node: RunningNode, *arguments: str) -> str:
@@ -90,3 +95,20 @@ def assert_serves(node: RunningServer, objects: Objects) -> None:
 def copies_on(node: RunningNode) -> set[str]:
     """Return the references of the blobs of which the node's disk has a copy with checksums."""
     return {path.name for path in (node.disk / "fragments/copies").glob("*/*/*")}
+
+
+def samples(node: RunningNode, path: str = "/metrics") -> dict[str, float]:
+    """Return a page of metrics, by name and labels, without the label `server`."""
+    text = ask(node.port, path)[2].decode().replace(f'{{server="127.0.0.1:{node.port}"}}', "")
+    return {line.rpartition(" ")[0]: float(line.rpartition(" ")[2]) for line in text.splitlines() if line[0] != "#"}
+
+
+def verdicts(node: RunningNode) -> set[int | None]:
+    """Return the numbers of disks that can be lost according to the commands and the metrics."""
+    commands = [("disk", "status"), ("scrub",), *([("cluster", "status")] if node.peers else [])]
+    found = [re.search(r"(\d+) more disks? can be lost", node.run(*each).stdout) for each in commands]
+    found.append(re.search(r'"spare_disks": (\d+)', node.run("disk", "status", "--json").stdout))
+    with closing(HTTPConnection(node.host, node.port, timeout=PATIENCE_S)) as client:
+        client.request("GET", "/metrics")
+        found.append(re.search(r"\nbleepstore_tolerated_failures (\d+)", client.getresponse().read().decode()))
+    return {each and int(each[1]) for each in found}

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cluster import hello
-from tests.cluster.operating import assert_serves, copies_on, fails, fill, healthy, kill_at, status, succeeds
+from tests.cluster.conversion_checks import check_conversion
+from tests.cluster.operating import assert_serves, fails, fill, kill_at, succeeds
 from tests.cluster.released_store import SETTINGS, assert_has_the_released_data
 from tests.released.stores import StoreServer
 from tests.support.advice import advised
@@ -40,26 +40,7 @@ def test_an_embedded_store_becomes_a_cluster_that_survives_the_loss_of_its_first
     embedded: StoreServer, cluster: Cluster, tmp_path: Path
 ) -> None:
     """C-14. It fails on the mutant `conversion_drops_old_versions`."""
-    first, second, third = cluster.nodes
-    init = advised(first.refusal(), "cluster init", "To convert the store")
-    embedded.start()
-    assert "Stop the server first" in fails(first, "cluster", "init")
-    embedded.kill9()
-    output = succeeds(first, *init)
-    succeeds(first, *init)
-    cluster.start(first)
-    assert_has_the_released_data(first, tmp_path)
-    assert "last copy" in fails(first, "cluster", "leave", "node1", "--reduce-redundancy")
-    assert not status(first)["can_lose_node"]
-    for node in (second, third):
-        node.start(wait=False).wait_for(hello.WAITING, "cluster join")
-        succeeds(first, *advised(output, "cluster join", "and add it with", ADDRESS=node.address))
-    healthy(first)
-    assert copies_on(second) == copies_on(third) != set()
-    first.wipe()
-    cluster.leader()
-    assert_has_the_released_data(second, tmp_path)
-    assert_serves(third, fill(second, "afterwards"))
+    check_conversion(embedded, cluster, tmp_path)
 
 
 @pytest.mark.parametrize("is_in_place", [False, True], ids=["moved", "in place"])

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster import faults
-from tests.cluster.test_storm import CODES, endure
+from tests.cluster.storm_checks import CODES, endure
 from tests.support.cluster import Cluster
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]

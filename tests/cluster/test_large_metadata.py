@@ -23,11 +23,11 @@ from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, Rq
 from bleepstore.metadata.sqlite import rqlite_format
 from loadtests.clusters.large_metadata import compare, generate, prove, traffic
 from tests.cluster.operating import Objects, assert_serves, fails, fill, kill_at, status, succeeds
-from tests.cluster.test_one_machine import Machine
 from tests.support.advice import advised
 from tests.support.cluster import Cluster, RunningNode, have_ended
 from tests.support.databases import Rqlite, RqliteCluster
 from tests.support.disks import mount_tmpfs, unmount
+from tests.support.one_machine import Machine
 from tests.support.waiting import PATIENCE_S, wait_until
 
 pytestmark = pytest.mark.timeout(900)

@@ -14,8 +14,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from bleepstore.cluster import recovery_flag
-from tests.cluster.operating import Objects, assert_serves, copies_on, fails, fill, succeeds
-from tests.cluster.test_operation import samples
+from tests.cluster.operating import Objects, assert_serves, copies_on, fails, fill, samples, succeeds
 from tests.cluster.voters import Voters
 from tests.guard import no_safety_net
 from tests.support.advice import advised

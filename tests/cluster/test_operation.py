@@ -10,17 +10,26 @@ import pytest
 
 from tests.admin.api import Admin, Keys, operations
 from tests.clients.mc import Mc
-from tests.cluster.operating import assert_serves, copies_on, fails, fill, gives_up, healthy, status, succeeds
-from tests.server.monitoring.test_listeners import ask
+from tests.cluster.operating import (
+    MAINTENANCE,
+    assert_serves,
+    copies_on,
+    fails,
+    fill,
+    gives_up,
+    healthy,
+    samples,
+    status,
+    succeeds,
+)
 from tests.support import comparer
 from tests.support.bucket_jobs import BucketJobs
-from tests.support.cluster import Cluster, RunningNode
+from tests.support.cluster import Cluster
 from tests.support.components import require_mc
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 TOKEN = "token-of-the-operator-0123456789"
-MAINTENANCE = "/minio/health/cluster?maintenance=true"
 
 
 @pytest.fixture(scope="module")
@@ -44,12 +53,6 @@ def cluster(shared: Cluster) -> Cluster:
 @pytest.fixture
 def admin(cluster: Cluster) -> Admin:
     return Admin(int(cluster.nodes[0].environ["BLEEPSTORE_SERVER_ADMIN_BIND"].rpartition(":")[2]), TOKEN)
-
-
-def samples(node: RunningNode, path: str = "/metrics") -> dict[str, float]:
-    """Return a page of metrics, by name and labels, without the label `server`."""
-    text = ask(node.port, path)[2].decode().replace(f'{{server="127.0.0.1:{node.port}"}}', "")
-    return {line.rpartition(" ")[0]: float(line.rpartition(" ")[2]) for line in text.splitlines() if line[0] != "#"}
 
 
 def test_a_healthy_cluster_fits_on_one_screen(cluster: Cluster) -> None:

@@ -13,9 +13,9 @@ import pytest
 from bleepstore import managed_rqlite
 from bleepstore.cluster import hello, state, takeover
 from tests.cluster.operating import assert_serves, fails, fill, gives_up, healthy, set_zones, succeeds
-from tests.cluster.test_one_machine import Machine
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.data_files import changes_nothing, paths_below
+from tests.support.one_machine import Machine
 from tests.support.ports import free_port
 from tests.support.waiting import attempts
 

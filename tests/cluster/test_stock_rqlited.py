@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.test_upgrade import RQLITED
 from tests.cluster.voters import SETUPS, Voters
 from tests.console.site import Site, settings
 from tests.support.components import require_database, require_stock_rqlited
+from tests.support.releases import RQLITED
 from tests.support.waiting import LONG_PATIENCE_S, attempts
 
 RISK, COMMAND = "a power cut can lose acknowledged writes", "sh rqlite/build.sh"

@@ -10,23 +10,11 @@ from pathlib import Path
 import pytest
 
 from tests.cluster import faults
-from tests.cluster.storm import Storm, prepared
+from tests.cluster.storm_checks import CODES, endure
 from tests.support.cluster import Cluster
 from tests.support.namespaces import NetworkedCluster
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
-
-WRITES_EACH = 8
-CODES = {"copies": {}, "2+1": {"BLEEPSTORE_STORAGE_ERASURE_DATA": "2", "BLEEPSTORE_STORAGE_ERASURE_PARITY": "1"}}
-
-
-def endure(cluster: Cluster, plan: tuple[faults.Fault, ...], *, has_copies: bool = True) -> None:
-    with prepared(cluster).running():
-        storm = Storm(cluster)
-        storm.run(plan, WRITES_EACH)
-        assert storm.complaints == []
-        storm.lose_each_node(has_copies=has_copies)
-        assert storm.complaints == []
 
 
 def test_killed_and_frozen_nodes(tmp_path: Path) -> None:

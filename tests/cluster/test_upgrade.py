@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import io
-import subprocess
-import tarfile
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -18,31 +15,18 @@ from tests.cluster import ledger
 from tests.cluster.load import Load
 from tests.cluster.operating import healthy, succeeds
 from tests.cluster.storm import REAL_TIMEOUTS
-from tests.released.stores import SAFELY
 from tests.support.bucket_jobs import BucketJobs
 from tests.support.cluster import Cluster, RunningNode
-from tests.support.components import MISSING, require, require_stock_rqlited
+from tests.support.components import require_stock_rqlited
 from tests.support.ports import free_port
+from tests.support.releases import BEFORE_ARRIVALS, BEFORE_PATCHES, RQLITED, unpack_release
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
 PREVIOUS_RELEASE = "d3f03e2e2e7df4376b0c986bdadfb646a8e8abb2"  # the commit of 0.23.0
-BEFORE_PATCHES = "a76e71e15fe5731909ae9f4f1a7594debeae9dab"  # 0.20.7, which came with a stock rqlited
 BEFORE_ORIGINS = "0f3227348a6cd28a270ea8a770ca60773617d2d3"  # 0.14.0, which knows neither origins nor forks
-BEFORE_ARRIVALS = "04733c38b0e812907a3cb92d1bef594c37c84d20"  # 0.11.2, which cannot read the arrival times of replicas
 WRITES_EACH = 3
-RQLITED = "BLEEPSTORE_CLUSTER_RQLITED"
-
-
-def unpack_release(commit: str, folder: Path) -> Path:
-    """Return a directory with the package as of a commit."""
-    done = subprocess.run([require("git"), "archive", commit, "app"], cwd=ROOT, capture_output=True)
-    if done.returncode:
-        pytest.skip(f"{MISSING}the commit {commit}. Get it by: git fetch --unshallow")
-    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        archive.extractall(folder, **SAFELY)
-    return folder / "app"
 
 
 def allows_origins(node: RunningNode) -> bool:

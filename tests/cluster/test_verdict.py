@@ -3,33 +3,30 @@
 from __future__ import annotations
 
 import re
-from contextlib import ExitStack, closing
-from http.client import HTTPConnection
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
-from tests.cluster.operating import assert_serves, fails, fill, healthy, set_zones, status, wait_for_spare_zone
+from tests.cluster.operating import (
+    MAINTENANCE,
+    assert_serves,
+    fails,
+    fill,
+    healthy,
+    set_zones,
+    status,
+    verdicts,
+    wait_for_spare_zone,
+)
 from tests.cluster.storm import prepared
-from tests.cluster.test_one_machine import Machine
-from tests.cluster.test_operation import MAINTENANCE
-from tests.support.cluster import Cluster, RunningNode
+from tests.support.cluster import Cluster
 from tests.support.databases import Postgres
 from tests.support.namespaces import NetworkedCluster
+from tests.support.one_machine import Machine
 from tests.support.waiting import PATIENCE_S, wait_until
 
 pytestmark = pytest.mark.timeout(1_800)
-
-
-def verdicts(node: RunningNode) -> set[int | None]:
-    """Return the numbers of disks that can be lost according to the commands and the metrics."""
-    commands = [("disk", "status"), ("scrub",), *([("cluster", "status")] if node.peers else [])]
-    found = [re.search(r"(\d+) more disks? can be lost", node.run(*each).stdout) for each in commands]
-    found.append(re.search(r'"spare_disks": (\d+)', node.run("disk", "status", "--json").stdout))
-    with closing(HTTPConnection(node.host, node.port, timeout=PATIENCE_S)) as client:
-        client.request("GET", "/metrics")
-        found.append(re.search(r"\nbleepstore_tolerated_failures (\d+)", client.getresponse().read().decode()))
-    return {each and int(each[1]) for each in found}
 
 
 def test_no_node_may_stop_while_two_followers_cannot_reach_each_other(tmp_path: Path) -> None:

@@ -22,9 +22,9 @@ from tests.cluster.operating import (
     succeeds,
     wait_for_spare_zone,
 )
-from tests.cluster.test_upgrade import unpack_release
 from tests.support.advice import advised
 from tests.support.cluster import Cluster, have_ended
+from tests.support.releases import unpack_release
 from tests.support.waiting import PATIENCE_S, wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1_200)]

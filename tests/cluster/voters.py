@@ -13,9 +13,9 @@ from bleepstore import managed_rqlite
 from bleepstore.cluster.voters import voter_reports
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
 from bleepstore.storage.peers import credentials
-from tests.cluster.test_one_machine import Machine
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.disks import mount_tmpfs, unmount
+from tests.support.one_machine import Machine
 from tests.support.waiting import PATIENCE_S, attempts, eventually
 
 SETUPS = ("nodes", "machine")

@@ -6,9 +6,9 @@ from datetime import datetime, timedelta
 
 import pytest
 
+from tests.console.buttons import CHANGES, buttons
 from tests.console.history import AFTER, BEFORE, RESTORED, damaged, execute, holding_jobs, unfinished_fork
 from tests.console.site import ROOT, at, unique
-from tests.console.test_browser_origins import CHANGES, buttons
 
 pytestmark = pytest.mark.full
 

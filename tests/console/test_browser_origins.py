@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.console.buttons import CHANGES, buttons
 from tests.console.site import ROOT, Site, at, settings
 from tests.support.jobs import allow
 from tests.support.origins import Attached, with_origins, write_files
@@ -12,21 +13,12 @@ pytestmark = pytest.mark.full
 
 FILES = {"a.txt": b"first", "b/c.txt": b"second"}
 MARKUP = "<img src=x onerror=alert(1)>"
-CHANGES = {"Upload files", "Upload folder", "New folder", "Move", "Rename", "Delete", "Edit tags", "Edit metadata"}
 
 
 @pytest.fixture
 def site(start_server, tmp_path):
     origins = with_origins(nas=write_files(tmp_path / "nas", FILES), usb=tmp_path / "usb")
     return Site(start_server(environ=origins | settings(tmp_path)))
-
-
-def buttons(tab, *paths):
-    found = set()
-    for path in paths:
-        tab.go(path)
-        found |= {each.strip() for each in tab.page.locator("main button").all_text_contents()}
-    return found
 
 
 def test_origin_from_attach_to_detach(site, new_tab, tmp_path):

@@ -17,8 +17,8 @@ from tests.admin.api import Keys
 from tests.console.history import AFTER, BEFORE, RESTORED, damaged, execute, moment, run
 from tests.console.site import Client, at, hidden, in_folder, names, unique
 from tests.iam.openid_provider import CLIENT, CLIENT_SECRET, CONFIGURATION, OpenIdProvider
-from tests.s3.replication.test_replicas import Sender
 from tests.support.jobs import allow
+from tests.support.replicas import Sender
 
 JOBS = allow(["admin:RewindBucket", "admin:ForkBucket"])
 

@@ -8,8 +8,7 @@ import pytest
 import requests
 
 from tests.console.site import Site, at, settings
-from tests.iam.openid_provider import CLIENT, CLIENT_SECRET, CONFIGURATION, OpenIdProvider
-from tests.iam.test_sts_openid import group_ids
+from tests.iam.openid_provider import CLIENT, CLIENT_SECRET, CONFIGURATION, OpenIdProvider, group_ids
 from tests.server.nginx import serving_site
 from tests.support.jobs import allow
 from tests.support.ports import free_port

@@ -15,6 +15,7 @@ from tests.contract.metadata_contract import DurableMetadataContract
 from tests.contract.patience import lift, set_default
 from tests.contract.suites import CheapCasesInCi
 from tests.support import databases
+from tests.support.databases import drop_tables
 from tests.support.waiting import NEVER_S
 
 
@@ -22,12 +23,6 @@ from tests.support.waiting import NEVER_S
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     with databases.Rqlite.running(tmp_path_factory.mktemp("rqlite")) as server:
         yield server.url
-
-
-def empty(client: RqliteClient) -> None:
-    tables = client.query("SELECT name FROM sqlite_master WHERE type = 'table'", {})
-    if tables:
-        client.execute([(f"DROP TABLE {name}", {}) for (name,) in tables if not name.startswith("sqlite_")])
 
 
 class TestRaft(CheapCasesInCi, DurableMetadataContract):
@@ -38,7 +33,7 @@ class TestRaft(CheapCasesInCi, DurableMetadataContract):
         lift(monkeypatch, rqlite_client, "CHECK_MAX_S", "NEARBY_MAX_S", "DEADLINE_S")
         set_default(monkeypatch, RqliteClient._send, "wait_max_s", NEVER_S)
         client = RqliteClient([node])
-        empty(client)
+        drop_tables(client)
         client.close()
         return node
 

@@ -15,10 +15,12 @@ from bleepstore.domain.types import Health
 from bleepstore.storage.aws.backend import ABANDONED_AFTER_S, AwsStorage
 from bleepstore.storage.remote import retry
 from bleepstore.storage.remote.part_memory import PART_BYTES
+from tests.contract.aws_suite import BUCKET, client_of, config_of, make_storage, patient_client
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put, read_all
-from tests.contract.test_storage_aws import BUCKET, client_of, config_of, make_storage, patient_client  # noqa: F401 - the last is an autouse fixture
 from tests.support.servers import RunningServer
 from tests.support.waiting import let_pass, wait_until
+
+__all__ = ["patient_client"]  # a fixture
 
 LARGE = b"seventeen bytes.\n" * (1 << 20)
 ABANDONED_S = 3_600

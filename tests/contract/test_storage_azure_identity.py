@@ -14,11 +14,13 @@ from bleepstore.config.sections.storage import Azure
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.remote import retry
+from tests.contract.azure_suite import patient_client
 from tests.contract.storage_contract import SHORT, put, read_all
-from tests.contract.test_storage_azure import patient_client  # noqa: F401 - an autouse fixture
 from tests.server.certificates import self_signed
 from tests.support import emulators
 from tests.support.credential_service import SECRET, AzureTokens
+
+__all__ = ["patient_client"]  # a fixture
 
 pytestmark = pytest.mark.full
 

@@ -21,11 +21,13 @@ from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.kv.keyspace import Batch
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.remote import retry
+from tests.contract.gcp_suite import patient_client
 from tests.contract.storage_contract import SHORT, put, read_all
-from tests.contract.test_storage_gcp import patient_client  # noqa: F401 - an autouse fixture
 from tests.support import emulators
 from tests.support.components import require
 from tests.support.fault_proxy import ALWAYS, Exchange, Fault, FaultProxy, passing
+
+__all__ = ["patient_client"]  # a fixture
 
 pytestmark = pytest.mark.full
 

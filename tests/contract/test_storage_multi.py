@@ -16,6 +16,7 @@ from bleepstore.storage.memory.backend import MemoryStorage
 from bleepstore.storage.metrics import Measured
 from bleepstore.storage.multi import OPEN_RETRY_S, MultiBackend, NamedBackend, is_name
 from bleepstore.storage.remote.retry import NoWatch
+from tests.contract.embedded_checks import places_in
 from tests.contract.storage_contract import (
     FAR_FUTURE_MS,
     SHORT,
@@ -103,13 +104,6 @@ class AwayStorage(MemoryStorage):
 
     def check(self) -> Health:
         return Health(ok=not self.is_away, detail="nobody answers" if self.is_away else "")
-
-
-def places_in(place: Path) -> MultiBackend:
-    return MultiBackend(
-        LocalStorage(str(place / "main"), reserve_bytes=0),
-        {"cold": LocalStorage(str(place / "cold"), reserve_bytes=0, garbage_grace_s=600), "warm": MemoryStorage()},
-    )
 
 
 @pytest.fixture

@@ -21,6 +21,7 @@ from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.sqlite.backend import SqliteStorage
 from bleepstore.storage.sqlite.database import CHUNK_BYTES
 from tests import ROOT
+from tests.contract.embedded_checks import write_and_read_a_long_blob
 from tests.contract.storage_contract import (
     FAR_FUTURE_MS,
     LONG,
@@ -92,18 +93,6 @@ def test_sizes_near_chunk_boundaries_round_trip(storage: SqliteStorage, path: st
     assert read_all(storage.read(ref, size - 3)) == content[-3:]
     assert read_all(storage.read(ref, size)) == b""
     assert chunks_in(path) == -(-size // CHUNK_BYTES)
-
-
-def write_and_read_a_long_blob(storage: ObjectStorage, chunks: int) -> None:
-    """Write and read a blob, holding one chunk at a time. tests/limits measures the backend's memory use with this."""
-    block = os.urandom(CHUNK_BYTES)
-    with storage.create() as writer:
-        for _ in range(chunks):
-            writer.write(block)
-        ref = writer.commit()
-    body = storage.read(ref)
-    assert not isinstance(body, bytes)
-    assert sum(piece == block for piece in body) == chunks  # type: ignore[union-attr]
 
 
 def test_a_long_blob_is_read_chunk_by_chunk(storage: SqliteStorage) -> None:

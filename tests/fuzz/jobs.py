@@ -17,7 +17,7 @@ from bleepstore.jobs.batch.session import Block
 from bleepstore.s3.batch import definitions
 from bleepstore.s3.xml.tree import parse
 from tests.unit.core.world import World
-from tests.unit.jobs.batch.test_runner import ARN, GENERATOR, MANIFEST, TAG
+from tests.unit.jobs.batch.definitions import ARN, GENERATOR, MANIFEST, TAG
 
 _ROWS: Final = b'"photos","a%%2Cb+c",""\nphotos,%%C3%%A9,null\nphotos,%%C3%%A9,%032d\n' % 1
 _FILE: Final = {"key": "rows", "MD5checksum": hashlib.md5(_ROWS, usedforsecurity=False).hexdigest()}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import urllib.request
 from pathlib import Path
@@ -12,31 +11,11 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests import ROOT
-from tests.helm.charts import MAJORS, Rendered, rendered, with_values
-from tests.helm.conftest import SECRETS, PodServer
-from tests.helm.pods import Sandbox, image_environment
+from tests.helm.charts import MAJORS, rendered, with_values
+from tests.helm.conftest import SECRETS
+from tests.helm.jobs import TIMEOUT_S, WITH_JOB, apply
 from tests.support.servers import boto_client
 from tests.support.waiting import PATIENCE_S
-
-TIMEOUT_S = 120
-WITH_JOB = "--set=identitiesJob.enabled=true"
-
-
-def apply(chart: Rendered, pod: PodServer, place: Path, secrets: dict[str, Any]) -> subprocess.CompletedProcess[str]:
-    """Run the Job's container unchanged, with the release's Service pointing to `pod`."""
-    spec = chart.one("Job")["spec"]["template"]["spec"]
-    (container,) = spec["containers"]
-    sandbox = Sandbox(chart, spec, place, secrets).fill()
-    environ = sandbox.environment(container, image_environment())
-    service = chart.one("Service", "demo-bleepstore-admin")["spec"]["ports"][0]
-    assert environ["BLEEPSTORE_ADMIN_ENDPOINT"] == (
-        f"{pod.scheme}://demo-bleepstore-admin.storage.svc:{service['port']}"
-    )
-    environ["BLEEPSTORE_ADMIN_ENDPOINT"] = f"{pod.scheme}://{pod.host}:{pod.admin_port}"
-    environ |= {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "app")}
-    command = sandbox.command(container)
-    return subprocess.run(command, env=environ, cwd=place, capture_output=True, text=True, timeout=TIMEOUT_S)
 
 
 @pytest.mark.parametrize("has_job", [pytest.param(False, marks=pytest.mark.ci), True])

@@ -9,10 +9,9 @@ from typing import Any
 import pytest
 
 from tests.helm.charts import ROOT, rendered
+from tests.helm.installed import get
+from tests.helm.jobs import TIMEOUT_S, WITH_JOB, apply, pods_of_helm_test, require_locust, run, search_path
 from tests.helm.pods import Sandbox
-from tests.helm.test_administration import WITH_JOB, apply
-from tests.helm.test_jobs import TIMEOUT_S, pods_of_helm_test, require_locust, run, search_path
-from tests.helm.test_starts import get
 
 SECRET = "demo-bleepstore-tls"  # its certificate is its own CA
 MUTUAL = (

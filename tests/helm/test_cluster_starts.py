@@ -14,9 +14,8 @@ import pytest
 from tests.cluster.operating import assert_serves, fill
 from tests.helm.charts import NAMESPACE, Rendered, rendered
 from tests.helm.conftest import SECRETS, PodServer
+from tests.helm.installed import get, keys_of, notes
 from tests.helm.pods import Sandbox
-from tests.helm.test_notes import notes
-from tests.helm.test_starts import get, keys_of
 from tests.support import process_tree
 from tests.support.cluster import free_address, have_ended
 from tests.support.components import require_database

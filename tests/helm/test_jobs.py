@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import importlib.util
-import os
 import subprocess
 import sys
 from collections.abc import Callable
@@ -11,17 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.clients.test_locust import COUNTER, counting
-from tests.helm.charts import ROOT, Manifest, Rendered, rendered
+from tests.helm.charts import ROOT, Rendered, rendered
+from tests.helm.jobs import pods_of_helm_test, require_locust, run, search_path
 from tests.helm.pods import Sandbox
-from tests.support.components import require_python
+from tests.support.locust_runs import COUNTER, counting
 from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import NEVER_S
 
 KEYS = ("admin", "a-long-random-text")
-TIMEOUT_S = 120
-
-Process = subprocess.CompletedProcess[str]
 
 
 @pytest.fixture
@@ -33,25 +28,6 @@ def chart() -> Rendered:
 def server(start_server: Callable[..., RunningServer]) -> RunningServer:
     """The server behind the release's Service."""
     return start_server(access_key=KEYS[0], secret_key=KEYS[1])
-
-
-def run(sandbox: Sandbox, container: Manifest, endpoint: str, *arguments: str, **more: str) -> Process:
-    """Run a container of the pod with the Service at `endpoint`. `arguments` are appended to the container's own."""
-    environ = sandbox.environment(container, {})
-    environ |= {name: endpoint for name in ("S3_ENDPOINT", "LOCUST_HOST") if name in environ}
-    environ |= {"PATH": os.environ["PATH"]} | more
-    command = [*sandbox.command(container), *arguments]
-    return subprocess.run(command, env=environ, cwd=sandbox.place, capture_output=True, text=True, timeout=TIMEOUT_S)
-
-
-def require_locust() -> None:
-    """Require Locust without importing it, because the import would monkey-patch this process."""
-    if importlib.util.find_spec("locust") is None:
-        require_python("locust")
-
-
-def pods_of_helm_test(chart: Rendered) -> list[Manifest]:
-    return [each for each in chart.of("Pod") if each["metadata"]["annotations"]["helm.sh/hook"] == "test"]
 
 
 @pytest.mark.ci
@@ -123,15 +99,6 @@ def test_the_load_test_job_runs_as_rendered(chart: Rendered, server: RunningServ
     done = run(sandbox, locust, server.endpoint, "-f", files, f"--run-time={NEVER_S}", **more)
     assert done.returncode == 0, done.stderr[-4000:]
     assert all(name in " ".join((done.stdout + done.stderr).split()) for name in wanted)
-
-
-def search_path(sandbox: Sandbox, container: Manifest) -> str:
-    """Return the container's PYTHONPATH with local paths. Its second entry is the parent of a mount, not a mount."""
-    (variable,) = [each["value"] for each in container["env"] if each["name"] == "PYTHONPATH"]
-    mounts = {each["mountPath"]: sandbox.place / each["name"] for each in container["volumeMounts"]}
-    code, load = variable.split(":")
-    assert mounts[f"{load}/loadtests"].name == "loadtests"
-    return f"{mounts[code]}:{sandbox.place}"
 
 
 def test_a_failing_load_test_fails_the_job(chart: Rendered, server: RunningServer, tmp_path: Path) -> None:

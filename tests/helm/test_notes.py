@@ -2,26 +2,14 @@
 
 from __future__ import annotations
 
-import json
 import shlex
 
 import pytest
 
 from tests.helm.charts import MAJORS, NAMESPACE, VALUE_SETS, rendered
+from tests.helm.installed import notes
 
 pytestmark = pytest.mark.ci
-
-# `helm template` does not print the notes, so this template renders them as an ordinary object.
-_AS_OBJECT = (
-    "{apiVersion: v1, kind: ConfigMap, metadata: {name: notes}, "
-    'data: {text: {{ include (print $.Template.BasePath "/NOTES.txt") . | toJson }}}}'
-)
-
-
-def notes(major: int, values: str | None = None, *further: str) -> str:
-    chart = rendered(major, values, f"--set-json=extraManifests={json.dumps([_AS_OBJECT])}", *further)
-    text: str = chart.one("ConfigMap", "notes")["data"]["text"]
-    return text
 
 
 @pytest.mark.parametrize("values", VALUE_SETS)

@@ -5,8 +5,6 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-import urllib.error
-import urllib.request
 from pathlib import Path
 from typing import Any
 
@@ -14,26 +12,11 @@ import pytest
 
 from tests import ROOT
 from tests.helm.charts import VALUE_SETS, rendered
-from tests.helm.conftest import SECRETS, PodServer, boxed
+from tests.helm.conftest import SECRETS, boxed
+from tests.helm.installed import get, keys_of
 from tests.helm.pods import image_entrypoint, image_environment
 from tests.support.components import require_python
 from tests.support.servers import boto_client
-from tests.support.waiting import PATIENCE_S
-
-
-def get(url: str, token: str | None = None, host: str | None = None) -> tuple[int, bytes]:
-    import ssl
-
-    context = ssl.create_default_context()
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"} if token else {})
-    if host is not None:
-        request.add_header("Host", host)
-    try:
-        with urllib.request.urlopen(request, timeout=PATIENCE_S, context=context) as answer:
-            return answer.status, answer.read()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read()
 
 
 @pytest.mark.ci
@@ -82,13 +65,6 @@ def test_default_install_stores_objects_and_passes_its_probes(start_pod: Any) ->
     assert get(f"{pod.endpoint}/metrics")[0] != 200, "the S3 port, to which an Ingress leads, answers metrics"
     assert (pod.sandbox.place / "data" / "metadata.db").is_file()
     assert pod.terminate() == 0
-
-
-def keys_of(pod: PodServer) -> tuple[str, str]:
-    """Return the root user's keys, as the pod receives them."""
-    assert pod.sandbox is not None
-    place = pod.sandbox.place / "auth"
-    return (place / "access-key").read_text(), (place / "secret-key").read_text()
 
 
 def test_users_and_buckets_are_created_from_the_values(start_pod: Any) -> None:

@@ -1,9 +1,7 @@
 """Interrupts a job at each of its calls to the metadata engine: with a failure, a rival round or a client."""
 
-import itertools
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 
 import pytest
 
@@ -11,36 +9,23 @@ from bleepstore.core.durable_jobs.rounds import Superseded
 from bleepstore.core.retirement import Retirement
 from bleepstore.domain.config.forks import fork_of
 from bleepstore.domain.errors import NoSuchBucket, ServiceUnavailable
-from bleepstore.domain.types import Versioning
 from bleepstore.history import commands
 from bleepstore.history.jobs import Kind, State
 from bleepstore.metadata.base import OutcomeUnknown
-from tests.history.workbench import BadDay, Meanwhile, Object, opened
-from tests.support.faulty import Countdown, Crash, faulty
+from tests.history.interruption_checks import (
+    check_failures_between_commits,
+    check_suspended_versioning,
+    interrupted,
+    raced,
+)
+from tests.history.workbench import BadDay, Object
+from tests.support.faulty import Countdown, Crash
 
 pytestmark = pytest.mark.full
 each_kind = pytest.mark.parametrize("kind", [Kind.REWIND, Kind.FORK])
 each_failure = pytest.mark.parametrize(
     ("error", "after"), [(ServiceUnavailable, False), (OutcomeUnknown, True), (Crash, True)]
 )
-CALLS_MIN = 10
-
-
-def interrupted(bench, kind, countdown_for, expected=()):
-    """Yield a bad day for each call, after its job has ended or raised `expected`."""
-    for number in itertools.count(1):
-        day = BadDay(bench, kind)
-        countdown = countdown_for(number, day)
-        with suppress(expected):
-            day.job = bench.finish(day.job, bench.through(countdown))
-        if not countdown.has_failed:
-            assert number > CALLS_MIN
-            return
-        yield day
-
-
-def raced(bench, kind, action, expected=()):
-    return interrupted(bench, kind, lambda number, day: Meanwhile(number, partial(action, day)), expected)
 
 
 def assert_whole_or_unfinished(day):
@@ -61,16 +46,7 @@ def test_a_failure_changes_neither_the_result_nor_the_counts(bench, kind, error,
 @each_kind
 @each_failure
 def test_a_failure_between_the_commits_of_a_key_value_engine_loses_no_annotation(tmp_path, kind, error, after):
-    with opened("memory", tmp_path, page_rows=5) as bench:
-        for number in itertools.count(1):
-            day, countdown = BadDay(bench, kind), Countdown(number, after=after, error=error)
-            with pytest.MonkeyPatch.context() as patch, suppress(ServiceUnavailable, Crash):
-                patch.setattr(bench.metadata, "_keyspace", faulty(bench.metadata._keyspace, countdown, {"commit"}))
-                bench.finish(day.job)
-            day.assert_undone()
-            if not countdown.has_failed:
-                break
-    assert number > CALLS_MIN
+    check_failures_between_commits(tmp_path, kind, error, after)
 
 
 @each_kind
@@ -101,14 +77,7 @@ def test_a_rewind_supersedes_no_write_of_a_client(bench):
 
 
 def test_a_rewind_writes_nothing_once_versioning_is_suspended(bench):
-    def suspend(day):
-        bench.set_versioning(Versioning.SUSPENDED)
-        day.rows = bench.rows()
-
-    for day in raced(bench, Kind.REWIND, suspend):
-        assert bench.rows() == day.rows, "written without versioning"
-        if "Versioning is suspended" not in day.job.error:
-            day.assert_undone()
+    check_suspended_versioning(bench)
 
 
 @each_kind

@@ -5,44 +5,31 @@ from contextlib import suppress
 
 import pytest
 
-from bleepstore.core.durable_jobs.rounds import Refused, Superseded
+from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.history import commands
 from bleepstore.history.jobs import Kind, State
-from bleepstore.history.rounds import HistoryRound
+from tests.history.race_checks import (
+    check_overtaken_round,
+    check_repeated_batch,
+    check_write_before_the_commit,
+    crash_after_first_rows,
+)
 from tests.history.workbench import BadDay, Meanwhile, Object, outcomes
 from tests.support.faulty import Countdown, Crash
 
 
-def crash_after_first_rows(bench, job):
-    with pytest.raises(Crash):
-        bench.finish(job, bench.through(Countdown(1, after=True), {"publish_each"}))
-
-
 @pytest.mark.parametrize("kind", [Kind.REWIND, Kind.FORK])
 def test_a_repeated_batch_writes_and_counts_each_key_once(bench, kind):
-    day = BadDay(bench, kind)
-    crash_after_first_rows(bench, day.job)
-    day.assert_undone()
+    check_repeated_batch(bench, kind)
 
 
 def test_a_write_between_the_plan_and_the_commit_wins(bench):
-    day = BadDay(bench, Kind.REWIND)
-    job = bench.finish(day.job, bench.through(Meanwhile(1, lambda: bench.put("blob", b"client")), {"publish_each"}))
-    assert bench.objects() == day.good | {"blob": Object(b"client")}, "a write is superseded"
-    assert outcomes(job) == {"restored": 2, "undeleted": 1, "deleted": 1, "unchanged": 1, "concurrent": 1}
+    check_write_before_the_commit(bench)
 
 
 def test_a_new_round_of_a_fork_rejects_the_rows_of_the_old_one(bench):
-    day = BadDay(bench, Kind.FORK)
-
-    def overtake():
-        bench.delete("blob", [row for row in bench.rows() if row.key == "blob"][-1].version_id)
-        HistoryRound(bench.rows_only, day.job.id).step()
-
-    with pytest.raises(Superseded):
-        bench.finish(day.job, bench.through(Meanwhile(1, overtake), {"publish_each"}))
-    assert list(bench.objects(day.target)) == ["annotated"], "a stale round has written"
+    check_overtaken_round(bench)
 
 
 @pytest.mark.parametrize("kind", [Kind.REWIND, Kind.FORK])

@@ -27,6 +27,7 @@ from tests.support.servers import RunningServer, boto_client
 
 ANSWERED: set[str] = set()  # actions whose responses matched AWS's model in this pytest session
 _making_clients = threading.Lock()
+OTHER_SECRET_KEY = "another-secret-key-0123456789"
 
 
 @dataclass(frozen=True)

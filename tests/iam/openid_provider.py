@@ -5,10 +5,12 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
+import random
 import secrets
 import ssl
 import threading
 import time
+import uuid
 from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -134,3 +136,9 @@ class OpenIdProvider:
         if (asked.get("code_challenge"), asked.get("redirect_uri")) != (challenge.rstrip("="), form["redirect_uri"]):
             return 400, b'{"error": "invalid_grant"}'
         return 200, json.dumps({"id_token": self.token(**{"nonce": asked["nonce"], **self.claims})}).encode()
+
+
+def group_ids(count: int) -> list[str]:
+    """Return group ids in the format of Entra ID."""
+    chance = random.Random(count)
+    return [str(uuid.UUID(int=chance.getrandbits(128), version=4)) for _ in range(count)]

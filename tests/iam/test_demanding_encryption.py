@@ -12,7 +12,7 @@ import pytest
 from bleepstore.domain.names import names_key
 from tests.conftest import StartServer
 from tests.iam.conftest import code_of
-from tests.iam.test_key_spellings import KEY_ID, deny_puts
+from tests.iam.key_policies import KEY_ID, deny_puts
 from tests.s3.conftest import ring
 from tests.s3.naming import fresh_name
 

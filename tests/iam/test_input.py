@@ -3,22 +3,16 @@
 from __future__ import annotations
 
 import json
-from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore import build_store
-from bleepstore.config import load_config
-from bleepstore.domain.identities import Kind, User, new_id
-from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 from tests.conftest import StartServer
 from tests.iam.conftest import Account, code_of, policy
-from tests.support.servers import RunningServer
+from tests.iam.many_users import USERS, with_users
 
 pytestmark = pytest.mark.ci
 
-USERS = 10_000
 ARN = "arn:aws:iam::000000000000"
 
 
@@ -121,21 +115,3 @@ def test_long_listings_are_complete(start_server: StartServer) -> None:
     pages = iam.get_paginator("list_users").paginate(PaginationConfig={"PageSize": 1000})
     assert [each["UserName"] for page in pages for each in page["Users"]] == [f"u{n:05d}" for n in range(USERS)]
     assert iam.get_account_summary()["SummaryMap"]["Users"] == USERS
-
-
-def with_users(server: RunningServer) -> Any:
-    """Write users directly to the metadata, and return the root user's IAM client.
-
-    Creating each user with a request would take minutes.
-    """
-    environ = {name: value for name, value in server.environment().items() if name.startswith("BLEEPSTORE_AUTH")}
-    store = build_store(load_config({"data_dir": str(server.data_dir)}, environ))
-    store.metadata.open()
-    try:
-        for at in range(0, USERS, IDENTITY_EDITS_MAX):
-            users = [User(name=f"u{n:05d}", id=new_id(Kind.USER)) for n in range(at, at + IDENTITY_EDITS_MAX)]
-            edits = [IdentityEdit(Kind.USER, user.name, None, user.dump()) for user in users]
-            assert store.metadata.change_identities(edits)
-    finally:
-        store.metadata.close()
-    return Account(server, None).client(server.access_key, server.secret_key)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 import pytest
 
 from tests.conftest import StartServer
 from tests.iam.conftest import Account, code_of
+from tests.iam.key_policies import KEY_ID, deny_puts
 from tests.s3.conftest import ring
 from tests.s3.naming import fresh_name
 from tests.support.servers import ACCESS_KEY, SECRET_KEY
@@ -17,7 +17,6 @@ pytestmark = pytest.mark.ci
 
 SPELLINGS = ("second", "arn:aws:kms:second")
 DEFAULT = {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "arn:aws:kms:second"}
-KEY_ID = "s3:x-amz-server-side-encryption-aws-kms-key-id"
 
 
 @pytest.fixture(scope="module")
@@ -45,14 +44,6 @@ def put(s3: Any, bucket: str, key_id: str) -> Any:
 def set_default(s3: Any, bucket: str) -> None:
     rules = {"Rules": [{"ApplyServerSideEncryptionByDefault": DEFAULT}]}
     s3.put_bucket_encryption(Bucket=bucket, ServerSideEncryptionConfiguration=rules)
-
-
-def deny_puts(s3: Any, bucket: str, condition: object) -> None:
-    statement = {
-        "Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket}/*",
-        "Condition": condition,
-    }  # fmt: skip
-    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
 
 
 def test_arn_spelling_selects_the_key_in_requests_and_bucket_defaults(s3: Any, bucket: str) -> None:

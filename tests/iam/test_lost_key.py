@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.iam.conftest import Account, code_of
-from tests.iam.test_sts_key import OTHER, refusal
+from tests.iam.conftest import OTHER_SECRET_KEY, Account, code_of
 from tests.support import engines
+from tests.support.launchers import refusal_at_start
 from tests.support.servers import ACCESS_KEY, RunningServer, boto_client
 
 pytestmark = pytest.mark.full
@@ -36,7 +36,7 @@ def test_a_store_outlives_its_secrets(engine: str, start_server: Callable[..., R
         user = Account(server, Account(server, None).client(ACCESS_KEY, server.secret_key)).user("AmazonS3FullAccess")
         user.s3.create_bucket(Bucket="kept")
         user.s3.put_object(Bucket="kept", Key="k", Body=b"data")
-        server.secret_key = OTHER
+        server.secret_key = OTHER_SECRET_KEY
         server.restart()
         user.s3.list_buckets()
 
@@ -46,14 +46,14 @@ def test_a_store_outlives_its_secrets(engine: str, start_server: Callable[..., R
         server.kill9()
         spare.unlink()
         assert user.keys[0] in reset(server, "--dry-run")
-        assert "bleepstore reset-identity-key" in refusal(server)
+        assert "bleepstore reset-identity-key" in refusal_at_start(server)
         assert reset(server).startswith("0 The server can start now")
         assert reset(server).startswith("0 Nothing was changed")
         server.start()
         assert boto_client(server.endpoint, *DECLARED).get_object(Bucket="kept", Key="k")["Body"].read() == b"data"
         assert code_of(user.s3.list_buckets) == "InvalidAccessKeyId"
 
-        server.environ = {**environ, "BLEEPSTORE_AUTH_FORMER_IDENTITY_KEY": OTHER}
+        server.environ = {**environ, "BLEEPSTORE_AUTH_FORMER_IDENTITY_KEY": OTHER_SECRET_KEY}
         server.restart()
         user.s3.list_buckets()
         server.kill9()
@@ -72,11 +72,11 @@ def test_a_second_reset_undoes_one_with_a_mistyped_secret(start_server: Callable
     right = server.secret_key
     user = Account(server, Account(server, None).client(ACCESS_KEY, right)).user("AmazonS3FullAccess")
     server.kill9()
-    server.secret_key = OTHER
+    server.secret_key = OTHER_SECRET_KEY
     assert user.keys[0] in reset(server)
 
     server.secret_key = right
-    assert "If the reset was a mistake" in refusal(server)
+    assert "If the reset was a mistake" in refusal_at_start(server)
     for flags in (["--dry-run"], []):
         report = reset(server, *flags)
         assert "opens an earlier identity key" in report
@@ -93,10 +93,10 @@ def test_a_spare_or_a_former_key_that_does_not_help_is_named(
     lost = server.secret_key
     Account(server, Account(server, None).client(ACCESS_KEY, lost)).user("AmazonS3FullAccess")
     server.kill9()
-    server.secret_key = OTHER
+    server.secret_key = OTHER_SECRET_KEY
     for content, problem in (("", "is missing, unreadable or too short"), ("x" * 64, "does not fit")):
         spare.write_text(content)
-        assert f"{spare} {problem}" in refusal(server)
+        assert f"{spare} {problem}" in refusal_at_start(server)
 
     reset(server)
     for former in ("a-wrong-guess", lost):

@@ -11,12 +11,10 @@ import pytest
 
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.iam.conftest import Account, code_of
-from tests.server.processes.test_reload import Configured
-from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
-from tests.support.waiting import PATIENCE_S, eventually
-
-OTHER = "another-secret-key-0123456789"
+from tests.iam.conftest import OTHER_SECRET_KEY, Account, code_of
+from tests.support.launchers import Configured, refusal_at_start
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, boto_client
+from tests.support.waiting import eventually
 
 Start = Callable[..., "Server"]
 
@@ -51,30 +49,21 @@ def start(tmp_path: Path) -> Iterator[Start]:
     server.kill9()
 
 
-def refusal(server: RunningServer) -> str:
-    """Return the error message of a server that refuses to start."""
-    logged = len(server.log())
-    server.start(wait=False)
-    assert server.process is not None
-    assert server.process.wait(PATIENCE_S) != 0
-    return server.log()[logged:]
-
-
 @pytest.mark.full
 def test_a_changed_secret_key_needs_the_former_one_for_one_start(start: Start) -> None:
     server = start()
     user = server.account.user("AmazonS3FullAccess")
     session = server.account.client(*user.keys, "sts").get_session_token()["Credentials"]
     server.kill9()
-    server.configure(OTHER)
-    assert "Set auth.former_identity_key to the old value" in refusal(server)
-    server.configure(OTHER, former_identity_key="neither-of-them")
-    assert "Set auth.former_identity_key to the old value" in refusal(server)
-    server.configure(OTHER, former_identity_key=SECRET_KEY)
+    server.configure(OTHER_SECRET_KEY)
+    assert "Set auth.former_identity_key to the old value" in refusal_at_start(server)
+    server.configure(OTHER_SECRET_KEY, former_identity_key="neither-of-them")
+    assert "Set auth.former_identity_key to the old value" in refusal_at_start(server)
+    server.configure(OTHER_SECRET_KEY, former_identity_key=SECRET_KEY)
     server.start()
     user.s3.list_buckets()
     server.kill9()
-    server.configure(OTHER, identity_key="a-text-of-its-own", former_identity_key=OTHER)
+    server.configure(OTHER_SECRET_KEY, identity_key="a-text-of-its-own", former_identity_key=OTHER_SECRET_KEY)
     server.start()
     server.kill9()
     server.configure("a-third-secret-key-0123456789", identity_key="a-text-of-its-own")
@@ -90,7 +79,7 @@ def test_secret_key_can_change_freely_when_no_access_keys_are_stored(start: Star
     server = start()
     session = server.account.client(ACCESS_KEY, SECRET_KEY, "sts").get_session_token()["Credentials"]
     server.kill9()
-    server.configure(OTHER)
+    server.configure(OTHER_SECRET_KEY)
     server.start()
     s3 = boto_client(server.endpoint, session["AccessKeyId"], session["SecretAccessKey"])
     s3._request_signer._credentials.token = session["SessionToken"]
@@ -102,7 +91,7 @@ def test_secret_key_can_change_freely_when_no_access_keys_are_stored(start: Star
 def test_stored_access_keys_survive_a_reload_with_a_new_secret_key(start: Start) -> None:
     server = start()
     user = server.account.user("AmazonS3FullAccess")
-    for secret_key in (OTHER, "a-third-secret-key-0123456789"):
+    for secret_key in (OTHER_SECRET_KEY, "a-third-secret-key-0123456789"):
         server.configure(secret_key)
         server.reload()
         for _ in range(10):  # repeat to reach both workers
@@ -127,10 +116,10 @@ def test_reload_is_rejected_if_another_server_has_rotated_the_secret(start: Star
     user = server.account.user("AmazonS3FullAccess")
     metadata = SqliteStore.from_path(server.data_dir / "metadata.db")
     metadata.open()
-    IdentityKey(metadata, OTHER, SECRET_KEY).check()  # simulate another server starting with a new secret
+    IdentityKey(metadata, OTHER_SECRET_KEY, SECRET_KEY).check()  # simulate another server starting with a new secret
     metadata.close()
     assert "configure that value on this server too" in server.refuse_reload()
-    server.configure(OTHER)
+    server.configure(OTHER_SECRET_KEY)
     server.reload()
     user.s3.list_buckets()
 

@@ -15,10 +15,12 @@ from bleepstore.domain.openid import OpenId
 from tests.conftest import StartServer
 from tests.iam.conftest import Account
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
-from tests.iam.test_sts import s3_with
-from tests.iam.test_sts_openid import refusal, role_for, secured, unsigned_client  # noqa: F401 - a fixture
+from tests.iam.sessions import s3_with
+from tests.iam.web_identities import refusal, role_for, secured, unsigned_client
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.waiting import NEVER_S
+
+__all__ = ["secured"]  # a fixture
 
 CLUSTER = "kubernetes.default.svc.cluster.local"  # appears only in tokens; nothing connects to it
 POD_TOKEN = "token-of-the-pod"
@@ -31,7 +33,7 @@ def _patient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def api(secured: Path) -> Iterator[OpenIdProvider]:  # noqa: F811
+def api(secured: Path) -> Iterator[OpenIdProvider]:
     """Run a stand-in for the Kubernetes API server."""
     with closing(OpenIdProvider(secured)) as provider:
         provider.bearer = POD_TOKEN
@@ -39,14 +41,14 @@ def api(secured: Path) -> Iterator[OpenIdProvider]:  # noqa: F811
 
 
 @pytest.fixture
-def elsewhere(secured: Path) -> Iterator[OpenIdProvider]:  # noqa: F811
+def elsewhere(secured: Path) -> Iterator[OpenIdProvider]:
     """Run a second host with a certificate from the same CA."""
     with closing(OpenIdProvider(secured)) as provider:
         yield provider
 
 
 @pytest.fixture
-def settings(api: OpenIdProvider, secured: Path, tmp_path: Path) -> OpenId:  # noqa: F811
+def settings(api: OpenIdProvider, secured: Path, tmp_path: Path) -> OpenId:
     (tmp_path / "token").write_text(f"{POD_TOKEN}\n")
     return OpenId(api.url + CONFIGURATION, CLIENT, "policy", ca_file=str(secured), token_file=str(tmp_path / "token"))
 

@@ -6,24 +6,19 @@ import base64
 import hmac
 import json
 import os
-import random
 import secrets
 import subprocess
 import sys
 import time
-import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 from urllib.request import urlopen
 
-import boto3
 import joserfc
 import pytest
-from botocore import UNSIGNED
-from botocore.config import Config
 from botocore.exceptions import ClientError
 from joserfc import jws, jwt
 from joserfc.jwk import ECKey, RSAKey
@@ -34,26 +29,19 @@ from bleepstore.core.identities.issuers import RETRY_S, SILENCE_MAX_S
 from bleepstore.iam.openid import TOKEN_MAX_CHARS
 from tests import ROOT
 from tests.conftest import StartServer
-from tests.guard.long_timeouts import real_timeouts
 from tests.iam.conftest import Account, code_of, policy
-from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
-from tests.iam.test_sts import ACCOUNT, NO_ROLE, s3_with, trust
-from tests.server.certificates import LOOPBACK, self_signed
+from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider, group_ids
+from tests.iam.sessions import NO_ROLE, s3_with, trust
+from tests.iam.web_identities import CALLERS, hanging, impatient, refusal, role_for, secured, unsigned_client
 from tests.server.clocked import Clock
 from tests.support.commands import administered, command
 from tests.support.ports import free_port
 from tests.support.servers import GUARD, RunningServer
 from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
 
+__all__ = ["impatient", "secured"]  # fixtures
+
 pytestmark = pytest.mark.ci
-
-CALLERS = 12  # number of callers that wait for one provider at the same time
-
-
-@pytest.fixture(scope="module")
-def secured(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return the certificate that HTTPS providers use and the server trusts."""
-    return self_signed(tmp_path_factory.mktemp("certificate"), LOOPBACK)
 
 
 @pytest.fixture(scope="module")
@@ -106,16 +94,6 @@ def sts(account: Account) -> Any:
     return unsigned_client(account.server)
 
 
-def unsigned_client(server: RunningServer) -> Any:
-    """Return an STS client that sends unsigned requests."""
-    return boto3.client(
-        "sts",
-        endpoint_url=server.endpoint,
-        region_name="us-east-1",
-        config=Config(signature_version=UNSIGNED, retries={"total_max_attempts": 1}),
-    )
-
-
 @pytest.fixture
 def bucket(account: Account) -> str:
     name = f"test-{secrets.token_hex(8)}"
@@ -124,23 +102,6 @@ def bucket(account: Account) -> str:
     for key in ("ann", "bob"):
         s3.put_object(Bucket=name, Key=key, Body=key.encode())
     return name
-
-
-def role_for(account: Account, provider: OpenIdProvider, *actions: str, resource: str = "*", **condition: Any) -> str:
-    """Return the ARN of a new role that users of the provider may assume."""
-    name = f"role-{secrets.token_hex(6)}"
-    who = {"Federated": f"arn:aws:iam::{ACCOUNT}:oidc-provider/{provider.host}"}
-    more = {"Condition": condition} if condition else {}
-    text = trust(who, ["sts:AssumeRoleWithWebIdentity", "sts:TagSession"], **more)
-    arn = account.root.create_role(RoleName=name, AssumeRolePolicyDocument=text)["Role"]["Arn"]
-    if actions:
-        document = policy(*actions, resource=resource)
-        account.root.put_role_policy(RoleName=name, PolicyName="own", PolicyDocument=document)
-    return str(arn)
-
-
-def refusal(sts: Any, token: str, arn: str = NO_ROLE) -> str:
-    return code_of(sts.assume_role_with_web_identity, RoleArn=arn, RoleSessionName="ann", WebIdentityToken=token)
 
 
 @pytest.mark.parametrize("key", ["rsa", "ec", "ed"])
@@ -245,12 +206,6 @@ def test_headers_that_providers_send_are_accepted(sts: Any, configured: OpenIdPr
 def test_token_with_a_trailing_newline_is_accepted(sts: Any, configured: OpenIdProvider, line_end: str) -> None:
     token = configured.token(policy="readonly") + line_end
     sts.assume_role_with_web_identity(RoleArn=NO_ROLE, RoleSessionName="ann", WebIdentityToken=token)
-
-
-def group_ids(count: int) -> list[str]:
-    """Return group ids in the format of Entra ID."""
-    chance = random.Random(count)
-    return [str(uuid.UUID(int=chance.getrandbits(128), version=4)) for _ in range(count)]
 
 
 @pytest.mark.parametrize("form", ["{0}", "CN=Équipe {0},OU={0},OU={0},OU={0},OU={0},OU=Groups,DC=example,DC=com"])
@@ -505,24 +460,6 @@ def test_hanging_providers_do_not_block_logins_with_cached_keys_or_other_provide
 def test_request_to_a_hanging_provider_times_out(impatient: Account, secured: Path) -> None:
     with hanging(impatient, secured) as provider, takes_at_least(SILENCE_MAX_S):
         assert refusal(unsigned_client(impatient.server), provider.token()) == "IDPCommunicationError"
-
-
-@pytest.fixture
-def impatient(start_server: StartServer, secured: Path) -> Account:
-    """Start a server that uses the production timeouts for providers."""
-    server = start_server(
-        workers=2, environ={"SSL_CERT_FILE": str(secured), **real_timeouts("core.identities.issuers")}
-    )
-    return Account(server, Account(server, None).client(server.access_key, server.secret_key))
-
-
-@contextmanager
-def hanging(account: Account, secured: Path) -> Iterator[OpenIdProvider]:
-    """Run a provider that is registered with the account and never responds."""
-    with closing(OpenIdProvider(secured)) as provider:
-        provider.answering.clear()
-        account.root.create_open_id_connect_provider(Url=provider.url, ClientIDList=[CLIENT])
-        yield provider
 
 
 # -- The configuration -------------------------------------------------------------------------------------------

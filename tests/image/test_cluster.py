@@ -17,6 +17,7 @@ import yaml
 
 from bleepstore.cluster.voters import build
 from tests import ROOT
+from tests.image.compose import Compose
 from tests.image.conftest import (
     BODY,
     SECRET_KEY,
@@ -27,8 +28,7 @@ from tests.image.conftest import (
     wait_until_healthy,
     writable_by_all,
 )
-from tests.image.test_compose import Compose
-from tests.image.test_privileges import USER, owners, refusal, users
+from tests.image.privileges import USER, owners, refusal, users
 from tests.support import sbom
 from tests.support.components import require, require_root
 from tests.support.ports import free_port

@@ -9,10 +9,8 @@ import os
 import re
 import shutil
 import subprocess
-import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +18,7 @@ import pytest
 import yaml
 
 from tests import ROOT
+from tests.image.compose import Compose
 from tests.image.conftest import Container, docker, wait_until_answered
 from tests.support.components import require, require_engine, require_mc
 from tests.support.ports import free_port
@@ -151,22 +150,6 @@ def test_directory_created_by_the_entrypoint_becomes_a_bucket(images: dict[str, 
     makes["entrypoint"] = makes["entrypoint"].replace("/usr/bin/mc mb --ignore-existing myminio/uploads;", "")
     with up(document, images, tmp_path) as compose:
         assert "the application is content" in compose("logs", "--no-color", "app")
-
-
-@dataclass
-class Compose:
-    command: list[str]
-    ports: dict[str, str]
-
-    def __call__(self, *arguments: str) -> str:
-        done = subprocess.run([*self.command, *arguments], capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
-
-    def status(self, place: str) -> int:
-        port, path = place[1:].split("/", 1)
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.ports[port]}/{path}", timeout=PATIENCE_S) as answer:
-            return int(answer.status)
 
 
 @contextmanager

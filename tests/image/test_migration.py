@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from tests import ROOT
+from tests.image.compose import Compose
 from tests.image.conftest import ACCESS_KEY, BODY, SECRET_KEY, docker
-from tests.image.test_compose import Compose
 from tests.support.comparer import assert_holds, snapshot
 from tests.support.components import require
 from tests.support.ports import free_port

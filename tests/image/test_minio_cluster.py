@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.image.compose import Compose
 from tests.image.conftest import ACCESS_KEY, BODY, SECRET_KEY, Container, docker
-from tests.image.test_compose import Compose
-from tests.image.test_privileges import USER
+from tests.image.privileges import USER
 from tests.server.nginx import serving_site
 from tests.support.components import require
 from tests.support.ports import free_port

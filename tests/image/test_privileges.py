@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import ssl
-import stat
 import subprocess
 import urllib.request
 from pathlib import Path
@@ -12,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.image.conftest import BODY, SECRET_KEY, Container, Run, docker, put_and_get, wait_until_answered
+from tests.image.privileges import USER, owners, refusal, rights, users
 from tests.server.certificates import self_signed
 from tests.support.components import require_root
 from tests.support.ports import free_port
@@ -19,7 +19,6 @@ from tests.support.waiting import PATIENCE_S, attempts
 
 pytestmark = pytest.mark.image
 
-USER = 10_001
 STAY_ROOT = "--user 0 -e BLEEPSTORE_RUN_AS=0"
 NO_CAPABILITIES = ("--cap-drop", "ALL")
 NO_WAY_TO_CHANGE = (*NO_CAPABILITIES, "--security-opt", "no-new-privileges")
@@ -49,35 +48,8 @@ def fill_as(run: Run, data: Path, user: str) -> None:
     docker("kill", container.id)
 
 
-def rights(container: Container) -> set[tuple[str, ...]]:
-    """Return the user ids, group ids, supplementary groups and capabilities of the server's processes."""
-    found = set()
-    for line in docker("top", container.id, "-eo", "pid,args").splitlines()[1:]:
-        pid, command = line.split(None, 1)
-        if "bleepstore" in command and "healthcheck" not in command:
-            status = dict(each.split(":", 1) for each in Path(f"/proc/{pid}/status").read_text().splitlines())
-            names = ("Uid", "Gid", "Groups", "CapPrm")
-            found.add(tuple(" ".join(sorted(set(status[name].split()))) for name in names))
-    return found
-
-
 def only(uid: int, gid: int = 0, groups: str = "") -> set[tuple[str, ...]]:
     return {(str(uid), str(gid), groups, "0" * 16)}
-
-
-def users(container: Container) -> set[str]:
-    return {each[0] for each in rights(container)}
-
-
-def owners(folder: Path) -> dict[str, tuple[int, int, int]]:
-    found = {path: path.lstat() for path in (folder, *folder.rglob("*"))}
-    return {str(path): (each.st_uid, each.st_gid, stat.S_IMODE(each.st_mode)) for path, each in found.items()}
-
-
-def refusal(container: Container) -> str:
-    assert docker("wait", container.id) != "0"
-    assert "Traceback" not in container.logs()
-    return container.logs()
 
 
 def test_root_owned_directory_becomes_group_writable_and_its_contents_are_unchanged(run: Run, data: Path) -> None:

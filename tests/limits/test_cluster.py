@@ -9,8 +9,8 @@ from pathlib import Path
 
 from tests.cluster import faults
 from tests.cluster.hung_disks import frozen_disk, running_on_own_disks
+from tests.cluster.outage_checks import outlast_a_minority, status, store_samples
 from tests.cluster.storm import Episode, Storm, prepared
-from tests.cluster.test_outages import outlast_a_minority, status, store_samples
 from tests.limits.conftest import Figure
 from tests.limits.laps import Laps
 from tests.support import footprint, process_tree

@@ -25,16 +25,17 @@ from tests import ROOT
 from tests.limits.conftest import Figure
 from tests.support.databases import Database, Postgres, Redis, RqliteCluster
 from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, hang
-from tests.unit.metadata.engines.test_databases import S, keyspace_of
-from tests.unit.metadata.engines.test_lost_replies import behind, service  # noqa: F401 - fixtures
-from tests.unit.metadata.engines.test_rqlite_cluster import (
+from tests.unit.metadata.engines.keyspaces import S, keyspace_of
+from tests.unit.metadata.engines.rqlite_checks import (
     from_a_follower,
     read_past_a_frozen_node,
     work_past_a_frozen_leader,
 )
+from tests.unit.metadata.engines.services import behind, service
+from tests.unit.metadata.sqlite.process_checks import serve_beside_a_lock, write_until_killed
 from tests.unit.metadata.sqlite.scenarios import made_store
-from tests.unit.metadata.sqlite.test_kill import write_until_killed
-from tests.unit.metadata.sqlite.test_locked import serve_beside_a_lock
+
+__all__ = ["behind", "service"]  # fixtures
 
 GREEDY = """
 import sys, time
@@ -133,7 +134,7 @@ def test_a_frozen_leader_of_rqlite_delays_requests_only_until_the_election(figur
     figure("longest stall of a request while rqlite's leader is frozen", max(stalls_s), "s", at_most=5)
 
 
-def test_a_metadata_service_that_hangs_is_reported_soon(figure: Figure, behind: tuple[Keyspace, FaultProxy]) -> None:  # noqa: F811
+def test_a_metadata_service_that_hangs_is_reported_soon(figure: Figure, behind: tuple[Keyspace, FaultProxy]) -> None:
     """Ordinary requests wait for five seconds or more, but the health check must fail sooner."""
     keyspace, proxy = behind
     proxy.add(Fault(hang, times=ALWAYS))

@@ -17,14 +17,15 @@ from tests.limits.laps import Laps
 from tests.server import conftest as apps
 from tests.server.conftest import StartApp
 from tests.server.fast_path.ways import stream_of
-from tests.server.http.test_connections import (
+from tests.server.http.balance_checks import (
+    TURNS,
     UNEVEN_MAX,
     connect_beside_a_paused_worker,
     difference,
     replace_the_fullest,
+    requests_for,
     spread,
 )
-from tests.server.http.test_fairness import TURNS, requests_for
 from tests.server.wire import Wire, get
 
 start_app = apps.start_app

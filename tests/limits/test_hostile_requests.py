@@ -10,7 +10,7 @@ from tests.limits.conftest import Figure
 from tests.reliability.requests.body_check import check_refused, cut_bodies, make_place
 from tests.security.conftest import make_scene
 from tests.security.document_check import bait, send_document
-from tests.security.test_sizes import OVERSIZED, check_bounds
+from tests.security.size_checks import OVERSIZED, check_bounds
 from tests.security.xml_attacks import ATTACKS, ROOTS
 from tests.support.footprint import MIB, growth
 from tests.support.process_tree import cpu_s

@@ -14,17 +14,21 @@ from tests.limits.laps import Laps
 from tests.server import conftest as apps
 from tests.server.certificates import self_signed
 from tests.server.conftest import AppServer, StartApp
-from tests.server.http.test_bodies import SILENT_BODIES, cut_anywhere, drip_bodies, drip_head, fall_silent
-from tests.server.http.test_framing import REFUSED, assert_refused
-from tests.server.http.test_head import HOSTILE_SECTIONS, outcome
-from tests.server.http.test_large_bodies import (
+from tests.server.http.body_checks import (
     BODY,
     SENT_BEFORE_SILENCE,
+    SILENT_BODIES,
     ask_during_a_fast_body,
     assert_left_in_the_kernel,
+    cut_anywhere,
+    drip_bodies,
+    drip_head,
+    fall_silent,
     upload_beside_paused_clients,
 )
-from tests.server.http.test_responses import LARGE_ANSWERS, large_answer, read_slowly, stop_reading
+from tests.server.http.framing_checks import REFUSED, assert_refused
+from tests.server.http.hostile_heads import HOSTILE_SECTIONS, outcome
+from tests.server.http.response_checks import LARGE_ANSWERS, large_answer, read_slowly, stop_reading
 from tests.server.wire import get
 
 shared_app, app_server, app_certificate = apps.shared_app, apps.app_server, apps.app_certificate

@@ -9,10 +9,12 @@ from typing import Any
 
 from tests.conftest import StartServer
 from tests.iam.conftest import Account
-from tests.iam.test_input import USERS, with_users
-from tests.iam.test_sts_openid import CALLERS, hanging, impatient, refusal, secured, unsigned_client  # noqa: F401 - fixtures
+from tests.iam.many_users import USERS, with_users
+from tests.iam.web_identities import CALLERS, hanging, impatient, refusal, secured, unsigned_client
 from tests.limits.conftest import Figure
 from tests.support.waiting import wait_until
+
+__all__ = ["impatient", "secured"]  # fixtures
 
 
 def test_long_listings_let_other_requests_run(start_server: StartServer, figure: Figure) -> None:
@@ -43,8 +45,8 @@ def _share_waited(iam: Any, s3: Any) -> float:
 
 
 def test_hanging_identity_provider_does_not_delay_s3_requests_and_logins_time_out(
-    impatient: Account,  # noqa: F811
-    secured: Path,  # noqa: F811
+    impatient: Account,
+    secured: Path,
     figure: Figure,
 ) -> None:
     sts, waits_s = unsigned_client(impatient.server), []

@@ -15,11 +15,11 @@ import pytest
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.reliability.caller import Caller
-from tests.reliability.commands import test_move_to_service as hanging_back_end, test_stopped_command as stopped
+from tests.reliability.commands import service_checks as hanging_back_end, suspension_checks as stopped
 from tests.reliability.outages import (
-    test_full_disk as full_disk,
-    test_gateway as hanging_gateway,
-    test_locked_database as locked,
+    full_disk_checks as full_disk,
+    gateway_checks as hanging_gateway,
+    locked_database_checks as locked,
 )
 from tests.support.fault_proxy import FaultProxy
 from tests.support.process_tree import queued_s

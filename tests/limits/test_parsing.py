@@ -13,21 +13,21 @@ from bleepstore.s3 import xml
 from tests import ROOT
 from tests.limits.conftest import Figure
 from tests.limits.cost import cost_s
-from tests.unit.auth import test_header_errors as signing
+from tests.unit.auth import signed_headers as signing
+from tests.unit.auth.chunks import tiny_chunks
 from tests.unit.auth.examples import authenticate
-from tests.unit.auth.test_chunked import tiny_chunks
-from tests.unit.config.test_buckets import refuse_far_too_many
-from tests.unit.domain import test_conditions as conditions
-from tests.unit.domain.policy import test_policy as policies
-from tests.unit.domain.test_ranges import LONG_RANGES
-from tests.unit.s3 import test_xml_read as documents
-from tests.unit.s3.test_headers import read_long_headers
-from tests.unit.s3.test_xml_write import PEOPLE, version
+from tests.unit.config.default_buckets import refuse_far_too_many
+from tests.unit.domain import read_headers as conditions
+from tests.unit.domain.policy import documents as policies
+from tests.unit.domain.read_headers import LONG_RANGES
+from tests.unit.s3 import request_documents as documents
+from tests.unit.s3.listed_versions import PEOPLE, version
+from tests.unit.s3.long_headers import read_long_headers
 
 # This runs in a separate process, because earlier benchmarks have already raised this process's peak memory.
 PEAK_GROWTH_KIB = """
 from pathlib import Path
-from tests.unit.s3.test_xml_read import READERS, refuse, without_end
+from tests.unit.s3.request_documents import READERS, refuse, without_end
 def peak_kib():
     return int(Path("/proc/self/status").read_text().partition("VmHWM:")[2].split()[0])
 for _, read, _ in READERS:

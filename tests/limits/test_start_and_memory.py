@@ -17,7 +17,7 @@ from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.reliability.caller import Caller
-from tests.reliability.requests.test_client_aborts import warmed_up
+from tests.reliability.requests.abort_checks import warmed_up
 from tests.server.processes.embedded_use import use
 from tests.support.footprint import MIB, own_bytes, resident_bytes
 from tests.support.servers import RunningServer

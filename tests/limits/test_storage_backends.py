@@ -15,10 +15,11 @@ from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.memory.backend import MemoryStorage
 from bleepstore.storage.sqlite.backend import SqliteStorage
 from bleepstore.storage.sqlite.database import CHUNK_BYTES
-from tests.contract import test_storage_aws as aws, test_storage_azure as azure, test_storage_gcp as gcp
+from tests.contract.aws_suite import AwsThroughFaults
+from tests.contract.azure_suite import AzureThroughFaults
 from tests.contract.conftest import no_way_out  # noqa: F401 - an autouse fixture
-from tests.contract.test_storage_multi import places_in
-from tests.contract.test_storage_sqlite import write_and_read_a_long_blob
+from tests.contract.embedded_checks import places_in, write_and_read_a_long_blob
+from tests.contract.gcp_suite import GcpThroughFaults
 from tests.limits.conftest import Figure
 from tests.support.servers import RunningServer
 
@@ -75,7 +76,7 @@ class Timed:
         self.slowest[what, bound_s] = max(self.slowest.get((what, bound_s), 0), time.monotonic() - began_s)
 
 
-class TestAws(Timed, aws.AwsThroughFaults):
+class TestAws(Timed, AwsThroughFaults):
     name = "aws"
 
     @pytest.fixture
@@ -83,9 +84,9 @@ class TestAws(Timed, aws.AwsThroughFaults):
         return server.endpoint
 
 
-class TestGcp(Timed, gcp.TestGcpThroughFaults):
+class TestGcp(Timed, GcpThroughFaults):
     name = "gcp"
 
 
-class TestAzure(Timed, azure.TestAzureThroughFaults):
+class TestAzure(Timed, AzureThroughFaults):
     name = "azure"

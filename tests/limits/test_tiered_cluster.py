@@ -9,7 +9,7 @@ import pytest
 from tests.cluster.faults import TIER_FAULTS
 from tests.limits.conftest import Figure
 from tests.tiering.conftest import cluster_on_minio
-from tests.tiering.test_cluster_storm import HOT_TIERS, endure_and_rebuild
+from tests.tiering.storm_checks import HOT_TIERS, endure_and_rebuild
 
 WRITES_EACH, WRITES_MIN = 60, 20_000
 HOT_MAX_BYTES = 64 << 20

@@ -10,11 +10,13 @@ from tests.limits.conftest import Figure
 from tests.mutants.conftest import StartMutant, start_mutant  # noqa: F401 - a fixture
 from tests.security.conftest import guarded, make_scene, user_keys, users_setting  # noqa: F401 - a fixture
 from tests.security.existence import ADVANTAGE_MAX, DIFFERENCE_MAX, PAIRS, compare
-from tests.security.test_guessing import PER_MIN, WRONG, requests_of, stored, strict  # noqa: F401 - fixtures
+from tests.security.guessing import PER_MIN, WRONG, requests_of, stored, strict
 from tests.server.wire import Wire
 from tests.support.exchange import exchange
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, sign
+
+__all__ = ["stored", "strict"]  # fixtures
 
 PERCENT_MAX = 100 * DIFFERENCE_MAX
 
@@ -36,8 +38,8 @@ def test_server_with_a_timing_leak_is_detected(start_mutant: StartMutant, figure
 
 
 def test_rejection_timing_does_not_reveal_whether_an_access_key_exists(
-    strict: RunningServer,  # noqa: F811
-    stored: Keys,  # noqa: F811
+    strict: RunningServer,
+    stored: Keys,
     figure: Figure,
 ) -> None:
     """S-22: an unknown access key is compared with a wrong secret for a stored user.

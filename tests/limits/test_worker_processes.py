@@ -10,9 +10,9 @@ from tests.limits.conftest import Figure
 from tests.limits.laps import Laps
 from tests.server import conftest as apps
 from tests.server.conftest import StartApp
-from tests.server.monitoring.test_listeners import replace_workers_and_stop
-from tests.server.processes.test_locks import LOCAL, kill_the_master_alone, start_twice
-from tests.server.processes.test_processes import (
+from tests.server.monitoring.worker_checks import replace_workers_and_stop
+from tests.server.processes.lock_checks import LOCAL, kill_the_master_alone, start_twice
+from tests.server.processes.process_checks import (
     flood,
     interrupt,
     kill_the_master,

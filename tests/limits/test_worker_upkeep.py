@@ -8,10 +8,10 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
-from tests.server.monitoring.test_metrics import lags_with_one_halted, wait_for_workers
-from tests.server.monitoring.test_scrape import scraped
-from tests.server.monitoring.test_service_paths import IN_MEMORY, replace_worker
-from tests.server.startup.test_first_start import start_on_a_port_in_use
+from tests.server.monitoring.worker_checks import lags_with_one_halted, replace_worker, wait_for_workers
+from tests.server.startup.port_checks import start_on_a_port_in_use
+from tests.support.launchers import IN_MEMORY
+from tests.support.metrics import scraped
 
 
 @pytest.mark.parametrize("option", ["--port", "--observability.metrics_bind"])

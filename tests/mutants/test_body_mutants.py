@@ -6,7 +6,7 @@ import pytest
 
 from tests.mutants.conftest import StartMutant
 from tests.reliability.requests.body_check import check_cut_bodies
-from tests.reliability.requests.test_bodies import check_wrong_bodies
+from tests.reliability.requests.wrong_body_checks import check_wrong_bodies
 
 
 @pytest.mark.parametrize(

@@ -6,11 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster import faults, ledger, released_store, test_conversion
+from tests.cluster import faults, ledger, released_store
+from tests.cluster.conversion_checks import check_conversion
 from tests.cluster.load import Load
+from tests.cluster.outage_checks import orphans_left_by_a_dead_node, outlast_a_minority
 from tests.cluster.registers import Registers
 from tests.cluster.storm import Storm, prepared
-from tests.cluster.test_outages import orphans_left_by_a_dead_node, outlast_a_minority
 from tests.mutants import serve_node
 from tests.released.stores import unpack
 from tests.support.cluster import Cluster
@@ -91,9 +92,7 @@ def test_a_conversion_that_drops_versions_is_detected(tmp_path: Path) -> None:
     cluster.nodes[0].data_dir, cluster.nodes[0].module = embedded.data_dir, serve_node.__name__
     try:
         with pytest.raises(AssertionError, match=r"versions: \d+ entries before"):
-            test_conversion.test_an_embedded_store_becomes_a_cluster_that_survives_the_loss_of_its_first_node(
-                embedded, cluster, tmp_path
-            )
+            check_conversion(embedded, cluster, tmp_path)
     finally:
         embedded.kill9()
         cluster.kill9()

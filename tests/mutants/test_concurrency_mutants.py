@@ -6,8 +6,8 @@ import pytest
 
 from tests.mutants.conftest import StartMutant
 from tests.reliability.concurrency import races
+from tests.reliability.concurrency.disabled_key_checks import check_switches
 from tests.reliability.concurrency.freshness import Freshness
-from tests.reliability.concurrency.test_disabled_keys import check_switches
 
 
 def test_server_with_stale_cached_reads_fails_the_linearisability_check(start_mutant: StartMutant) -> None:

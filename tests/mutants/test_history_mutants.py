@@ -9,12 +9,15 @@ from bleepstore.history.batches import Batch
 from bleepstore.history.jobs import Kind
 from bleepstore.history.likeness import Likeness
 from bleepstore.history.rewind import RewindBatch
-from tests.history import test_interruptions as interruptions, test_model as model, test_races as races
+from tests.history.interruption_checks import check_failures_between_commits, check_suspended_versioning
+from tests.history.model_checks import check_histories
+from tests.history.race_checks import check_overtaken_round, check_repeated_batch, check_write_before_the_commit
 from tests.history.workbench import opened
+from tests.support.faulty import Crash
 
 GUARD, AMEND = Batch.guard, fork.amend
-HISTORIES = partial(model.check_histories, seed=1, keys_count=100)
-RACE = races.test_a_write_between_the_plan_and_the_commit_wins
+HISTORIES = partial(check_histories, seed=1, keys_count=100)
+RACE = check_write_before_the_commit
 
 
 def with_any_generation(self, newest):
@@ -31,17 +34,17 @@ MUTANTS = {
     "later writes look old": ((rewind, "written_here_ms", lambda _: 0), RACE, "a write is superseded"),
     "any generation": (
         (Batch, "guard", with_any_generation),
-        interruptions.test_a_rewind_writes_nothing_once_versioning_is_suspended,
+        check_suspended_versioning,
         "written without versioning",
     ),
     "no fence": (
         (fork, "amend", only_to_finish),
-        races.test_a_new_round_of_a_fork_rejects_the_rows_of_the_old_one,
+        check_overtaken_round,
         "a stale round has written",
     ),
     "own rows look foreign": (
         (RewindBatch, "_is_own", lambda *_: False),
-        partial(races.test_a_repeated_batch_writes_and_counts_each_key_once, kind=Kind.REWIND),
+        partial(check_repeated_batch, kind=Kind.REWIND),
         "wrong counts",
     ),
     "replicas are trusted": ((timeline, "written_here_ms", lambda row: row.modified_ms), HISTORIES, "wrong objects"),
@@ -59,6 +62,5 @@ def test_a_missing_safeguard_is_detected(name, tmp_path, monkeypatch):
 
 def test_annotations_that_stay_incomplete_are_detected(tmp_path, monkeypatch):
     monkeypatch.setattr(RewindBatch, "_complete_annotations", lambda *_: None)
-    check = interruptions.test_a_failure_between_the_commits_of_a_key_value_engine_loses_no_annotation
     with pytest.raises(AssertionError, match="wrong objects"):
-        check(tmp_path, Kind.REWIND, interruptions.Crash, after=True)
+        check_failures_between_commits(tmp_path, Kind.REWIND, Crash, after=True)

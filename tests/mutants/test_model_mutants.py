@@ -6,8 +6,8 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.mutants.conftest import StartMutant
+from tests.reliability.models.model_checks import compare
 from tests.reliability.models.model_machine import ServerAndModel
-from tests.reliability.models.test_reference_model import compare
 
 
 def test_server_that_merges_slashes_in_keys_is_detected(start_mutant: StartMutant) -> None:

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import StartServer
+from tests.reliability.crashes.durability_checks import watch_server
 from tests.reliability.crashes.storm import Plan, Storm
-from tests.reliability.crashes.test_durability_order import watch_server
-from tests.reliability.outages.test_locked_database import complaints, filled
+from tests.reliability.outages.locked_database_checks import complaints, filled
 
 BRIEF = Plan(uptime_s=(0.0, 0.0), cycles_min=1, writes_min=100)
 

@@ -10,6 +10,7 @@ from tests.mutants.conftest import StartMutant
 from tests.security.acl_matrix import World, check_table
 from tests.security.auth_matrix import SOME_RULES, check_wrong_is_denied
 from tests.security.conftest import make_scene, users_setting
+from tests.security.copy_source_checks import check_copy_sources, store_odd_keys
 from tests.security.document_check import bait, check_hostile_documents
 from tests.security.existence import check_answers_are_alike, prepare
 from tests.security.flaws import FLAWS
@@ -19,11 +20,10 @@ from tests.security.name_check import check_keys_are_opaque, check_no_path_is_ma
 from tests.security.odd_names import escaped
 from tests.security.open_paths import DOCS, HEALTH, METRICS, check_only_these_answer, secrets_of, sweep
 from tests.security.origins import check_origins
+from tests.security.size_checks import check_bounds, long_documents
+from tests.security.spelling_checks import check_spellings, store_spelled
 from tests.security.sql_injection import check_text_is_no_sql
-from tests.security.test_names_elsewhere import check_copy_sources, store_odd_keys
-from tests.security.test_sizes import check_bounds, long_documents
-from tests.security.test_spellings import check_spellings, store_spelled
-from tests.security.test_unsigned_headers import check_unsigned_headers
+from tests.security.unsigned_header_checks import check_unsigned_headers
 from tests.support.signing import Sign, presign, sign
 
 

@@ -20,3 +20,8 @@ def attach(unused):
         return bucket.attach(bucket.bucket, **options), root
 
     return attach
+
+
+def behind(proxy, server, bucket):
+    keys = {"access_key_id": server.access_key, "secret_access_key": server.secret_key}
+    return {"backend": "aws", "aws": {"bucket": bucket, "endpoint_url": proxy.url, "use_path_style": True, **keys}}

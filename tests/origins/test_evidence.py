@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from tests.origins.test_faults import behind
+from tests.origins.conftest import behind
 from tests.support.commands import command
 from tests.support.components import require
 from tests.support.data_files import blob_files

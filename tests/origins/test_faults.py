@@ -12,6 +12,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from bleepstore.cli.admin.client import AdminError
 from tests.guard.long_timeouts import TIMEOUTS, real_timeouts
+from tests.origins.conftest import behind
 from tests.support import comparer, databases
 from tests.support.cluster import Cluster
 from tests.support.commands import command
@@ -187,8 +188,3 @@ def test_an_object_that_always_fails_is_named_and_does_not_hold_up_the_others(st
         proxy.go_away()
         here.s3.delete_object(Bucket="photos", Key="broken")
         here.assert_serves(files)
-
-
-def behind(proxy, server, bucket):
-    keys = {"access_key_id": server.access_key, "secret_access_key": server.secret_key}
-    return {"backend": "aws", "aws": {"bucket": bucket, "endpoint_url": proxy.url, "use_path_style": True, **keys}}

@@ -14,11 +14,11 @@ from bleepstore.origins.sources.directory import source as directory
 from bleepstore.origins.sources.directory.source import READ_THREADS
 from bleepstore.runtime.back_off import every, retry
 from tests.support.components import require, require_path, require_root
+from tests.support.directory_source import LONG, at_once, listed, raised, read, source_at
 from tests.support.disks import unmount
 from tests.support.origins import Attached, with_origins, write_files
 from tests.support.process_tree import is_stopped
 from tests.support.waiting import PATIENCE_S, wait_until
-from tests.unit.origins.test_directory import LONG, at_once, listed, raised, read, source_at
 
 pytestmark = pytest.mark.full
 

@@ -26,8 +26,8 @@ from tests import ROOT
 from tests.contract.patience import lift
 from tests.migration.sides import put_parts, rewrite
 from tests.origins.services import S3_SERVICES, SERVICES, listed, new_bucket, read, started
-from tests.server.tls.test_client_certificates import Site
 from tests.support import comparer
+from tests.support.client_certificates import Site
 from tests.support.fault_proxy import ALWAYS, Fault, answer, cut_download, hang, passing, receive_body, swallow
 from tests.support.origins import Attached, with_origins
 from tests.support.servers import boto_client

@@ -17,13 +17,13 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.cluster import hurried
 from tests.cluster.storm import ENVIRON
-from tests.cluster.test_one_machine import Machine
 from tests.power.disks import Kept, PoweredDisk
 from tests.power.gate import Call, Gate
 from tests.power.load import BUCKET, Load
 from tests.support import gateways, tiers
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.components import require_python
+from tests.support.one_machine import Machine
 from tests.support.servers import RunningServer
 from tests.support.waiting import LONG_PATIENCE_S, attempts, wait_until
 

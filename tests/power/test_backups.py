@@ -14,7 +14,7 @@ from tests.cluster.operating import succeeds
 from tests.power.disks import FILE_SYSTEMS, Kept
 from tests.power.gate import Call
 from tests.power.sites import FOUR_DISKS, THREE_NODES, Site
-from tests.power.test_steps import apart_from_snapshots
+from tests.power.snapshots import apart_from_snapshots
 from tests.support import tiers
 from tests.support.cluster import RunningNode
 from tests.support.servers import RunningServer

@@ -4,45 +4,21 @@ from __future__ import annotations
 
 import itertools
 from collections import Counter
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from bleepstore import managed_rqlite
 from bleepstore.cluster.voters.rqlite_files import FULL_NEEDED, SNAPSHOTS
-from bleepstore.metadata.base import MetadataUnavailable
-from bleepstore.metadata.rqlite_admin import RqliteAdmin
 from tests.power.disks import Kept
 from tests.power.gate import HOLD, PASS, Call
 from tests.power.sites import FOUR_DISKS, THREE_NODES, Site
+from tests.power.snapshots import snapshot, snapshot_all, voters_of
 from tests.support.components import require_stock_rqlited
-from tests.support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.timeout(3_600)
 
 SNAPSHOT_STEPS_MIN = 8
-
-
-def voters_of(site: Site) -> list[RqliteAdmin]:
-    settings = managed_rqlite.connected(site.servers[0].config()).metadata.raft
-    return [RqliteAdmin(settings, url) for url in settings.urls]
-
-
-def snapshot(voter: RqliteAdmin) -> bool:
-    """Take a snapshot that leaves almost no log. Return whether there is a new one."""
-    with suppress(MetadataUnavailable):
-        before = voter.stats().last_snapshot_index
-        voter._json("POST", "/snapshot?trailing_logs=1", b"", PATIENCE_S)
-        return voter.stats().last_snapshot_index > before
-    return False
-
-
-def snapshot_all(site: Site) -> None:
-    s3 = site.servers[0].client()
-    for voter in voters_of(site):
-        site.wait(lambda: site.load.fill(s3, 1) or snapshot(voter), "a snapshot")  # noqa: B023
 
 
 def cut_in_snapshots(site: Site, step: int, *, is_full: bool) -> bool:

@@ -11,16 +11,9 @@ from bleepstore.cluster.voters.rqlite_files import SNAPSHOTS
 from tests.power.disks import Kept
 from tests.power.gate import Call
 from tests.power.sites import FOUR_DISKS, THREE_NODES, Site
-from tests.power.test_snapshots import snapshot_all
+from tests.power.snapshots import apart_from_snapshots, snapshot_all
 
 pytestmark = pytest.mark.timeout(3_600)
-
-
-def apart_from_snapshots(call: Call) -> str:
-    """Name the step of a call, unless it belongs to an upload or a snapshot."""
-    return (
-        "" if any(each in call.path for each in (f"/{SNAPSHOTS}", "/fragments/", "/tmp/", "/pending")) else call.shape
-    )
 
 
 @pytest.mark.parametrize("setup", ["one-disk", FOUR_DISKS, THREE_NODES])

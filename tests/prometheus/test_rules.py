@@ -12,8 +12,8 @@ import yaml
 
 from tests import ROOT
 from tests.prometheus.conftest import RULES, TOKEN, Scene
-from tests.server.monitoring.test_listeners import ask, bearer
 from tests.support.components import require_promtool
+from tests.support.plain_http import ask, bearer
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
 

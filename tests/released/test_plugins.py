@@ -13,9 +13,9 @@ from botocore.exceptions import ClientError
 
 from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
 from tests import ROOT
-from tests.cluster.test_upgrade import BEFORE_ARRIVALS, unpack_release
 from tests.contract.metadata.scene import Scene, inline
 from tests.released.plugins.frozen_sql import OneRow
+from tests.support.releases import BEFORE_ARRIVALS, unpack_release
 from tests.support.servers import GUARD
 
 PAIRS = [

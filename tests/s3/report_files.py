@@ -83,6 +83,10 @@ def rows_of(s3: Any, manifest: Any) -> list[Row]:
     return [row | {"key": unquote_plus(row["key"])} for row in rows]
 
 
+def put_metrics(s3: Any, bucket: str, id_: str, **members: Any) -> None:
+    s3.put_bucket_metrics_configuration(Bucket=bucket, Id=id_, MetricsConfiguration={"Id": id_, **members})
+
+
 def _parquet_rows(data: bytes) -> list[Row]:
     from arro3.io import read_parquet
 

@@ -10,7 +10,7 @@ import pytest
 from tests.iam.conftest import Account, code_of, policy
 from tests.s3.conftest import customer_key
 from tests.s3.naming import fresh_name
-from tests.security.test_ways_to_write import KEYS, SSE
+from tests.security.write_conditions import KEYS, SSE
 from tests.support.emulators import moto
 
 KMS = {"ServerSideEncryption": "aws:kms"}

@@ -16,13 +16,12 @@ from urllib.parse import quote
 import pytest
 
 from tests.security.auth_matrix import Scene
-from tests.security.name_check import Asking, body_of, fresh_bucket, listed
+from tests.security.copy_source_checks import answers_to, check_copy_sources, store_odd_keys
+from tests.security.name_check import listed
 from tests.security.odd_names import KEYS, NO_NAMES, escaped, escaped_whole
-from tests.server.wire import Answer
-from tests.support.exchange import exchange
 from tests.support.inventory import inventory
 from tests.support.servers import RunningServer
-from tests.support.signing import Draft, sign
+from tests.support.signing import Draft
 
 pytestmark = pytest.mark.ci
 
@@ -33,25 +32,6 @@ NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 @pytest.fixture
 def stored(guarded: RunningServer, client: Any) -> str:
     return store_odd_keys(guarded, client)
-
-
-def store_odd_keys(server: RunningServer, client: Any) -> str:
-    """Create a bucket that contains every odd key, each with unique content."""
-    bucket = fresh_bucket(client)
-    answers = Asking(server, bucket).all("PUT", KEYS, escaped, body_of)
-    assert all(answer.status == 200 for _, answer in answers)
-    return bucket
-
-
-def check_copy_sources(client: Any, scene: Scene, stored: str, spelling: Callable[[str], str]) -> None:
-    """Check that a copy of each key has that key's content."""
-    slash = "/" if spelling is escaped else "%2f"
-    headers = [[("x-amz-copy-source", f"/{stored}{slash}{spelling(key)}")] for key in KEYS]
-    drafts = [Draft("PUT", f"/{scene.bucket}/{at}", header) for at, header in enumerate(headers)]
-    for key, answer in zip(KEYS, _ask(scene, drafts), strict=True):
-        assert answer.status == 200, f"{key!r}: {answer.status} {answer.code}"
-    for at, key in enumerate(KEYS):
-        assert client.get_object(Bucket=scene.bucket, Key=str(at))["Body"].read() == body_of(key), repr(key)
 
 
 @pytest.mark.parametrize("spelling", [escaped, pytest.param(escaped_whole, marks=pytest.mark.full)])
@@ -77,7 +57,7 @@ def test_invalid_or_missing_copy_source_copies_nothing(client: Any, scene: Scene
     ]
     absent += [f"http://{scene.host}/{scene.bucket}/there", f"/{scene.bucket}/../{scene.bucket}/there"]
     drafts = [Draft("PUT", f"/{scene.bucket}/copy", [("x-amz-copy-source", source)]) for source in broken + absent]
-    for draft, answer in zip(drafts, _ask(scene, drafts), strict=True):
+    for draft, answer in zip(drafts, answers_to(scene, drafts), strict=True):
         assert answer.status in (400, 404), f"{draft.headers}: {answer.status} {answer.code}"
     assert inventory(client, scene.bucket) == before
 
@@ -87,7 +67,7 @@ def test_delete_objects_deletes_exactly_the_listed_key(
 ) -> None:
     """S-06: Each key is deleted by a separate request. A key that XML cannot represent deletes nothing."""
     left = set(KEYS)
-    for key, answer in zip(KEYS, _ask(scene, [_deletion(stored, [key]) for key in KEYS]), strict=True):
+    for key, answer in zip(KEYS, answers_to(scene, [_deletion(stored, [key]) for key in KEYS]), strict=True):
         if NOT_XML.search(key):
             assert (answer.status, answer.code) == (400, "MalformedXML"), repr(key)
             continue
@@ -123,18 +103,18 @@ def test_invalid_upload_ids_part_numbers_and_version_ids_are_rejected(client: An
             Draft("PUT", f"{place}?partNumber=1&uploadId={value}", body=b"part"),
             Draft("POST", f"{place}?uploadId={value}", body=complete),
         ]
-        assert {(answer.status, answer.code) for answer in _ask(scene, by_upload)} == {(404, "NoSuchUpload")}, repr(
-            name
+        assert {(answer.status, answer.code) for answer in answers_to(scene, by_upload)} == {(404, "NoSuchUpload")}, (
+            repr(name)
         )
         by_number = [
             Draft("PUT", f"{place}?partNumber={value}&uploadId={scene.upload_id}", body=b"part"),
             Draft("GET", f"{place}?partNumber={value}"),
         ]
-        assert {answer.code for answer in _ask(scene, by_number)} == {"InvalidArgument"}, repr(name)
+        assert {answer.code for answer in answers_to(scene, by_number)} == {"InvalidArgument"}, repr(name)
         if name == "null":
             continue  # "null" is a valid version id in an unversioned bucket
         by_version = [Draft(method, f"{place}?versionId={value}") for method in ("GET", "DELETE")]
-        assert {answer.code for answer in _ask(scene, by_version)} == {"InvalidArgument"}, repr(name)
+        assert {answer.code for answer in answers_to(scene, by_version)} == {"InvalidArgument"}, repr(name)
     assert inventory(client, scene.bucket) == before
 
 
@@ -146,7 +126,7 @@ def test_invalid_upload_ids_part_numbers_and_version_ids_are_rejected(client: An
 def test_unusual_listing_parameters_return_200_or_400(scene: Scene, parameter: str) -> None:
     """S-06: The response is always bounded and well-formed, and is never a server error."""
     drafts = [Draft("GET", f"/{scene.bucket}{parameter}{quote(name, safe='')}") for name in KEYS]
-    for name, answer in zip(KEYS, _ask(scene, drafts), strict=True):
+    for name, answer in zip(KEYS, answers_to(scene, drafts), strict=True):
         assert answer.status in (200, 400), f"{name!r}: {answer.status} {answer.code}"
 
 
@@ -159,17 +139,13 @@ def test_form_upload_key_is_never_treated_as_a_path(client: Any, scene: Scene) -
             '--x\r\nContent-Disposition: form-data; name="file"; filename="../../etc/y"\r\n\r\n\r\n--x--\r\n'
         ).encode()
         draft = Draft("POST", f"/{scene.bucket}", [("Content-Type", "multipart/form-data; boundary=x")], body)
-        (answer,) = _ask(scene, [draft])
+        (answer,) = answers_to(scene, [draft])
         assert answer.code == code
     made = {"../x", "y"}
     assert made <= {each["Key"] for each in client.list_objects_v2(Bucket=scene.bucket)["Contents"]}
     for key in made:
         client.delete_object(Bucket=scene.bucket, Key=key)
     assert inventory(client, scene.bucket) == before
-
-
-def _ask(scene: Scene, drafts: Iterable[Draft]) -> list[Answer]:
-    return exchange(scene.port, [(draft.method, sign(draft, scene.keys).wire()) for draft in drafts])
 
 
 def _deletion(bucket: str, keys: Iterable[str]) -> Draft:

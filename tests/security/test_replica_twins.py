@@ -16,9 +16,9 @@ from bleepstore.domain.policy.condition_keys import FAMILIES, PRESENT
 from tests.iam.conftest import Account, policy
 from tests.s3 import raw
 from tests.s3.conftest import customer_key
-from tests.s3.replication.test_replicas import Sender
-from tests.security.test_ways_to_write import EVERYBODY, KEYS, RETAINED, SSE, tag_set
 from tests.security.ways_to_write import Headers
+from tests.security.write_conditions import EVERYBODY, KEYS, RETAINED, SSE, tag_set
+from tests.support.replicas import Sender
 
 pytestmark = pytest.mark.full
 

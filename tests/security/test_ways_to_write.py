@@ -18,14 +18,11 @@ from tests.s3 import raw
 from tests.security import ways_to_write as ways
 from tests.security.auth_matrix import RULES
 from tests.security.ways_to_write import UNSET, WAYS, Headers, Place
+from tests.security.write_conditions import EVERYBODY, KEYS, RETAINED, SSE, tag_set
 from tests.support.cases import ci_except
 from tests.support.servers import RunningServer
 
-SSE = "x-amz-server-side-encryption"
-EVERYBODY = "http://acs.amazonaws.com/groups/global/AllUsers"
 REFUSED, WRITTEN = ("AccessDenied", False), ("", True)
-RETAINED = {"x-amz-object-lock-mode": "GOVERNANCE", "x-amz-object-lock-retain-until-date": "2100-01-01T00:00:00Z"}
-KEYS = "a:AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=,b:AQECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 
 
 @dataclass
@@ -246,11 +243,6 @@ def test_tag_condition_applies_to_put_object_tagging(scene):
 
 
 # -- tags of buckets -------------------------------------------------------------------------------------------------
-
-
-def tag_set(root, inner, **tags):
-    listed = "".join(f"<Tag><Key>{key}</Key><Value>{value}</Value></Tag>" for key, value in tags.items())
-    return f"<{root}><{inner}>{listed}</{inner}></{root}>".encode()
 
 
 def control(scene, method, query="", body=b""):

@@ -14,7 +14,7 @@ import urllib.request
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 
 from tests.support.components import require_database, require_python
 from tests.support.emulators import wait_for
@@ -22,6 +22,9 @@ from tests.support.ports import free_port
 from tests.support.process_tree import tree
 from tests.support.servers import METADATA_PREFIX
 from tests.support.waiting import PATIENCE_S, attempts, wait_until
+
+if TYPE_CHECKING:
+    from bleepstore.metadata.engines.rqlite_client import RqliteClient
 
 NOBODY = 65534
 
@@ -276,6 +279,12 @@ def wait_for_leader(url: str) -> None:
         with contextlib.suppress(OSError), urllib.request.urlopen(f"{url}/readyz", timeout=2):
             return
     raise AssertionError(f"{url} has no leader")
+
+
+def drop_tables(client: RqliteClient) -> None:
+    tables = client.query("SELECT name FROM sqlite_master WHERE type = 'table'", {})
+    if tables:
+        client.execute([(f"DROP TABLE {name}", {}) for (name,) in tables if not name.startswith("sqlite_")])
 
 
 def _quietly(command: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:

@@ -78,3 +78,7 @@ def lift_timeouts(patch: pytest.MonkeyPatch) -> None:
     lift(patch, backend, "CHECK_WAIT_MAX_S")
     lift(patch, local, "HUNG_S")
     lift(patch, pool, "HUNG_S", "REFRESH_WAIT_MAX_S", "WAIT_MAX_S")
+
+
+def erasure_flags(disks: Disks) -> list[str]:
+    return ["--storage.backend", "erasure", "--storage.erasure.disks", ",".join(map(str, disks.paths))]

@@ -26,8 +26,7 @@ from bleepstore.tiering.raft import hot_pool, log, startup
 from bleepstore.tiering.two_tiers import TwoTiers
 from tests.contract.patience import lift, lift_common_timeouts, set_default
 from tests.contract.storage_contract import put
-from tests.contract.test_metadata_raft import empty
-from tests.support.databases import Rqlite
+from tests.support.databases import Rqlite, drop_tables
 from tests.support.erasure import Array, lift_timeouts
 from tests.support.waiting import NEVER_S
 from tests.tiering.simulation import ADDRESS, Clock, Machine, ServiceStorage, UnreliableService, rebuild_in
@@ -74,7 +73,7 @@ class Cluster(Array):
         super().__init__(root, code, code.width + code.data - 1)
         self.service, self.clock, self.rqlite = service, clock, rqlite
         with closing(RqliteClient([rqlite.url])) as client:
-            empty(client)
+            drop_tables(client)
         self.nodes = [Node(self, root / f"node{number}") for number in range(NODES)]
         first, rebuilt = self.nodes[0], root / "metadata.db"
         if rebuilt.exists():

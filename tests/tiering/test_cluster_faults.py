@@ -15,7 +15,7 @@ from tests.support.fault_proxy import ALWAYS, Fault
 from tests.support.tiered_cluster import lease_holder
 from tests.support.waiting import wait_until
 from tests.tiering.conftest import in_a_cluster
-from tests.tiering.test_faults import FIRST_RUN, KILL_POINTS, MIB, body, put_unless_stuck
+from tests.tiering.kill_points import FIRST_RUN, KILL_POINTS, MIB, body, put_unless_stuck
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900), in_a_cluster]
 

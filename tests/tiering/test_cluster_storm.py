@@ -6,30 +6,12 @@ import pytest
 
 from tests.cluster import faults
 from tests.cluster.storm import Storm, prepared
-from tests.support import fault_proxy, tiered_cluster
+from tests.support import fault_proxy
 from tests.support.fault_proxy import ALWAYS, Fault
 from tests.tiering.conftest import in_a_cluster
+from tests.tiering.storm_checks import endure_and_rebuild
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(3_600), in_a_cluster]
-
-HOT_TIERS = 10  # the size of the data set
-
-
-def endure_and_rebuild(site, hot_max_bytes, writes_each, writes_min=0):
-    """Run a storm, wipe all nodes, and check two rebuilds. Return the storm, which has the complaints."""
-    site.form(prepared(site.new_cluster(hot_max_bytes=hot_max_bytes)))
-    storm = Storm(site.cluster)
-    storm.run(faults.TIER_FAULTS, writes_each, writes_min, HOT_TIERS * hot_max_bytes)
-    assert storm.complaints == []
-    assert len(tiered_cluster.evicted(site.server)) > len(storm.load.ledger.blobs()) / 2
-    site.assert_rebuilds_exactly()
-    exported = site.export()
-    storm.check_writes(site.servers)
-    site.rebuild_cluster(hot_max_bytes=hot_max_bytes)
-    assert site.export() == exported
-    storm.check_writes(site.servers)
-    site.server.store_sample()
-    return storm
 
 
 def test_killed_paused_and_wiped_nodes_lose_nothing_and_two_rebuilds_agree(site):

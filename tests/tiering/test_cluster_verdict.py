@@ -6,9 +6,8 @@ import pytest
 
 from bleepstore.tiering.evictor import START_SHARE
 from tests.cluster import faults
-from tests.cluster.operating import assert_serves, fill, healthy, status, succeeds
-from tests.cluster.test_storm import CODES
-from tests.cluster.test_verdict import verdicts
+from tests.cluster.operating import assert_serves, fill, healthy, status, succeeds, verdicts
+from tests.cluster.storm_checks import CODES
 from tests.support import fault_proxy
 from tests.support.fault_proxy import ALWAYS, Fault
 from tests.support.tiered_cluster import evicted

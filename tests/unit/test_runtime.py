@@ -5,16 +5,14 @@ Each gevent case runs in its own process.
 
 from __future__ import annotations
 
-import subprocess
-import sys
 import threading
 
 import pytest
 
 from bleepstore import runtime
 from bleepstore.domain.errors import SlowDown
-from tests import ROOT
 from tests.support.waiting import PATIENCE_S
+from tests.unit.gevent_child import in_gevent
 
 
 def double(tickets: list[runtime.Ticket[int, int]]) -> None:
@@ -71,33 +69,6 @@ def test_work_not_begun_in_time_is_withdrawn_and_never_done() -> None:
     first.join()
     thread.stop()
     assert done == ["first"]
-
-
-PRELUDE = """
-import gevent, threading, time, _thread
-from app import runtime
-from tests.support.waiting import NEVER_S, PATIENCE_S, attempts, wait_until
-runtime.enable_gevent()
-runtime.SerialThread.submit.__defaults__ = runtime.SerialThread.submit_all.__defaults__ = (PATIENCE_S,)
-begun, go_on = threading.Event(), threading.Event()
-def hold(tickets):
-    begun.set()
-    go_on.wait(PATIENCE_S)
-def run_hub_until(condition):
-    for _ in attempts(pause_s=0):
-        if condition():
-            return
-        gevent.sleep(0.002)
-    raise AssertionError("gave up waiting")
-"""
-
-
-def in_gevent(body: str) -> str:
-    """Run `body` after PRELUDE in a process with a hub, and return what it prints."""
-    done = subprocess.run([sys.executable, "-c", PRELUDE + body], cwd=ROOT, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
-    assert not done.stderr
-    return done.stdout.strip()
 
 
 def test_a_full_pool_runs_jobs_in_order_and_skips_those_of_killed_callers() -> None:

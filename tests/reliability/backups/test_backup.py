@@ -22,6 +22,7 @@ from tests import ROOT
 from tests.conftest import StartServer
 from tests.reliability.instrumented import INSTRUMENTED, killed_at
 from tests.support import emulators, nowhere, storages
+from tests.support.backups import AWS_KEYS
 from tests.support.comparer import assert_alike
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
 from tests.support.waiting import eventually, let_pass, wait_until
@@ -31,7 +32,6 @@ BACKUPS = "backups"
 MIB = 1 << 20
 PAUSE_S = 0.02  # between a client's writes, because a backup runs at low priority
 WAIT_MAX_S = 200.0
-KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY, "AWS_DEFAULT_REGION": "us-east-1"}
 
 # When to kill a command: just before the nth call of a function, or after a number of seconds.
 Moment = tuple[str, int] | float
@@ -108,7 +108,7 @@ def place(request: pytest.FixtureRequest, tmp_path: Path, start_server: StartSer
 
 def in_bucket(endpoint: str) -> Place:
     boto_client(endpoint, ACCESS_KEY, SECRET_KEY).create_bucket(Bucket=BACKUPS)
-    return Place(("--endpoint-url", endpoint, f"s3://{BACKUPS}/of/a/store"), KEYS)
+    return Place(("--endpoint-url", endpoint, f"s3://{BACKUPS}/of/a/store"), AWS_KEYS)
 
 
 class Writers:
@@ -262,9 +262,9 @@ def test_backup_and_restore_failures_name_the_problem(start_server: StartServer,
     missing = Place((str(tmp_path / "no" / "such"),))
     assert "Is its disk mounted?" in command.run("backup", missing, status=1)
     assert "does not exist" in command.run("restore", missing, data=tmp_path / "new", status=1)
-    away = Place(("--endpoint-url", f"http://{nowhere.ADDRESS}", "s3://bucket"), KEYS)
+    away = Place(("--endpoint-url", f"http://{nowhere.ADDRESS}", "s3://bucket"), AWS_KEYS)
     assert "s3://bucket: " in command.run("backup", away, "--list", status=1)
-    no_bucket = Place(("--endpoint-url", server.endpoint, "s3://no-such-bucket"), KEYS)
+    no_bucket = Place(("--endpoint-url", server.endpoint, "s3://no-such-bucket"), AWS_KEYS)
     assert "NoSuchBucket: check the repository's bucket" in command.run("backup", no_bucket, status=1)
     assert "where the store keeps its data" in command.run("backup", Place((str(server.data_dir),)), status=2)
     assert "would be lost with the store" in command.run("backup", Place((str(server.data_dir / BACKUPS),)))

@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from tests.reliability.backups.test_backup import KEYS
+from tests.support.backups import AWS_KEYS
 from tests.support.comparer import assert_alike, assert_holds, snapshot
 from tests.support.servers import RunningServer
 from tests.support.tiers import command
@@ -17,7 +17,7 @@ BUCKET = "live"
 
 @pytest.fixture
 def live(start_server):
-    server = start_server(environ=KEYS)
+    server = start_server(environ=AWS_KEYS)
     s3 = server.client()
     s3.create_bucket(Bucket=BUCKET, ObjectLockEnabledForBucket=True)
     for number in range(40):  # the small objects fill several chunks of the metadata

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import StartServer
-from tests.reliability.backups.test_backup import KEYS
 from tests.reliability.counting import samples, scrape
 from tests.support import engines, process_tree
-from tests.support.commands import admin_request, administered, command
+from tests.support.backups import AWS_KEYS, scheduled, snapshots, wait_for
+from tests.support.commands import admin_request, command
 from tests.support.comparer import assert_alike
 from tests.support.disks import mount_tmpfs, unmount
 from tests.support.servers import RunningServer, with_own_place
@@ -30,25 +30,12 @@ def disk(tmp_path: Path) -> Iterator[Path]:
         unmount(path)
 
 
-def scheduled(repository: object, every_s: int = 1, **more: str) -> dict[str, str]:
-    return administered(BLEEPSTORE_BACKUP_REPOSITORY=str(repository), BLEEPSTORE_BACKUP_EVERY_S=str(every_s), **more)
-
-
 def status(server: RunningServer) -> dict[str, object]:
     return admin_request(server, "GET", "status")["backup"]
 
 
 def metric(server: RunningServer, name: str) -> float:
     return samples(scrape(server), f"bleepstore_{name}")[()]
-
-
-def wait_for(server: RunningServer, text: str, more: int = 1) -> None:
-    seen = server.log().count(text)
-    wait_until(lambda: server.log().count(text) >= seen + more, text)
-
-
-def snapshots(repository: Path) -> list[str]:
-    return sorted(each.parent.name for each in repository.glob("snapshots/*/manifest.json"))
 
 
 def children(server: RunningServer) -> list[int]:
@@ -64,7 +51,9 @@ def test_scheduled_backups_are_pruned_and_restore(start_server: StartServer, tmp
     target = start_server(data_dir=tmp_path / "target")
     target.client().create_bucket(Bucket="backups")
     place = ("s3://backups/store", "--endpoint-url", target.endpoint)
-    settings = scheduled(place[0], BLEEPSTORE_BACKUP_ENDPOINT_URL=target.endpoint, BLEEPSTORE_BACKUP_KEEP="2", **KEYS)
+    settings = scheduled(
+        place[0], BLEEPSTORE_BACKUP_ENDPOINT_URL=target.endpoint, BLEEPSTORE_BACKUP_KEEP="2", **AWS_KEYS
+    )
     with engines.running(engine, tmp_path) as chosen:
         server = start_server(environ=settings | with_own_place(chosen, "store"), workers=2)
         s3 = server.client()
@@ -74,7 +63,7 @@ def test_scheduled_backups_are_pruned_and_restore(start_server: StartServer, tmp
         assert status(server)["last_success"]
         assert "removed 1 old snapshots" in server.log()
         assert "backup.failed" not in server.log()
-        restored = RunningServer(tmp_path / "restored", environ=KEYS)
+        restored = RunningServer(tmp_path / "restored", environ=AWS_KEYS)
         command(restored, "restore", *place)
         assert_alike(s3, "kept", start_server(data_dir=restored.data_dir).client(), "kept")
         server.kill9()

@@ -12,7 +12,7 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.caller import Caller
-from tests.reliability.outages.test_backend_unavailable import BLOB, IN_COLD, is_unavailable, repeat_until_200
+from tests.reliability.outages.cold_backend import BLOB, IN_COLD, is_unavailable, repeat_until_200
 from tests.support.credential_service import AwsCredentials, of_container, of_machine
 from tests.support.fault_proxy import ALWAYS, Exchange, Fault, FaultProxy, answer, late, passing
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client

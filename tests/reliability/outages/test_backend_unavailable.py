@@ -18,7 +18,7 @@ import pytest
 from tests.conftest import StartServer
 from tests.reliability.caller import Caller
 from tests.reliability.counting import kill_one
-from tests.s3.raw import Reply
+from tests.reliability.outages.cold_backend import BLOB, IN_COLD, is_unavailable, repeat_until_200
 from tests.server.certificates import self_signed
 from tests.support import emulators
 from tests.support.components import require
@@ -34,11 +34,8 @@ from tests.support.credential_service import (
 )
 from tests.support.fault_proxy import FaultProxy
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, boto_client
-from tests.support.waiting import attempts
 
 PLACE = "bytes-of-one-back-end"
-BLOB = bytes(300_000)
-IN_COLD = b"<CreateBucketConfiguration><LocationConstraint>cold</LocationConstraint></CreateBucketConfiguration>"
 
 
 @dataclass
@@ -234,15 +231,3 @@ def test_unavailable_backend_recovers_by_itself_while_other_backends_serve(
             assert caller.call("GET", "/far/blob").body == BLOB
     for failure in ("sweep.failed", "places.failed", "Traceback"):
         assert failure not in server.log()
-
-
-def is_unavailable(reply: Reply) -> bool:
-    return (reply.status, reply.code) == (503, "ServiceUnavailable")
-
-
-def repeat_until_200(caller: Caller, target: str, body: bytes) -> None:
-    for _ in attempts(pause_s=0.2):
-        if (reply := caller.call("PUT", target, body)).status == 200:
-            return
-        assert is_unavailable(reply)
-    pytest.fail("never available again")

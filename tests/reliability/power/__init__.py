@@ -1,0 +1,1 @@
+"""Simulated power cuts, which replay the recorded writes of a server."""

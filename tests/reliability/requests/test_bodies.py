@@ -7,18 +7,13 @@ from __future__ import annotations
 
 import base64
 import hashlib
-import secrets
-import socket
 from typing import Any
 
 import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.requests.wrong_bodies import BODY, TABLE, Row
-from tests.server.wire import Answer, Wire
-from tests.support.data_files import leaves_no_files
-from tests.support.inventory import inventory
-from tests.support.servers import RunningServer
+from tests.reliability.requests.wrong_body_checks import answer_to, check_wrong_bodies, new_place
 from tests.support.signing import Draft, Keys, sign
 
 
@@ -29,31 +24,13 @@ def test_body_that_does_not_match_its_headers_is_rejected(start_server: StartSer
     check_wrong_bodies(server)
 
 
-def check_wrong_bodies(server: RunningServer) -> None:
-    client, keys = server.client(), Keys(server.access_key, server.secret_key)
-    bucket, targets = _place(client)
-    before = inventory(client)
-    wrong = [row for row in TABLE if row.expected is not None]
-    assert len(wrong) >= 40
-    with leaves_no_files(server.data_dir):
-        for target in targets:
-            for row in wrong:
-                answer = _ask(server.port, row.make(target, keys))
-                assert row.expected is not None
-                assert (answer.status, answer.code) == (row.expected.status, row.expected.code), (
-                    f"{row.name}: {answer.status}"
-                )
-        assert inventory(client) == before
-    assert client.get_object(Bucket=bucket, Key="there")["Body"].read() == b"as it was"
-
-
 @pytest.mark.parametrize("row", [row for row in TABLE if row.expected is None], ids=lambda row: row.name)
 def test_body_that_matches_its_headers_is_stored(server: Any, s3: Any, row: Row) -> None:
     """R-10: matching bodies are accepted, which proves that the mismatch causes the rejections."""
-    bucket, targets = _place(s3)
+    bucket, targets = new_place(s3)
     keys = Keys(server.access_key, server.secret_key)
     for target in targets:
-        answer = _ask(server.port, row.make(target, keys))
+        answer = answer_to(server.port, row.make(target, keys))
         assert answer.status == 200, answer.code
         assert answer.header("etag") == f'"{hashlib.md5(BODY).hexdigest()}"'
     assert s3.get_object(Bucket=bucket, Key="there")["Body"].read() == BODY
@@ -61,7 +38,7 @@ def test_body_that_matches_its_headers_is_stored(server: Any, s3: Any, row: Row)
 
 def test_delete_objects_body_is_verified_against_its_digests_and_length(server: Any, s3: Any) -> None:
     """R-10: a DeleteObjects request whose body was altered in transit deletes nothing."""
-    bucket, _ = _place(s3)
+    bucket, _ = new_place(s3)
     document = b"<Delete><Object><Key>there</Key></Object></Delete>"
     other = base64.b64encode(hashlib.md5(b"another").digest()).decode()
     keys = Keys(server.access_key, server.secret_key)
@@ -74,24 +51,9 @@ def test_delete_objects_body_is_verified_against_its_digests_and_length(server: 
         "IncompleteBody": Draft("POST", f"/{bucket}?delete", [("Content-MD5", _md5(document)), ("Content-Length", "99")], document),
     }  # fmt: skip
     for code, draft in drafts.items():
-        answer = _ask(server.port, sign(draft, keys, unsigned=["content-length"]).wire())
+        answer = answer_to(server.port, sign(draft, keys, unsigned=["content-length"]).wire())
         assert (answer.status, answer.code) == (400, code)
     assert s3.get_object(Bucket=bucket, Key="there")["Body"].read() == b"as it was"
-
-
-def _place(client: Any) -> tuple[str, tuple[str, str]]:
-    bucket = f"digests-{secrets.token_hex(8)}"
-    client.create_bucket(Bucket=bucket)
-    client.put_object(Bucket=bucket, Key="there", Body=b"as it was")
-    upload_id = client.create_multipart_upload(Bucket=bucket, Key="there")["UploadId"]
-    return bucket, (f"/{bucket}/there", f"/{bucket}/there?partNumber=1&uploadId={upload_id}")
-
-
-def _ask(port: int, request: bytes) -> Answer:
-    with Wire(port) as wire:
-        wire.send(request)
-        wire.sock.shutdown(socket.SHUT_WR)
-        return wire.answer("PUT")
 
 
 def _md5(document: bytes) -> str:

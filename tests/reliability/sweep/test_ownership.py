@@ -9,8 +9,6 @@ import json
 import os
 import re
 import shutil
-import subprocess
-import sys
 import urllib.error
 import urllib.request
 from pathlib import Path
@@ -19,35 +17,12 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests import ROOT
 from tests.conftest import StartServer
+from tests.reliability.sweep.operating import LARGE, command, put, read
 from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import PATIENCE_S, eventually, let_pass
 
-BUCKET = "bucket"
-LARGE = b"large" * 40_000  # too large to be stored inline
 AT_ONCE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1")
-
-
-def put(server: RunningServer, *keys: str) -> None:
-    s3 = server.client()
-    if BUCKET not in [each["Name"] for each in s3.list_buckets()["Buckets"]]:
-        s3.create_bucket(Bucket=BUCKET)
-    for key in keys:
-        s3.put_object(Bucket=BUCKET, Key=key, Body=LARGE + key.encode())
-
-
-def read(server: RunningServer, key: str) -> bytes:
-    data: bytes = server.client().get_object(Bucket=BUCKET, Key=key)["Body"].read()
-    return data
-
-
-def command(server: RunningServer, *arguments: str) -> tuple[int, str]:
-    done = subprocess.run(
-        [sys.executable, "-m", "bleepstore", *arguments, "--data-dir", str(server.data_dir), *server.args],
-        cwd=ROOT, env=server.environment(), capture_output=True, text=True, timeout=PATIENCE_S,
-    )  # fmt: skip
-    return done.returncode, done.stdout + done.stderr
 
 
 def refusal(start_server: StartServer, *args: str, **fields: Any) -> str:

@@ -15,10 +15,10 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.aftermath import run
-from tests.server.backends.test_metadata_engines import status_of, wait_for_status
 from tests.support.components import require_python
 from tests.support.data_files import blob_files
 from tests.support.databases import Database, Postgres, Redis, Rqlite
+from tests.support.plain_http import status_of, wait_for_status
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
 

@@ -7,7 +7,7 @@ import urllib.request
 
 from tests.conftest import StartServer
 from tests.guard import no_safety_net
-from tests.reliability.sweep.test_ownership import LARGE, command, put, read
+from tests.reliability.sweep.operating import LARGE, command, put, read
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, let_pass
 

@@ -13,9 +13,9 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.counting import samples, scrape
-from tests.server.backends.test_erasure import flags
 from tests.support.components import require_python
 from tests.support.data_files import blob_files, temporary_files
+from tests.support.erasure import erasure_flags
 from tests.support.pools import Disks
 from tests.support.waiting import PATIENCE_S, eventually
 
@@ -67,7 +67,7 @@ def test_a_download_outlives_the_grace_period_of_its_replaced_object(
     start_server: StartServer, tmp_path: Path, backend: str
 ) -> None:
     """Garbage from after the overwrite is swept while the download waits."""
-    disks = flags(Disks(tmp_path, 3, is_created=False)) if backend == "erasure" else []
+    disks = erasure_flags(Disks(tmp_path, 3, is_created=False)) if backend == "erasure" else []
     server = start_server("--storage.garbage_grace_s", "20", "--server.limits.body_stall_timeout_s", "3600", *disks)
     client, body = server.client(), os.urandom(40 << 20)
     client.create_bucket(Bucket="bucket")

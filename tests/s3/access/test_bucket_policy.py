@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import urllib.error
-import urllib.request
 from functools import partial
 from typing import Any
 
@@ -12,10 +10,10 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.s3 import raw
+from tests.s3.access.policies import put, statement, status_of
 from tests.s3.conftest import Crowd, Person
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
-from tests.support.waiting import PATIENCE_S
 
 
 @pytest.fixture
@@ -25,28 +23,6 @@ def bucket(crowd: Crowd) -> str:
     crowd.alice.s3.create_bucket(Bucket=name)
     crowd.alice.s3.put_object(Bucket=name, Key="k", Body=b"hers", Tagging="level=open")
     return name
-
-
-def statement(bucket: str, actions: str | list[str], where: str = "/*", **more: Any) -> dict[str, Any]:
-    return {
-        "Effect": "Allow", "Principal": "*", "Action": actions, "Resource": f"arn:aws:s3:::{bucket}{where}", **more,
-    }  # fmt: skip
-
-
-def put(person: Person, bucket: str, *statements: dict[str, Any]) -> str:
-    text = json.dumps({"Version": "2012-10-17", "Statement": list(statements)})
-    person.s3.put_bucket_policy(Bucket=bucket, Policy=text)
-    return text
-
-
-def status_of(url: str, headers: dict[str, str] | None = None, *, body: bytes | None = None) -> int:
-    """Return the status of a plain GET of the URL, or of a PUT if `body` is given. The request is not signed here."""
-    request = urllib.request.Request(url, body, headers or {}, method="GET" if body is None else "PUT")
-    try:
-        with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
-            return int(answer.status)
-    except urllib.error.HTTPError as error:
-        return error.code
 
 
 # -- the document ------------------------------------------------------------------------------------------------

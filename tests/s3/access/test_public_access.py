@@ -8,8 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.s3.access.test_bucket_policy import put, statement, status_of
-from tests.s3.access.test_public_access_settings import deletes, post_form
+from tests.s3.access.policies import deletes, post_form, put, statement, status_of
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
 

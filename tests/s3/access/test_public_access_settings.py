@@ -6,10 +6,8 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from botocore.exceptions import ClientError
 
-from tests.s3 import raw
-from tests.s3.access.test_bucket_policy import put, statement, status_of
+from tests.s3.access.policies import deletes, post_form, put, statement, status_of
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
 
@@ -33,23 +31,6 @@ def charge(crowd: Crowd, bucket: str, payer: str) -> None:
 def tag(crowd: Crowd, bucket: str, **tags: str) -> None:
     listed = [{"Key": key, "Value": value} for key, value in tags.items()]
     crowd.alice.s3.put_bucket_tagging(Bucket=bucket, Tagging={"TagSet": listed})
-
-
-def deletes(crowd: Crowd, bucket: str) -> int:
-    """Send DeleteObjects as bob and return its status, or 403 if the response reports an error for any key."""
-    try:
-        answer = crowd.bob.s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": "a"}, {"Key": "b"}]})
-    except ClientError as error:
-        return int(error.response["ResponseMetadata"]["HTTPStatusCode"])
-    return 403 if "Errors" in answer else 200
-
-
-def post_form(crowd: Crowd, bucket: str, **fields: str) -> raw.Reply:
-    """Upload with a browser form and return the response. The form is signed only if `fields` has a signature."""
-    parts = [f'--x\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}' for name, value in fields.items()]
-    parts.append('--x\r\nContent-Disposition: form-data; name="file"; filename="f"\r\n\r\nbytes\r\n--x--\r\n')
-    headers = {"content-type": "multipart/form-data; boundary=x"}
-    return crowd.request("POST", f"/{bucket}", "\r\n".join(parts).encode(), headers=headers)
 
 
 # -- Requester Pays ----------------------------------------------------------------------------------------------

@@ -15,7 +15,7 @@ from bleepstore.core.archives.hard_links import TARGETS_MAX, HardLinks
 from bleepstore.core.archives.tar_reader import TarEntry
 from bleepstore.domain.errors import InvalidRequest
 from tests.conftest import StartServer
-from tests.s3.archives.test_archives_upload import keys, put, refusal, stored
+from tests.s3.archives.uploads import keys, put, refusal, stored
 from tests.s3.tars import tar
 from tests.support.components import require
 

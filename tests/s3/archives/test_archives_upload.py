@@ -16,11 +16,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from botocore.exceptions import ClientError
 
 from tests.clients.drivers import run
 from tests.conftest import StartServer
 from tests.s3.archives.held_archive import HELD
+from tests.s3.archives.uploads import keys, put, refusal, stored
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name
 from tests.s3.tars import tar
@@ -29,7 +29,6 @@ from tests.support.data_files import paths_below
 from tests.support.waiting import NEVER_S, eventually, wait_until
 
 MIB = 1 << 20
-EXTRACT = {"snowball-auto-extract": "true"}
 FILES = {
     "1.txt": b"one",
     "dir/2.html": b"<p>",
@@ -49,33 +48,6 @@ def entry(name: str, kind: bytes) -> tarfile.TarInfo:
     info = tarfile.TarInfo(name)
     info.type, info.linkname = kind, "1.txt"
     return info
-
-
-def put(
-    s3: Any, bucket: str, body: bytes, key: str = "a.tar", minio: dict[str, str] | None = None, **options: Any
-) -> Any:
-    """Upload an archive and return the response headers."""
-    metadata = EXTRACT | {f"minio-snowball-{name}": value for name, value in (minio or {}).items()}
-    metadata |= options.pop("Metadata", {})
-    return s3.put_object(Bucket=bucket, Key=key, Body=body, Metadata=metadata, **options)["ResponseMetadata"][
-        "HTTPHeaders"
-    ]
-
-
-def refusal(s3: Any, bucket: str, body: bytes, **options: Any) -> dict[str, str]:
-    with pytest.raises(ClientError) as caught:
-        put(s3, bucket, body, **options)
-    found: dict[str, str] = caught.value.response["Error"]
-    return found
-
-
-def stored(s3: Any, bucket: str) -> dict[str, bytes]:
-    return {key: s3.get_object(Bucket=bucket, Key=key)["Body"].read() for key in keys(s3, bucket)}
-
-
-def keys(s3: Any, bucket: str) -> list[str]:
-    pages = s3.get_paginator("list_objects_v2").paginate(Bucket=bucket)
-    return [entry["Key"] for page in pages for entry in page.get("Contents", [])]
 
 
 @pytest.mark.each_backend

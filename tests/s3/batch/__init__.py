@@ -1,0 +1,1 @@
+"""Batch jobs, through the S3 Control API."""

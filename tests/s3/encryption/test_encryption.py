@@ -7,8 +7,6 @@ import hashlib
 import itertools
 import os
 import secrets
-import subprocess
-import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -19,6 +17,7 @@ from botocore.exceptions import ClientError
 
 from tests.reliability.aftermath import without_progress
 from tests.s3.conftest import Crowd, ring
+from tests.s3.encryption.commands import command
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name
 from tests.support.cases import ci_except
@@ -227,12 +226,6 @@ def own(tmp_path: Path) -> Iterator[RunningServer]:
         yield running.start()
     finally:
         running.kill9()
-
-
-def command(server: RunningServer, *arguments: str, **environ: str) -> subprocess.CompletedProcess[str]:
-    run = [sys.executable, "-m", "bleepstore", *arguments, "--data-dir", str(server.data_dir)]
-    kept = {name: value for name, value in server.environment().items() if not name.startswith("BLEEPSTORE_ENCRYPTION")}
-    return subprocess.run(run, env=kept | environ, capture_output=True, text=True, timeout=120)
 
 
 @pytest.mark.ci

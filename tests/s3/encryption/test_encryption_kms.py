@@ -6,26 +6,16 @@ import base64
 from collections.abc import Iterator
 from typing import Any
 
-import boto3
 import pytest
 from botocore.exceptions import ClientError
 
+from tests.s3.encryption.key_services import IDENTITY, KMS, kms
 from tests.support import nowhere
-from tests.support.emulators import moto
 from tests.support.servers import RunningServer, boto_client
 
+__all__ = ["kms"]  # a fixture
+
 pytestmark = pytest.mark.full
-
-IDENTITY = {"AWS_ACCESS_KEY_ID": "kms", "AWS_SECRET_ACCESS_KEY": "kms"}  # for the local emulator
-KMS = {"ServerSideEncryption": "aws:kms"}
-
-
-@pytest.fixture(scope="module")
-def kms() -> Iterator[Any]:
-    with moto() as endpoint:
-        yield boto3.client(
-            "kms", endpoint_url=endpoint, region_name="eu-west-1", aws_access_key_id="kms", aws_secret_access_key="kms"
-        )
 
 
 @pytest.fixture

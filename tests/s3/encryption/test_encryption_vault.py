@@ -2,52 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
-import requests
 from botocore.exceptions import ClientError
 
-from tests.support.emulators import vault
+from tests.s3.encryption.key_services import Ask, new_token, service
 from tests.support.servers import RunningServer, boto_client
-from tests.support.waiting import PATIENCE_S
+
+__all__ = ["service"]  # a fixture
 
 pytestmark = pytest.mark.full
 
 KMS = {"ServerSideEncryption": "aws:kms"}
-POLICY = "".join(
-    f'path "{mount}/{action}/*" {{ capabilities = ["update"] }}\n'
-    for mount in ("transit", "elsewhere")
-    for action in ("encrypt", "decrypt")
-)
-
-Ask = Callable[..., Any]
-
-
-@pytest.fixture(scope="module")
-def service() -> Iterator[tuple[str, Ask]]:
-    """The address of a Vault with two engines and a policy for their keys, and a function that calls it as root."""
-    with vault() as (address, token):
-
-        def ask(path: str, **document: Any) -> Any:
-            answer = requests.post(
-                f"{address}/v1/{path}", json=document, headers={"X-Vault-Token": token}, timeout=PATIENCE_S
-            )
-            assert answer.ok, answer.text
-            return answer.json() if answer.content else None
-
-        ask("sys/mounts/transit", type="transit")
-        ask("sys/mounts/elsewhere", type="transit")
-        ask("transit/keys/main")
-        ask("elsewhere/keys/own")
-        ask("sys/policies/acl/objects", policy=POLICY)
-        yield address, ask
-
-
-def new_token(ask: Ask) -> str:
-    return str(ask("auth/token/create", policies=["objects"])["auth"]["client_token"])
 
 
 def test_vault_wraps_the_data_keys(service: tuple[str, Ask], tmp_path: Path) -> None:

@@ -23,7 +23,7 @@ from bleepstore.runtime import REMOTE_THREADS
 from tests.conftest import StartServer
 from tests.guard.long_timeouts import real_timeouts
 from tests.s3.conftest import ring
-from tests.s3.encryption.test_encryption_kms import IDENTITY, KMS
+from tests.s3.encryption.key_services import IDENTITY, KMS
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.waiting import NEVER_S, takes_at_least, wait_until
 

@@ -15,10 +15,11 @@ from bleepstore.keys.base import KeyUnavailable, MasterKeys, Wrapped
 from bleepstore.keys.ring import KeyRing
 from bleepstore.keys.vault import Transit
 from tests.s3.conftest import ring
-from tests.s3.encryption.test_encryption_kms import IDENTITY, kms  # noqa: F401 - a fixture
-from tests.s3.encryption.test_encryption_vault import Ask, new_token, service  # noqa: F401 - a fixture
+from tests.s3.encryption.key_services import IDENTITY, Ask, kms, new_token, service
 from tests.support import nowhere
 from tests.support.servers import RunningServer
+
+__all__ = ["kms", "service"]  # fixtures
 
 
 class PlugIn(MasterKeys):
@@ -79,8 +80,8 @@ def test_log_gives_the_reason_why_vault_was_unreachable(tmp_path: Path, caplog: 
 
 @pytest.mark.full
 def test_objects_stay_readable_when_moving_from_key_ring_to_aws_to_vault_and_back(
-    kms: Any,  # noqa: F811
-    service: tuple[str, Ask],  # noqa: F811
+    kms: Any,
+    service: tuple[str, Ask],
     tmp_path: Path,
 ) -> None:
     address, ask = service

@@ -8,10 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.iam.test_sts_key import refusal
 from tests.s3.conftest import ring
-from tests.s3.encryption.test_encryption import command
-from tests.server.processes.test_reload import Configured
+from tests.s3.encryption.commands import command
+from tests.support.launchers import Configured, refusal_at_start
 from tests.support.servers import RunningServer
 
 FIRST, SECOND = ring("first"), ring("second")
@@ -46,7 +45,7 @@ def test_server_refuses_to_start_with_a_different_key_under_a_known_name(server:
     write(server.start())
     server.kill9()
     give(server, IMPOSTOR)
-    assert REFUSAL in refusal(server)
+    assert REFUSAL in refusal_at_start(server)
     give(server, SECOND, FIRST.replace("first:", "renamed:"))
     assert read(server.start()) == b"bytes"
 
@@ -78,6 +77,6 @@ def test_exports_and_backups_include_the_key_check_values(
         done = command(store, verb, str(tmp_path / "copy"))
         assert done.returncode == 0, done.stderr
     try:
-        assert REFUSAL in refusal(other)
+        assert REFUSAL in refusal_at_start(other)
     finally:
         other.kill9()

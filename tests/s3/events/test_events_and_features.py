@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
-from tests.s3.events.test_listening import LISTEN, policy, service, status, user
+from tests.s3.events.listeners import LISTEN, policy, service, status, user
 from tests.s3.naming import fresh_name
 from tests.s3.notified import CREATED, REMOVED, heard, listening, summary
 from tests.support.servers import RunningServer

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import secrets
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from itertools import islice
@@ -15,13 +14,13 @@ from bleepstore.core.feed.tail import KEPT_MAX
 from bleepstore.events.notifications.listeners import LISTENERS_PER_CALLER_MAX
 from tests.conftest import StartServer
 from tests.s3 import raw
+from tests.s3.events.listeners import LISTEN, policy, service, status, user
 from tests.s3.naming import fresh_name
 from tests.s3.notified import CREATED, REMOVED, heard, listening, summary
-from tests.support.servers import RunningServer, _boto_session, boto_client
+from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import wait_until
 
 BOB = ("bob-access-key", "bob-secret-key")
-LISTEN = "s3:ListenBucketNotification"
 PUT = "s3:ObjectCreated:Put"
 
 
@@ -34,31 +33,6 @@ def server(shared_server: StartServer) -> RunningServer:
 @pytest.fixture(scope="module")
 def s3(server: RunningServer) -> Any:
     return server.client()
-
-
-def service(server: RunningServer, name: str, keys: tuple[str, str] | None = None) -> Any:
-    access_key, secret_key = keys or (server.access_key, server.secret_key)
-    return _boto_session().client(
-        name, endpoint_url=server.endpoint, region_name="us-east-1", aws_access_key_id=access_key,
-        aws_secret_access_key=secret_key,
-    )  # fmt: skip
-
-
-def policy(**statement: Any) -> str:
-    return json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", **statement}]})
-
-
-def user(iam: Any, **statement: Any) -> tuple[str, tuple[str, str]]:
-    name = f"user-{secrets.token_hex(4)}"
-    iam.create_user(UserName=name)
-    iam.put_user_policy(UserName=name, PolicyName="listen", PolicyDocument=policy(**statement))
-    key = iam.create_access_key(UserName=name)["AccessKey"]
-    return name, (key["AccessKeyId"], key["SecretAccessKey"])
-
-
-def status(server: RunningServer, bucket: str, *events: str, **options: Any) -> int:
-    with listening(server, bucket, *events, **options) as response:
-        return response.status
 
 
 @pytest.mark.each_engine

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -12,9 +10,10 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.s3.conftest import Crowd
+from tests.s3.lifecycle.commands import preview
 from tests.s3.naming import fresh_name
 from tests.support.servers import RunningServer, boto_client
-from tests.support.waiting import PATIENCE_S, eventually
+from tests.support.waiting import eventually
 
 WAIT_MAX_S = 120.0  # for the server's next pass over the rules
 
@@ -283,13 +282,6 @@ def test_preview_fails_without_valid_rules(crowd: Crowd, tmp_path: Path) -> None
         shown = preview(crowd.server, bucket, "--rules", str(tmp_path / path))
         assert shown.returncode == 2
         assert f"--rules {tmp_path / path}: " in shown.stderr
-
-
-def preview(server: RunningServer, *arguments: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "bleepstore", "lifecycle", "preview", "--data-dir", str(server.data_dir)]
-    return subprocess.run(
-        [*command, *arguments], env=server.environment(), capture_output=True, text=True, timeout=PATIENCE_S
-    )
 
 
 @pytest.mark.ci

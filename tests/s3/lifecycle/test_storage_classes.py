@@ -13,7 +13,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.s3.backends import blobs
-from tests.s3.lifecycle.test_lifecycle import preview
+from tests.s3.lifecycle.commands import preview
 from tests.s3.naming import fresh_name
 from tests.support import storages
 from tests.support.servers import RunningServer, boto_client

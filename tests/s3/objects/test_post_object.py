@@ -6,7 +6,6 @@ import base64
 import datetime as dt
 import json
 import urllib.parse
-from collections.abc import Sequence
 from typing import Any
 
 import pytest
@@ -14,11 +13,10 @@ import pytest
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.endpoint import own_server_only
+from tests.s3.forms import BOUNDARY, form, signed
 from tests.s3.naming import fresh_name, refusal
 from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import wait_until
-
-BOUNDARY = "----8f6e3b"
 
 
 @pytest.fixture
@@ -27,18 +25,6 @@ def bucket(crowd: Crowd) -> str:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     return name
-
-
-def form(fields: Sequence[tuple[str, str]], data: bytes | None = b"the file", filename: str = "a.txt") -> bytes:
-    """Return the body of a form, with the file as the last field. If `data` is None, the form has no file."""
-    parts = [
-        f'--{BOUNDARY}\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}\r\n'.encode()
-        for name, value in fields
-    ]
-    if data is not None:
-        head = f'--{BOUNDARY}\r\nContent-Disposition: form-data; name="file"; filename="{filename}"\r\n'
-        parts.append(f"{head}Content-Type: text/html\r\n\r\n".encode() + data + b"\r\n")
-    return b"".join(parts) + f"--{BOUNDARY}--\r\n".encode()
 
 
 def send(server: RunningServer, bucket: str, body: bytes, content_type: str | None = None) -> raw.Reply:
@@ -50,15 +36,6 @@ def send(server: RunningServer, bucket: str, body: bytes, content_type: str | No
         return raw.Reply(answer.status, {name.lower(): value for name, value in answer.getheaders()}, answer.read())
     finally:
         connection.close()
-
-
-def signed(
-    crowd: Crowd, bucket: str, fields: dict[str, str], conditions: list[Any], key: str = "k", **options: Any
-) -> list[tuple[str, str]]:
-    """Return the fields of a form that boto3 has signed with alice's keys."""
-    signer = crowd.signer(crowd.alice)
-    made = signer.generate_presigned_post(bucket, key, fields, conditions, **options)["fields"]
-    return list(made.items())
 
 
 def signed_policy(crowd: Crowd, policy: bytes, fields: dict[str, str]) -> list[tuple[str, str]]:

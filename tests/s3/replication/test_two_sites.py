@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.s3.replication.test_evidence import link
+from tests.s3.replication.links import link
 from tests.support.replication import ON, Site, keys, put_rules, rule, versioned
 from tests.support.waiting import wait_until
 

@@ -10,16 +10,12 @@ import pytest
 from bleepstore.domain.config.reports import CONFIGURATIONS_MAX, DOCUMENT_MAX_BYTES, PAGE_MAX
 from tests.s3 import raw
 from tests.s3.naming import refusal
-from tests.s3.report_files import inventory, put_inventory
+from tests.s3.report_files import inventory, put_inventory, put_metrics
 from tests.support.servers import RunningServer
 
 TAG = "<Tag><Key>a</Key><Value>b</Value></Tag>"
 # Without a filter, a configuration would count its own PUT, and use up one of the shared server's label values.
 UNUSED = {"Filter": {"Prefix": "p"}}
-
-
-def put_metrics(s3: Any, bucket: str, id_: str, **members: Any) -> None:
-    s3.put_bucket_metrics_configuration(Bucket=bucket, Id=id_, MetricsConfiguration={"Id": id_, **members})
 
 
 @pytest.mark.each_engine

@@ -11,7 +11,7 @@ from tests.conftest import StartServer
 from tests.reliability.counting import samples, scrape
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import refusal
-from tests.s3.reports.test_report_configurations import put_metrics
+from tests.s3.report_files import put_metrics
 from tests.server.wire import Wire, get
 from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import eventually

@@ -12,9 +12,9 @@ from botocore.exceptions import ClientError
 from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
+from tests.s3.forms import BOUNDARY, form, signed as signed_form
 from tests.s3.naming import fresh_name
-from tests.s3.objects.test_post_object import BOUNDARY, form, signed as signed_form
-from tests.s3.web.test_preflight import PAGE, VARY, cors_headers, rule
+from tests.s3.web.cors import PAGE, VARY, cors_headers, rule
 from tests.server.wire import Wire
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, presign

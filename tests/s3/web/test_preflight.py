@@ -2,25 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 import pytest
 
 from tests.conftest import StartServer
 from tests.s3 import raw
+from tests.s3.web.cors import PAGE, VARY, cors_headers, rule
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, presign
 from tests.support.waiting import eventually
 
-PAGE = "https://app.example.com"
 ORIGIN = {"Origin": PAGE}
 METHODS = ("GET", "HEAD", "PUT", "POST", "DELETE")
 NOT_ALLOWED = (
     "CORSResponse: This CORS request is not allowed. This is usually because the evalution of Origin, request method / "
     "Access-Control-Request-Method or Access-Control-Request-Headers are not whitelisted by the resource's CORS spec."
 )
-VARY = "Origin, Access-Control-Request-Headers, Access-Control-Request-Method"
 
 Configure = Callable[..., str]
 
@@ -36,10 +35,6 @@ def configure(s3: Any, bucket: str) -> Configure:
     return put
 
 
-def rule(origins: Sequence[str] = (PAGE,), methods: Sequence[str] = ("GET",), **rest: Any) -> dict[str, Any]:
-    return {"AllowedOrigins": list(origins), "AllowedMethods": list(methods), **rest}
-
-
 def asked(method: str | None, headers: str | None = None, origin: str = PAGE) -> dict[str, str]:
     sent = {
         "Origin": origin,
@@ -51,12 +46,6 @@ def asked(method: str | None, headers: str | None = None, origin: str = PAGE) ->
 
 def ask(server: RunningServer, target: str, headers: dict[str, str]) -> raw.Reply:
     return raw.request(server, "OPTIONS", target, headers=headers, is_anonymous=True)
-
-
-def cors_headers(reply: raw.Reply) -> dict[str, str]:
-    """Return the CORS headers of a response, with "access-control-" removed from their names."""
-    beginning = "access-control-"
-    return {name[len(beginning) :]: value for name, value in reply.headers.items() if name.startswith(beginning)}
 
 
 def refused(reply: raw.Reply, status: int, code: str) -> str:

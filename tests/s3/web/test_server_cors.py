@@ -8,7 +8,7 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.s3.naming import fresh_name
-from tests.s3.web.test_preflight import PAGE, VARY, rule
+from tests.s3.web.cors import PAGE, VARY, rule
 from tests.server.wire import Answer, Wire, ask, get
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer

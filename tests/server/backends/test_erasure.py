@@ -13,6 +13,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
+from tests.support.erasure import erasure_flags
 from tests.support.pools import Disks
 from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import eventually
@@ -20,10 +21,6 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.ci
 
 BUCKET = "erasure"
-
-
-def flags(disks: Disks) -> list[str]:
-    return ["--storage.backend", "erasure", "--storage.erasure.disks", ",".join(map(str, disks.paths))]
 
 
 def storage_health(server: RunningServer) -> tuple[str, str]:
@@ -43,7 +40,7 @@ def assert_unavailable(call: Any, **arguments: Any) -> None:
 
 def test_objects_are_read_and_written_while_disks_are_unplugged(start_server: StartServer, tmp_path: Path) -> None:
     disks, random, objects = Disks(tmp_path, 6, is_created=False), Random(1), {}
-    server = start_server(*flags(disks))
+    server = start_server(*erasure_flags(disks))
     s3 = server.client()
     s3.create_bucket(Bucket=BUCKET)
 
@@ -83,7 +80,7 @@ def test_objects_are_read_and_written_while_disks_are_unplugged(start_server: St
 
 def test_a_server_whose_disks_are_all_unmounted_waits_for_them(start_server: StartServer, tmp_path: Path) -> None:
     disks, body = Disks(tmp_path, 3, is_created=False), bytes(100_000)
-    server = start_server(*flags(disks))
+    server = start_server(*erasure_flags(disks))
     s3 = server.client()
     s3.create_bucket(Bucket=BUCKET)
     s3.put_object(Bucket=BUCKET, Key="key", Body=body)
@@ -107,4 +104,4 @@ def test_a_code_without_pyeclib_stops_the_start(start_server: StartServer, tmp_p
     server = RunningServer(tmp_path / "data")
     environ = {"PYTHONPATH": f"{tmp_path}:{server.environment()['PYTHONPATH']}"}
     with pytest.raises(ServerDied, match=r"cannot start: .* the code 2\+2 needs the extra .* install 'pyeclib"):
-        start_server(*flags(disks), environ=environ)
+        start_server(*erasure_flags(disks), environ=environ)

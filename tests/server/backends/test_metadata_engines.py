@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
-import urllib.error
-import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import boto3
 import pytest
@@ -21,9 +17,10 @@ from tests.support import engines
 from tests.support.databases import Database, Postgres, Redis, Rqlite
 from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer
 from tests.support.gateways import BUCKET, aws_environment
+from tests.support.plain_http import status_of, wait_for_status
 from tests.support.ports import free_port
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
-from tests.support.waiting import PATIENCE_S, eventually, wait_until
+from tests.support.waiting import eventually
 
 DATABASES = {Redis: "Redis", Postgres: "PostgreSQL", Rqlite: "rqlite"}  # with their names in the log
 
@@ -33,22 +30,6 @@ def database(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Databas
     (tmp_path / "database").mkdir()
     with request.param.running(tmp_path / "database") as server:
         yield server
-
-
-def status_of(server: RunningServer, path: str) -> tuple[int, Any]:
-    try:
-        with urllib.request.urlopen(f"{server.endpoint}{path}", timeout=PATIENCE_S) as response:
-            return response.status, json.load(response)
-    except urllib.error.HTTPError as error:
-        return error.code, json.load(error)
-
-
-def wait_for_status(server: RunningServer, path: str, status: int) -> Any:
-    def has_status() -> tuple[int, Any] | None:
-        found = status_of(server, path)
-        return found if found[0] == status else None
-
-    return wait_until(has_status, f"status {status} of {path}")[1]
 
 
 def replace_worker_without_metadata(server: RunningServer) -> int:

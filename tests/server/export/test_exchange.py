@@ -7,22 +7,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import boto3
 import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.aftermath import completed, run
 from tests.support.databases import Database, Postgres, Rqlite
+from tests.support.iam_users import iam_of
 from tests.support.servers import RunningServer, boto_client
 
 LARGE = b"large" * 200_000
-
-
-def iam_of(server: RunningServer) -> Any:
-    return boto3.client(
-        "iam", endpoint_url=server.endpoint, region_name="us-east-1", aws_access_key_id=server.access_key,
-        aws_secret_access_key=server.secret_key,
-    )  # fmt: skip
 
 
 @pytest.mark.parametrize("kind", [Postgres, Rqlite])

@@ -14,21 +14,17 @@ import pytest
 from tests.security.auth_matrix import Scene
 from tests.security.fuzz import Fuzzer
 from tests.server.certificates import self_signed
+from tests.server.fast_path.way_checks import AGAIN, FLAGS, STALL_TIMEOUT, assert_no_differences, check_repeated
 from tests.server.fast_path.ways import Case, Ways, both_ways, events
 from tests.server.fast_path.ways_callers import GROUPS, cases_of, stalls
-from tests.server.fast_path.ways_corpus import DOMAIN, ROOT, seed
+from tests.server.fast_path.ways_corpus import ROOT, seed
+from tests.server.http.framing_checks import REFUSED, SMUGGLED
 from tests.server.http.smuggling import ambiguous
-from tests.server.http.test_framing import REFUSED, SMUGGLED
 from tests.support.cases import ci_except
 from tests.support.servers import RunningServer
-from tests.support.waiting import NEVER_S
 
-STALL_TIMEOUT = "--server.limits.body_stall_timeout_s"
-FLAGS = (STALL_TIMEOUT, str(NEVER_S), "--server.domain", DOMAIN)
 PIPELINED = 12
 FUZZ_SEED = 20
-AGAIN = 3  # a request head is noted the first time, cached the second time, and a cache hit the third time
-ONE_BY_ONE = AGAIN + 2  # requests that are not pipelined take their steps together (lockstep.py)
 
 
 class Scenes:
@@ -60,13 +56,9 @@ def ways(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
         yield both
 
 
-def check(found: list[str]) -> None:
-    assert not found, f"{len(found)} differences:\n" + "\n".join(found[:20])
-
-
 @pytest.mark.parametrize("group", ci_except(GROUPS, "reads", "writes"))
 def test_fast_and_wsgi_paths_return_the_same_responses(ways: Ways, group: str) -> None:
-    check(ways.differences(cases_of(group)))
+    assert_no_differences(ways.differences(cases_of(group)))
 
 
 @pytest.mark.ci
@@ -79,7 +71,7 @@ def test_fast_and_wsgi_paths_agree_on_pipelined_requests(ways: Ways, group: str)
     found = [
         ways.streams_differ(stream[:cut] + listing) for stream in streams for cut in (len(stream), len(stream) // 2)
     ]
-    check([each for each in found if each] + ways.differences_in_log() + ways.differences_in_metrics())
+    assert_no_differences([each for each in found if each] + ways.differences_in_log() + ways.differences_in_metrics())
 
 
 @pytest.mark.parametrize(
@@ -94,7 +86,7 @@ def test_fast_and_wsgi_paths_agree_with_non_default_settings(tmp_path: Path, fla
     with both_ways(tmp_path, seed, *FLAGS, *flags) as both:
         cases = [case for group in (*GROUPS.values(), stalls) for case in group() if len(case.steps) == 1]
         found = [f"{case.name}: {difference}" for case in cases if (difference := both.streams_differ(case.steps[0]))]
-        check(found + both.differences_in_log() + both.differences_in_metrics())
+        assert_no_differences(found + both.differences_in_log() + both.differences_in_metrics())
 
 
 @pytest.mark.ci
@@ -109,21 +101,15 @@ def test_fast_and_wsgi_paths_agree_on_repeated_requests(ways: Ways, group: str) 
 @pytest.mark.full
 def test_fast_and_wsgi_paths_both_time_out_a_stalled_body(tmp_path: Path) -> None:
     with both_ways(tmp_path, seed, STALL_TIMEOUT, "1") as both:
-        check(both.differences(list(stalls())))
+        assert_no_differences(both.differences(list(stalls())))
         check_repeated(both, list(stalls()))
-
-
-def check_repeated(ways: Ways, cases: list[Case]) -> None:
-    found = [
-        f"{case.name}: {difference}" for case in cases if (difference := ways.streams_differ(case.steps[0] * AGAIN))
-    ]
-    found += [difference for case in cases if (difference := ways.replies_differ(case, ONE_BY_ONE))]
-    check(found + ways.differences_in_log() + ways.differences_in_metrics())
 
 
 def test_fast_and_wsgi_paths_reject_the_same_request_heads(ways: Ways) -> None:
     """S-21: neither path serves the request that follows a rejected head."""
-    check(ways.differences([Case(name, status, (sent + SMUGGLED,)) for name, (sent, status, _) in REFUSED.items()]))
+    assert_no_differences(
+        ways.differences([Case(name, status, (sent + SMUGGLED,)) for name, (sent, status, _) in REFUSED.items()])
+    )
     assert "smuggled" not in ways.short.log() + ways.long.log()
 
 
@@ -131,7 +117,7 @@ def test_fast_and_wsgi_paths_reject_the_same_request_heads(ways: Ways) -> None:
 def test_fast_and_wsgi_paths_agree_on_where_a_request_ends(ways: Ways) -> None:
     """S-21: neither path serves a request that is hidden inside a body or after a malformed one."""
     found = [f"{name}: {difference}" for name, sent in ambiguous() if (difference := ways.streams_differ(sent))]
-    check(found + ways.differences_in_log() + ways.differences_in_metrics())
+    assert_no_differences(found + ways.differences_in_log() + ways.differences_in_metrics())
     assert "smuggled" not in ways.short.log() + ways.long.log()
 
 
@@ -151,6 +137,6 @@ def test_fast_and_wsgi_paths_agree_on_fuzzed_requests(ways: Ways, scenes: Scenes
         difference = ways.streams_differ(attempt.wire * AGAIN)
         if difference:
             found.append(f"{attempt.name}: {difference}")
-    check(found + ways.differences_in_log() + ways.differences_in_metrics())
+    assert_no_differences(found + ways.differences_in_log() + ways.differences_in_metrics())
     assert not [event for event in events(ways.short) if event.get("status") == 500]
     assert not [server.log_path for server in ways.servers if "Traceback" in server.log()]

@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import hashlib
-import json
 import os
 import signal
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
-from typing import Any
 
 import pytest
 
 from bleepstore.server.http.lockstep import JOBS_MAX
 from tests.s3.conftest import ring
-from tests.server.export.test_exchange import iam_of
 from tests.server.wire import Answer, Wire, ask
+from tests.support.iam_users import ALLOW_ALL, iam_of, new_user, policy
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer
 from tests.support.signing import Draft, Keys, anonymous, sign
 
@@ -24,7 +22,6 @@ pytestmark = [pytest.mark.ci, pytest.mark.needs_sqlite]
 ROOT = Keys(ACCESS_KEY, SECRET_KEY)
 BODIES = {size: hashlib.shake_128(b"body").digest(size) for size in (0, 4_096, 60_000, 200_000, 1_500_000)}
 HUGE = bytes(12 << 20)  # more than the kernel queues for a client that does not read
-ALLOW_ALL = {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}
 HOLD = "x-amz-object-lock-legal-hold"
 
 
@@ -42,17 +39,6 @@ def filled(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
     s3.put_object(Bucket="held", Key="k", Body=b"held", ContentType="a/b", ObjectLockLegalHoldStatus="ON")
     yield server
     server.kill9()
-
-
-def policy(*statements: dict[str, Any]) -> str:
-    return json.dumps({"Version": "2012-10-17", "Statement": statements})
-
-
-def new_user(iam: Any, name: str, *statements: dict[str, Any]) -> Keys:
-    iam.create_user(UserName=name)
-    iam.put_user_policy(UserName=name, PolicyName="own", PolicyDocument=policy(*statements))
-    key = iam.create_access_key(UserName=name)["AccessKey"]
-    return Keys(key["AccessKeyId"], key["SecretAccessKey"])
 
 
 def get(server: RunningServer, target: str, keys: Keys = ROOT, *headers: tuple[str, str]) -> Answer:

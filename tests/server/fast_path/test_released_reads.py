@@ -11,14 +11,13 @@ from random import Random
 
 import pytest
 
-from tests.cluster.test_upgrade import BEFORE_PATCHES, unpack_release
 from tests.s3.conftest import ring
-from tests.server.export.test_exchange import iam_of
-from tests.server.fast_path.test_fast_path import FLAGS, check, check_repeated
-from tests.server.fast_path.test_reads import ALLOW_ALL, new_user, policy
+from tests.server.fast_path.way_checks import FLAGS, assert_no_differences, check_repeated
 from tests.server.fast_path.ways import Case, Ways, both_ways, events
 from tests.server.fast_path.ways_callers import cases_of
 from tests.server.fast_path.ways_corpus import LARGE, ROOT, SMALL, case, seed
+from tests.support.iam_users import ALLOW_ALL, iam_of, new_user, policy
+from tests.support.releases import BEFORE_PATCHES, unpack_release
 from tests.support.servers import RunningServer
 from tests.support.signing import Keys, anonymous, presign, sign
 
@@ -92,13 +91,13 @@ def ways(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ways]:
 def check_twice(ways: Ways, cases: list[Case]) -> None:
     """The second read of an object finds it in the cache."""
     found = [difference for each in cases if (difference := ways.replies_differ(each, 2))]
-    check(found + ways.differences_in_log() + ways.differences_in_metrics())
+    assert_no_differences(found + ways.differences_in_log() + ways.differences_in_metrics())
 
 
 @pytest.mark.parametrize("group", ["reads", "callers"])
 def test_reads_are_as_released(ways: Ways, group: str) -> None:
     cases = [each for each in cases_of(group) if each.method in ("GET", "HEAD")]
-    check(ways.differences(cases))
+    assert_no_differences(ways.differences(cases))
     check_repeated(ways, [each for each in cases if len(each.steps) == 1 and not each.ends])
 
 

@@ -20,7 +20,7 @@ from bleepstore.domain.errors import AccessDenied
 from tests.security.policies import policy, statement
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.server.grpc_api.conftest import BOB, Start, fails, logged, port_of, status_of, unfinished_upload
-from tests.server.monitoring.test_audit import lines
+from tests.support.audit_log import audit_records
 from tests.support.grpc_client import MIB, Client, connect, credentials
 from tests.support.ports import free_port
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer
@@ -202,7 +202,9 @@ def test_audit_metrics_and_the_failure_limit_see_the_caller(start: Start, tmp_pa
         other.put("photos", "audited")
         assert "RESOURCE_EXHAUSTED" in [status_of(lambda: other.using(wrong).call("ListBuckets")) for _ in range(10)]
     assert status_of(lambda: client.using(wrong).call("ListBuckets")) == "UNAUTHENTICATED"
-    (entry,) = wait_until(lambda: [each for each in lines(audit) if each.get("key") == "audited"], "the audit log")
+    (entry,) = wait_until(
+        lambda: [each for each in audit_records(audit) if each.get("key") == "audited"], "the audit log"
+    )
     assert {ELSEWHERE, ACCESS_KEY, "PutObject"} <= set(map(str, entry.values()))
     call = client.call("GetObject", bucket="photos", key="audited")
     list(call)

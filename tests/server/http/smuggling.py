@@ -1,6 +1,6 @@
 """S-21: request smuggling cases that two parsers could read differently.
 
-Each case has a hidden request, in its body or after it, that must never be served. test_framing.py has the requests
+Each case has a hidden request, in its body or after it, that must never be served. framing_checks.py has the requests
 that are rejected as malformed. This module adds requests that are valid, or that proxies normalise into valid ones.
 """
 
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from tests.server.http.test_framing import BROKEN_CHUNKS, CHUNKED, REFUSED
+from tests.server.http.framing_checks import BROKEN_CHUNKS, CHUNKED, REFUSED
 
 BUCKET = "open"  # publicly writable
 

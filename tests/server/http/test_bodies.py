@@ -14,14 +14,12 @@ import struct
 
 import pytest
 
-from tests.server.conftest import SHORT_MS, SHORT_S, UNTIMED, AppServer, StartApp, Timed, begin, connect_with
+from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp, begin, connect_with
+from tests.server.http.body_checks import SHORT_STALL, SILENT_BODIES, cut_anywhere, drip_bodies, drip_head, fall_silent
 from tests.server.wire import get
-from tests.support.waiting import attempts, eventually, takes_at_least
+from tests.support.waiting import eventually, takes_at_least
 
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
-# The large linger limit lets a client that exceeded the stall timeout still send the rest and read the response.
-SHORT_STALL = {"body_stall_ms": SHORT_MS, "linger_max_bytes": 1 << 30}
-SILENT_BODIES = ["Content-Length: 100", "Transfer-Encoding: chunked"]
 
 
 @pytest.mark.parametrize("size", [0, 1, 65_535, 65_536, 65_537, 1 << 20, 5_000_001])
@@ -180,27 +178,10 @@ def test_an_unread_chunked_body_ends_the_connection(app_server: AppServer) -> No
 # -- Clients that disconnect or are too slow ---------------------------------------------------------------------
 
 
-def framings(body: bytes) -> dict[str, bytes]:
-    return {
-        "sized": get("/x", method="PUT", body=body),
-        "chunked": get("/x", "Transfer-Encoding: chunked", method="PUT", body=b"5\r\nhello\r\n3\r\nabc\r\n0\r\nX: y\r\n\r\n"),
-    }  # fmt: skip
-
-
 @pytest.mark.parametrize("framing", ["sized", "chunked"])
 def test_body_truncated_at_any_byte_returns_incomplete_body(app_server: AppServer, framing: str) -> None:
     """R-09: a cut at any byte is reported without a timeout. A short body never passes as complete (I10)."""
     cut_anywhere(app_server, framing)
-
-
-def cut_anywhere(server: AppServer, framing: str, timed: Timed = UNTIMED) -> None:
-    request = framings(b"hello, world")[framing]
-    for cut in range(request.index(b"\r\n\r\n") + 4, len(request)):
-        with server.wire() as wire, timed:
-            wire.send(request[:cut])
-            wire.half_close()
-            answer = wire.answer()
-            assert (answer.status, answer.code) == (400, "IncompleteBody")
 
 
 @pytest.mark.full
@@ -230,15 +211,6 @@ def test_stalled_body_times_out(shared_app: StartApp, framing: str) -> None:
         fall_silent(server, get("/x", framing, method="PUT") + b"5\r\nhe")
 
 
-def fall_silent(server: AppServer, sent: bytes) -> None:
-    """Send the start of a request, and check that it times out."""
-    with server.wire() as wire:
-        wire.send(sent)
-        answer = wire.answer()
-        assert (answer.status, answer.code) == (400, "RequestTimeout")
-        assert wire.is_closed()
-
-
 @pytest.mark.full
 def test_200_unfinished_bodies_do_not_block_other_clients(app_server: AppServer, opened: contextlib.ExitStack) -> None:
     """R-19."""
@@ -255,41 +227,12 @@ def test_200_bodies_below_the_minimum_rate_time_out_while_others_are_served(shar
         drip_bodies(server, "/x", 200)
 
 
-def drip_bodies(server: AppServer, path: str, count: int, timed: Timed = UNTIMED) -> None:
-    """Send bodies byte by byte until all have timed out. Another client sends a request after each round."""
-    with contextlib.ExitStack() as opened:
-        left = [begin(opened.enter_context(server.wire()), path, 1_000_000) for _ in range(count)]
-        for _ in attempts(pause_s=0.05):
-            for wire in list(left):
-                if wire.has_input():
-                    assert wire.answer().code == "RequestTimeout"
-                    left.remove(wire)
-                else:
-                    wire.send(b"x")
-            with timed:
-                assert server.get("/healthy").status == 200
-            if not left:
-                break
-        assert not left
-
-
 @pytest.mark.full
 def test_a_head_that_is_never_finished_times_out(shared_app: StartApp) -> None:
     """Slowloris: sending an occasional byte does not extend the deadline."""
     server = shared_app(limits={"head_timeout_ms": SHORT_MS})
     with takes_at_least(SHORT_S):
         drip_head(server)
-
-
-def drip_head(server: AppServer) -> None:
-    with connect_with(server, b"GET / HTTP/1.1\r\nX: ") as wire:
-        for _ in attempts():
-            if wire.has_input():
-                break
-            wire.send(b"y")
-        assert wire.has_input(), "each byte prolonged the deadline"
-        answer = wire.answer()
-        assert (answer.status, answer.code) == (400, "RequestTimeout")
 
 
 @pytest.mark.full

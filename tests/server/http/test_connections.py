@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import os
-import signal
 import weakref
-from collections import Counter
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from functools import partial
@@ -22,22 +19,18 @@ from bleepstore.server.http.connection import Connection
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
 from tests.server.application import application
-from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp, paused
-from tests.server.wire import Wire, get
-from tests.support.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
-
-CONNECTIONS = 16
-UNEVEN_MAX = 4  # a worker that the kernel schedules later than the others gets less than its share
-
-
-def wires_to(server: AppServer, count: int, opened: ExitStack) -> list[Wire]:
-    return [opened.enter_context(server.wire()) for _ in range(count)]
-
-
-def pid_of(wire: Wire) -> int:
-    wire.send(get("/process"))
-    return int(wire.answer().json["pid"])
-
+from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp
+from tests.server.http.balance_checks import (
+    UNEVEN_MAX,
+    connect_beside_a_paused_worker,
+    difference,
+    pid_of,
+    replace_the_fullest,
+    spread,
+    wires_to,
+)
+from tests.server.wire import get
+from tests.support.waiting import NEVER_S, PATIENCE_S, let_pass
 
 # -- Balancing ---------------------------------------------------------------------------------------------------
 
@@ -92,38 +85,10 @@ def test_connections_are_spread_evenly_and_a_new_worker_catches_up(start_app: St
     assert difference(kept + spread(server, opened)) <= UNEVEN_MAX
 
 
-def spread(server: AppServer, opened: ExitStack) -> Counter[int]:
-    """Open connections, and return how many of them each worker has accepted."""
-    held = Counter(pid_of(wire) for wire in wires_to(server, CONNECTIONS, opened))
-    assert set(held) <= set(server.worker_pids())
-    return held
-
-
-def difference(held: Counter[int]) -> int:
-    """Return the difference between the connection counts of the two workers."""
-    return max(held.values()) - (min(held.values()) if len(held) == 2 else 0)
-
-
-def replace_the_fullest(server: AppServer, held: Counter[int]) -> Counter[int]:
-    """Kill the worker with the most connections, wait until its replacement accepts, and return the other's count."""
-    before = server.worker_pids()
-    dead = held.most_common(1)[0][0]
-    os.kill(dead, signal.SIGKILL)
-    wait_until(lambda: len(set(server.worker_pids()) - {dead}) == 2, "a new worker")
-    wait_until(lambda: server.get("/process").json["pid"] not in before, "the new worker to answer")
-    return Counter({pid: count for pid, count in held.items() if pid != dead})
-
-
 @pytest.mark.full
 def test_paused_worker_does_not_block_new_connections(shared_app: StartApp) -> None:
     """The paused worker has fewer connections than the other, but accepts none."""
     connect_beside_a_paused_worker(shared_app(workers=2))
-
-
-def connect_beside_a_paused_worker(server: AppServer) -> None:
-    still, other = server.worker_pids()
-    with paused(still), ExitStack() as opened:
-        assert spread(server, opened) == {other: CONNECTIONS}
 
 
 # -- Eviction ----------------------------------------------------------------------------------------------------

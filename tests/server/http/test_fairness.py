@@ -15,14 +15,13 @@ import pytest
 from bleepstore.server.http.next_tick import NextTick
 from tests.conftest import StartServer
 from tests.server.conftest import AppServer, announced, begin, paused
+from tests.server.http.balance_checks import TURNS, requests_for
 from tests.server.wire import Wire, get
 from tests.support.servers import RunningServer
-from tests.support.signing import Draft, Keys, presign
 from tests.support.waiting import eventually
 
 AHEAD = 300
 LANES = 4
-TURNS = 100
 
 
 def test_client_that_is_never_idle_does_not_block_others(
@@ -92,15 +91,6 @@ def test_pipelining_clients_do_not_starve_a_single_request(
     count = sum(map(len, batches))
     assert eventually(lambda: len(_keys_read(server)) == 3 * len(wires) + count)
     assert "single" in _keys_read(server)[-count:][: len(wires)]
-
-
-def requests_for(server: RunningServer, *keys: str) -> list[bytes]:
-    """Store small objects, and return a GET request for each."""
-    client, signer = server.client(), Keys(server.access_key, server.secret_key)
-    client.create_bucket(Bucket="turns")
-    for key in keys:
-        client.put_object(Bucket="turns", Key=key, Body=b"x" * 1_024)
-    return [presign(Draft("GET", f"/turns/{key}"), signer).wire() for key in keys]
 
 
 def _keys_read(server: RunningServer) -> list[str]:

@@ -8,10 +8,9 @@ import pytest
 from hypothesis import given, strategies as st
 
 from bleepstore.domain.errors import S3Error
-from bleepstore.server.http.limits import WireLimits
-from bleepstore.server.http.parser import RequestHead, check_arriving, method_and_path, parse_head
+from bleepstore.server.http.parser import check_arriving, method_and_path, parse_head
+from tests.server.http.hostile_heads import HOSTILE_SECTIONS, LIMITS, outcome
 
-LIMITS = WireLimits()
 HEAD = (
     b"PUT /bucket/key?versionId=1 HTTP/1.1\r\nHost: localhost:9000\r\nContent-Length: 5\r\nExpect: 100-continue\r\n"
     b"x-amz-meta-my_key: \xff\r\nConnection: keep-alive"
@@ -19,12 +18,6 @@ HEAD = (
 PIECES = st.sampled_from(
     [b"\r\n", b"\n", b"\r", b" ", b"\t", b":", b"\0", b"chunked", b"Transfer-Encoding: ", b"Host: ", b"5"]
 )
-
-
-def outcome(block: bytes) -> RequestHead | None:
-    with contextlib.suppress(S3Error):
-        return parse_head(block, LIMITS)
-    return None
 
 
 @given(st.binary(max_size=300))
@@ -66,18 +59,6 @@ def test_valid_head_is_parsed() -> None:
     assert head.expects_continue
     assert head.keeps_alive
     assert head.headers[3] == ("x-amz-meta-my_key", "\xff")
-
-
-# A regular expression that backtracks would take very long on these inputs. tests/limits measures their cost.
-HOSTILE_SECTIONS = [
-    b"X:" + b" " * 8_000 + b"\x01",
-    (b"X: " + b"a\t" * 4_000 + b"\r\n") * 4 + b"\x01",
-    b"X: y\r\n" * 190 + b"a" * 30_000,
-    b"".join(b"h%d:\r\n" % n for n in range(4_000)),
-    b"Connection: " + b"," * 8_000,
-    b"Host: " + b"a" * 8_000 + b"/",
-    b"Content-Length: " + b"9" * 8_000,
-]
 
 
 @pytest.mark.parametrize("section", HOSTILE_SECTIONS, ids=range(len(HOSTILE_SECTIONS)))

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import gc
-import hashlib
 import itertools
-import random
 import socket
 import weakref
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
-from pathlib import Path
+from contextlib import contextmanager
 
 import gevent
 import pytest
@@ -26,20 +23,22 @@ from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.next_tick import NextTick
 from bleepstore.server.http.parser import parse_head
 from bleepstore.server.http.transport import Transport
-from tests.server.conftest import SHORT_MS, SHORT_S, UNTIMED, AppServer, StartApp, Timed, begin
-from tests.server.http.test_bodies import SHORT_STALL, drip_bodies, fall_silent
+from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp, begin
+from tests.server.http.body_checks import (
+    BODY,
+    MIB,
+    SENT_BEFORE_SILENCE,
+    SHORT_STALL,
+    ask_during_a_fast_body,
+    assert_left_in_the_kernel,
+    drip_bodies,
+    fall_silent,
+    sha256,
+    upload_beside_paused_clients,
+)
 from tests.server.wire import get
 from tests.support.waiting import NEVER_S, eventually, takes_at_least
-from tests.unit.auth.test_request_payload import OWNER
-
-MIB = 1 << 20
-DISK_THREADS = 16  # bleepstore.runtime.DISK_THREADS
-BODY = random.Random(3).randbytes(3 * MIB + 17)
-SENT_BEFORE_SILENCE = [0, 10, 100_000, 2 * MIB]
-
-
-def sha256(data: bytes) -> str:
-    return hashlib.sha256(data).hexdigest()
+from tests.unit.auth.examples import OWNER
 
 
 @pytest.mark.parametrize("room", [1, 4_095, MIB])
@@ -186,33 +185,9 @@ def test_clients_that_pause_hold_no_thread(app_server: AppServer) -> None:
     upload_beside_paused_clients(app_server)
 
 
-def upload_beside_paused_clients(server: AppServer, timed: Timed = UNTIMED) -> None:
-    put = get("/take", method="PUT", body=BODY)
-    with ExitStack() as opened:
-        paused = [opened.enter_context(server.wire()) for _ in range(3 * DISK_THREADS)]
-        for wire in paused:
-            wire.send(put[: 2 * MIB])
-        for _ in range(5):
-            with timed:
-                assert server.ask(put, "PUT").json["sha256"] == sha256(BODY)
-        for wire in paused:
-            wire.send(put[2 * MIB :])
-        assert {wire.answer().json["sha256"] for wire in paused} == {sha256(BODY)}
-
-
 def test_fast_upload_does_not_block_other_requests(app_server: AppServer) -> None:
     """The hub keeps serving requests while a thread receives a body at full speed."""
     ask_during_a_fast_body(app_server)
-
-
-def ask_during_a_fast_body(server: AppServer, timed: Timed = UNTIMED) -> None:
-    with server.wire() as wire:
-        wire.send(get("/take", f"Content-Length: {64 * MIB}", method="PUT"))
-        for _ in range(64):
-            wire.send(BODY[:MIB])
-            with timed:
-                assert server.get("/y").status == 200
-        assert sum(wire.answer().json["pieces"]) == 64 * MIB
 
 
 @pytest.mark.full
@@ -223,30 +198,6 @@ def test_data_from_a_slow_client_is_drained_from_the_socket_buffer(app_server: A
 @pytest.mark.full
 def test_data_from_a_fast_client_accumulates_in_the_socket_buffer(start_app: StartApp) -> None:
     assert_left_in_the_kernel(start_app(constants={"http.receiver.FAST_S": NEVER_S}), sent=100_000, left=100_000)
-
-
-def assert_left_in_the_kernel(server: AppServer, sent: int, left: int) -> None:
-    with server.wire() as wire:
-        begin(wire, "/take", len(BODY))
-        server.catch_up()  # the worker now waits for more than will be sent
-        wire.send(BODY[:sent])
-        wire.wait_until_delivered()
-        server.catch_up()
-        assert eventually(lambda: waiting_bytes(server.port, wire.sock.getsockname()[1]) == left)
-        wire.send(BODY[sent:])
-        assert wire.answer().json["sha256"] == sha256(BODY)
-
-
-def waiting_bytes(port: int, peer_port: int) -> int | None:
-    """Return the number of unread bytes on the server's end of a connection.
-
-    Return None if the line was missed because the kernel's table changed during the read.
-    """
-    for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
-        _, local, remote, _, queues, *_ = line.split()
-        if (int(local[-4:], 16), int(remote[-4:], 16)) == (port, peer_port):
-            return int(queues.split(":")[1], 16)
-    return None
 
 
 class Memory(bytearray):

@@ -10,16 +10,16 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import cycle
 from pathlib import Path
 from typing import Any
-from urllib.request import urlopen
 
 import pytest
 
 from tests.conftest import StartServer
 from tests.server.clocked import Clock
 from tests.server.conftest import paused
-from tests.server.monitoring.test_metrics import wait_for_workers
+from tests.server.monitoring.worker_checks import wait_for_workers
 from tests.server.wire import Answer, Wire, get
 from tests.support.exchange import exchange
+from tests.support.metrics import metric
 from tests.support.servers import RunningServer, boto_client
 from tests.support.signing import Draft, Keys, anonymous, sign
 from tests.support.waiting import NEVER_S, eventually
@@ -96,12 +96,6 @@ def read(keys: Keys | None, address: str, target: str = "/", method: str = "GET"
 
 def statuses(answers: Sequence[Answer]) -> list[int]:
     return [answer.status for answer in answers]
-
-
-def metric(server: RunningServer, name: str) -> float:
-    with urlopen(f"{server.endpoint}/metrics") as answer:
-        lines = answer.read().decode().splitlines()
-    return next(float(line.rpartition(" ")[2]) for line in lines if line.startswith(f"bleepstore_{name} "))
 
 
 def test_address_limit_is_shared_by_all_workers(limited: RunningServer, ask: Ask, clock: Clock) -> None:

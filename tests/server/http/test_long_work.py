@@ -17,10 +17,10 @@ from bleepstore.core.archives.download import INCOMPLETE
 from tests.conftest import StartServer
 from tests.s3.naming import fresh_name
 from tests.s3.tars import entry, tar
+from tests.support.iam_users import long_policy
 from tests.support.servers import RunningServer, boto_client
 from tests.support.signing import Draft, Keys, sign
 from tests.support.waiting import PATIENCE_S
-from tests.unit.project.test_bounded_work import long_policy
 
 UNPACK = [("x-amz-meta-snowball-auto-extract", "true")]
 

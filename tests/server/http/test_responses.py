@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import random
-import socket
 from pathlib import Path
 
 import pytest
 
 from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp
-from tests.server.http.test_framing import check_refusal
+from tests.server.http.framing_checks import check_refusal
+from tests.server.http.response_checks import LARGE_ANSWERS, large_answer, read_slowly, stop_reading
 from tests.server.wire import Truncated, get
-from tests.support.waiting import eventually, let_pass, takes_at_least, wait_until
-
-LARGE_ANSWERS = ["/span?path={file}&length=50000000", "/pieces?count=500&size=100000"]
+from tests.support.waiting import eventually, takes_at_least, wait_until
 
 
 def test_a_response_has_the_applications_headers_and_one_date_and_server(app_server: AppServer) -> None:
@@ -175,14 +172,6 @@ def test_descriptors_of_sent_files_are_closed(app_server: AppServer, tmp_path: P
     assert eventually(lambda: app_server.get("/x").json["fds"] <= before + 1)
 
 
-def large_answer(target: str, directory: Path) -> bytes:
-    """Return the request for one of LARGE_ANSWERS."""
-    file = directory / "large"
-    with open(file, "wb") as sparse:
-        sparse.truncate(50_000_000)
-    return get(target.format(file=file))
-
-
 @pytest.mark.parametrize("target", LARGE_ANSWERS)
 def test_stalled_reader_does_not_block_other_clients(app_server: AppServer, tmp_path: Path, target: str) -> None:
     """R-19."""
@@ -202,20 +191,6 @@ def test_stalled_reader_is_disconnected(shared_app: StartApp, tmp_path: Path, ta
         stop_reading(server, large_answer(target, tmp_path))
 
 
-def stop_reading(server: AppServer, request: bytes) -> None:
-    """Send a request, and read nothing until the server has aborted the response and closed its descriptors."""
-    before, cuts = server.get("/x").json["fds"], server.log().count("TooSlow")
-    with server.wire() as wire:
-        wire.send(request)
-        assert eventually(lambda: server.log().count("TooSlow") > cuts)
-        assert eventually(lambda: server.get("/x").json["fds"] <= before)
-        received = 0
-        with contextlib.suppress(ConnectionResetError):
-            while piece := wire.sock.recv(1 << 20):
-                received += len(piece)
-        assert received < 50_000_000
-
-
 @pytest.mark.full
 @pytest.mark.parametrize("size", [0, 1, 8_192, 8_193, 65_536, 300_001])
 def test_buffered_responses_arrive_intact_when_the_socket_fills_up(app_server: AppServer, size: int) -> None:
@@ -233,17 +208,3 @@ def test_buffered_responses_arrive_intact_when_the_socket_fills_up(app_server: A
 
 def test_slow_but_steady_reader_gets_the_whole_response(app_server: AppServer, tmp_path: Path) -> None:
     read_slowly(app_server, tmp_path, pause_s=0.001)
-
-
-def read_slowly(server: AppServer, directory: Path, pause_s: float) -> None:
-    file = directory / "large"
-    file.write_bytes(bytes(8_000_000))
-    with server.wire() as wire:
-        wire.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65_536)
-        wire.send(get(f"/span?path={file}&length=8000000"))
-        received = 0
-        while received < 8_000_000:
-            piece = wire.sock.recv(1_000_000)
-            assert piece
-            received += len(piece)
-            let_pass(pause_s)

@@ -16,11 +16,11 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
-from tests.server.http.test_limits import metric
 from tests.server.wire import Wire, get
 from tests.support import storages
 from tests.support.damage import download, flip
 from tests.support.data_files import blob_files
+from tests.support.metrics import metric
 from tests.support.servers import RunningServer
 from tests.support.waiting import wait_until
 

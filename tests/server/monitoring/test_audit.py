@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import logging
 import os
 from collections.abc import Iterator
@@ -17,18 +16,14 @@ from botocore.exceptions import ClientError
 
 from bleepstore.observe.audit import AuditFile
 from tests.s3 import raw
+from tests.support.audit_log import audit_records
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually, let_pass, wait_until
 
 
-def lines(path: Path) -> list[dict[str, Any]]:
-    """Return the complete lines. A worker may be in the middle of writing the last one."""
-    return [json.loads(line) for line in path.read_text().split("\n")[:-1]] if path.exists() else []
-
-
 def wait_for(path: Path, count: int) -> list[dict[str, Any]]:
-    wait_until(lambda: len(lines(path)) >= count, f"{count} lines in {path.name}")
-    return lines(path)
+    wait_until(lambda: len(audit_records(path)) >= count, f"{count} lines in {path.name}")
+    return audit_records(path)
 
 
 @pytest.fixture(scope="module")
@@ -123,7 +118,7 @@ def test_audit_log_is_reopened_after_rotation(audited: RunningServer, path: Path
     for number in range(40):
         s3.put_object(Bucket="rotated", Key=f"k{number}", Body=b"x")
     wait_for(path, 40)
-    assert len(lines(old)) == 1
+    assert len(audit_records(old)) == 1
 
 
 def test_logged_client_address_is_the_one_added_by_the_trusted_proxy(audited: RunningServer, path: Path) -> None:

@@ -7,7 +7,6 @@ import os
 import signal
 import socket
 import ssl
-from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -15,35 +14,17 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.server.certificates import self_signed
-from tests.server.conftest import UNTIMED, Timed, paused
-from tests.server.startup.test_settings import PlainGunicorn
+from tests.server.conftest import paused
+from tests.server.monitoring.worker_checks import received, replace_workers_and_stop, start
+from tests.support.launchers import IN_MEMORY, PlainGunicorn
+from tests.support.plain_http import ask, bearer, status
 from tests.support.ports import free_port
-from tests.support.servers import RunningServer, ServerDied
+from tests.support.servers import ServerDied
 from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
 
-IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
 METRICS = ("/metrics", "/minio/v2/metrics/cluster", "/minio/v2/metrics/node", "/minio/v2/metrics/bucket")
 HEALTH = ("/health", "/healthz", "/readyz", "/minio/health/live", "/minio/health/ready", "/minio/health/cluster")
 TOKEN = "a-token-of-the-scraper"
-Answer = tuple[int, http.client.HTTPMessage, bytes]
-
-
-def ask(port: int, path: str, method: str = "GET", headers: Mapping[str, str] | None = None) -> Answer:
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)
-    try:
-        connection.request(method, path, headers=dict(headers or {}))
-        answer = connection.getresponse()
-        return answer.status, answer.headers, answer.read()
-    finally:
-        connection.close()
-
-
-def status(port: int, path: str, method: str = "GET", headers: Mapping[str, str] | None = None) -> int:
-    return ask(port, path, method, headers)[0]
-
-
-def bearer(token: str) -> dict[str, str]:
-    return {"Authorization": f"Bearer {token}"}
 
 
 @pytest.fixture
@@ -61,12 +42,6 @@ def shared_port() -> int:
 def guarded_port() -> int:
     """The metrics port of the shared server with a token. That server receives no S3 requests."""
     return free_port()
-
-
-def start(start_server: StartServer, port: int, *args: str, workers: int = 1) -> RunningServer:
-    engines = IN_MEMORY if workers == 1 else ()
-    bind = ("--observability.metrics_bind", f"127.0.0.1:{port}")
-    return start_server(*engines, *bind, *args, workers=workers)
 
 
 @pytest.mark.ci
@@ -140,44 +115,9 @@ def test_request_cached_on_the_s3_port_is_not_served_on_the_metrics_port(
             assert received(other).startswith(b"HTTP/1.1 404 ")
 
 
-def received(sock: socket.socket) -> bytes:
-    """Read one small response from the socket."""
-    sock.settimeout(PATIENCE_S)
-    found = b""
-    while b"\r\n\r\n" not in found:
-        found += sock.recv(65_536)
-    head, _, body = found.partition(b"\r\n\r\n")
-    length = int(head.lower().partition(b"content-length: ")[2].partition(b"\r\n")[0])
-    while len(body) < length:
-        body += sock.recv(65_536)
-    return head + body
-
-
 @pytest.mark.full
 def test_both_ports_survive_worker_replacement_and_close_on_shutdown(start_server: StartServer, port: int) -> None:
     replace_workers_and_stop(start_server, port)
-
-
-def replace_workers_and_stop(start_server: StartServer, port: int, timed: Timed = UNTIMED) -> None:
-    server = start(start_server, port, workers=2)
-    before = server.worker_pids()
-    for pid in before:
-        os.kill(pid, signal.SIGKILL)
-    assert eventually(lambda: len(server.worker_pids()) == 2 and not set(before) & set(server.worker_pids()))
-    for _ in range(8):
-        assert status(port, "/metrics") == 200
-        assert status(server.port, "/metrics") == 404
-    with socket.create_connection(("127.0.0.1", port)) as idle:
-        idle.sendall(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
-        assert b" 200 " in received(idle)
-        with timed:
-            assert server.terminate() == 0
-        assert "worker.stopped_unfinished" not in server.log(), (
-            "an idle connection of the metrics port held the stop up"
-        )
-    for each in (port, server.port):
-        with pytest.raises(ConnectionRefusedError):
-            socket.create_connection(("127.0.0.1", each)).close()
 
 
 @pytest.mark.full

@@ -14,7 +14,8 @@ import pytest
 
 from bleepstore.observe.metrics.families import FAMILIES, PREFIX
 from tests.reliability.counting import ask, samples, scrape
-from tests.server.conftest import connect_with, paused
+from tests.server.conftest import connect_with
+from tests.server.monitoring.worker_checks import lags_with_one_halted, wait_for_workers
 from tests.server.wire import Wire, get
 from tests.support.components import require_promtool
 from tests.support.servers import RunningServer
@@ -47,11 +48,6 @@ def unused(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
         yield found.start()
     finally:
         found.kill9()
-
-
-def wait_for_workers(server: RunningServer) -> None:
-    """Wait until every worker has finished starting."""
-    wait_until(lambda: len(samples(scrape(server), "bleepstore_hub_lag_seconds")) == server.workers, "all workers")
 
 
 def _wait_for_count(server: RunningServer, operation: str, count: int) -> None:
@@ -207,18 +203,6 @@ def test_dead_workers_gauges_are_dropped_and_its_counters_are_kept(server: Runni
 def test_hub_lag_grows_for_a_paused_worker(server: RunningServer) -> None:
     """A stopped worker cannot report anything, but its lag must still grow, while the other worker's does not."""
     lags_with_one_halted(server)
-
-
-def lags_with_one_halted(server: RunningServer) -> list[float]:
-    """Pause one of two workers. Return both lags, sorted, as soon as they are more than a second apart."""
-    wait_for_workers(server)
-
-    def apart() -> list[float] | None:
-        lags = sorted(samples(scrape(server), "bleepstore_hub_lag_seconds").values())
-        return lags if lags[1] - lags[0] > 1.0 else None
-
-    with paused(server.worker_pids()[0]):
-        return wait_until(apart, "the lag of one worker to grow")
 
 
 @pytest.mark.full

@@ -9,8 +9,9 @@ from collections.abc import Iterator
 import pytest
 
 from tests.conftest import StartServer
-from tests.server.monitoring.test_listeners import IN_MEMORY, ask, bearer, status
-from tests.server.monitoring.test_scrape import START_EARLY_S, Sample, scraped
+from tests.support.launchers import IN_MEMORY
+from tests.support.metrics import START_EARLY_S, Sample, scraped
+from tests.support.plain_http import ask, bearer, status
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
 import os
 import re
 import shutil
@@ -16,42 +15,20 @@ from typing import Any
 
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
-from prometheus_client.parser import text_string_to_metric_families
 
 from tests.conftest import StartServer
+from tests.support.metrics import START_EARLY_S, Sample, scraped, single
 from tests.support.process_tree import cpu_s
 from tests.support.servers import RunningServer
-from tests.support.waiting import PATIENCE_S, eventually
+from tests.support.waiting import eventually
 
 IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
-START_EARLY_S = 1.01  # the kernel rounds the boot time down to a second, and a process's start time to a tick
-Labels = tuple[tuple[str, str], ...]
-Sample = tuple[str, Labels]
-
-
-def scraped(server: RunningServer, path: str = "/metrics") -> dict[Sample, float]:
-    """Scrape the server, and return each value by (name without the prefix, labels)."""
-    connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
-    try:
-        connection.request("GET", path)
-        text = connection.getresponse().read().decode()
-    finally:
-        connection.close()
-    return {
-        (sample.name.removeprefix("bleepstore_"), tuple(sorted(sample.labels.items()))): sample.value
-        for family in text_string_to_metric_families(text)
-        for sample in family.samples
-    }
 
 
 def of_bucket(samples: dict[Sample, float], bucket: str) -> tuple[float, float, float]:
     """Return a bucket's numbers of objects, versions and bytes."""
     values = [samples[f"bucket_{name}", (("bucket", bucket),)] for name in ("objects", "versions", "bytes")]
     return values[0], values[1], values[2]
-
-
-def single(samples: dict[Sample, float], name: str) -> float:
-    return samples[name, ()]
 
 
 @pytest.mark.ci

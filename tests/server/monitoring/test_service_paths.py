@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import http.client
-import os
 import re
-import signal
 from collections.abc import Iterator
 
 import pytest
 
 from tests.conftest import StartServer
+from tests.server.monitoring.worker_checks import replace_worker
+from tests.support.launchers import IN_MEMORY
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, eventually
-
-IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
 
 
 @pytest.fixture(scope="module")
@@ -88,13 +86,6 @@ def test_counters_survive_a_killed_worker(start_server: StartServer) -> None:
     assert operations(server, "ListBuckets") == 7
     server.client().list_buckets()
     assert operations(server, "ListBuckets") == 8
-
-
-def replace_worker(server: RunningServer) -> None:
-    """Kill the only worker, and wait until the master has started another."""
-    (worker,) = server.worker_pids()
-    os.kill(worker, signal.SIGKILL)
-    assert eventually(lambda: server.worker_pids() not in ([], [worker]))
 
 
 @pytest.mark.full

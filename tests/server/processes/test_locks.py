@@ -15,13 +15,13 @@ from typing import Any
 
 import pytest
 
-from bleepstore.server.locks import WAIT_MS, DataLock, DataLocked, lock_holders
+from bleepstore.server.locks import DataLock, DataLocked, lock_holders
 from tests import ROOT
 from tests.conftest import StartServer
-from tests.server.conftest import UNTIMED, Timed
+from tests.server.processes.lock_checks import LOCAL, kill_the_master_alone, lock_of, start_twice
 from tests.support import engines
-from tests.support.servers import RunningServer, ServerDied
-from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, takes_at_least, wait_until
+from tests.support.servers import ServerDied
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, wait_until
 
 
 @pytest.fixture
@@ -128,12 +128,6 @@ def test_a_holder_is_found_although_the_kernel_skipped_its_line_once() -> None:
 
 # -- The real server ---------------------------------------------------------------------------------------------
 
-LOCAL = ("--metadata.engine", "memory", "--storage.backend", "local")
-
-
-def lock_of(server: RunningServer) -> Path:
-    return server.data_dir / ".lock"
-
 
 @pytest.mark.ci
 def test_second_server_on_the_same_data_fails_and_reports_the_lock_holder(start_server: StartServer) -> None:
@@ -151,31 +145,12 @@ def test_second_server_over_a_database_is_told_which_directory_it_may_share(
         first.kill9()
 
 
-def start_twice(start_server: StartServer, timed: Timed = UNTIMED) -> None:
-    first = start_server(*LOCAL)
-    with (
-        timed,
-        takes_at_least(WAIT_MS / 1_000),
-        pytest.raises(ServerDied, match=r"cannot start: .* is in use: held by process"),
-    ):
-        start_server(*LOCAL, data_dir=first.data_dir)
-    assert first.client().list_buckets()["Buckets"] == []
-    (worker,) = first.worker_pids()
-    assert lock_holders(os.stat(lock_of(first)).st_ino) == [worker]
-
-
 @pytest.mark.ci
 def test_a_restart_after_kill_9_gets_the_lock(start_server: StartServer) -> None:
     server = start_server(*LOCAL)
     kill_the_master_alone(server)
     wait_until(lambda: not lock_holders(os.stat(lock_of(server)).st_ino), "the worker to end by itself")
     assert server.start().client().list_buckets()["Buckets"] == []
-
-
-def kill_the_master_alone(server: RunningServer) -> None:
-    assert server.process is not None
-    server.process.kill()
-    server.process.wait()
 
 
 @pytest.mark.full

@@ -15,9 +15,10 @@ from bleepstore.server.certificate import Certificate
 from bleepstore.server.old_workers import OLD_PER_WORKER_MAX
 from tests.server.certificates import LOOPBACK, signed
 from tests.server.conftest import StartApp, begin
-from tests.server.processes.test_reload import KINDS, Configured, Start, start
+from tests.server.processes.reloading import KINDS, Start, start
 from tests.server.wire import Wire, get
 from tests.support.cluster import have_ended
+from tests.support.launchers import Configured
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually, takes_at_least
 from tests.support.webhooks import Receiver

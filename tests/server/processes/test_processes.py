@@ -4,27 +4,25 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from tests.server.conftest import SHORT_MS, UNTIMED, AppServer, StartApp, Timed, begin, state_of
-from tests.server.wire import Truncated, get
-from tests.support.process_tree import open_files
+from tests.server.conftest import SHORT_MS, AppServer, StartApp
+from tests.server.processes.process_checks import (
+    flood,
+    interrupt,
+    kill_the_master,
+    kill_workers,
+    refuses_connections,
+    stand_still,
+    stop_in_flight,
+    targets,
+)
+from tests.server.wire import get
 from tests.support.waiting import NEVER_S, attempts, eventually, takes_at_least, wait_until
-
-
-def is_alive(pid: int) -> bool:
-    """Return whether the process exists and is not a zombie."""
-    return state_of(pid) not in ("", "Z")
-
-
-def targets(pid: int) -> list[str]:
-    """Return the targets of a process's file descriptors."""
-    return [target for _, target in open_files(pid)]
 
 
 def test_the_master_has_no_hub_no_thread_and_no_control_socket(shared_app: StartApp) -> None:
@@ -54,37 +52,6 @@ def test_worker_sets_the_switch_interval_freezes_gc_and_is_not_monkey_patched(ap
 def test_sigterm_finishes_in_flight_requests_and_closes_idle_connections(start_app: StartApp, tmp_path: Path) -> None:
     """R-32: slow responses, long downloads and half-sent uploads complete. Idle connections close immediately."""
     stop_in_flight(start_app(workers=2), tmp_path / "released")
-
-
-def stop_in_flight(server: AppServer, file: Path, until_closed: Timed = UNTIMED, until_ended: Timed = UNTIMED) -> None:
-    """Send SIGTERM during requests of all kinds. The slow ones wait until `file` exists."""
-    with ExitStack() as opened:
-        idle, upload, large, *others = (opened.enter_context(server.wire()) for _ in range(28))
-        slow, downloads = others[:20], others[20:]
-        idle.send(get("/x"))
-        assert idle.answer().status == 200
-        begin(upload, "/x", 20).send(b"0123456789")
-        begin(large, "/take", 3_000_000).send(bytes(1_000_000))
-        for wire in slow:
-            begin(wire, f"/slow?until={file}")
-        for wire in downloads:
-            wire.send(get("/pieces?count=100&size=200000"))
-        wait_until(lambda: all(wire.has_input() for wire in downloads), "the downloads to begin")
-        with until_ended:
-            with until_closed:
-                os.kill(server.pid, signal.SIGTERM)
-                assert idle.is_closed()
-            assert eventually(lambda: _refuses(server.port))
-            upload.send(b"0123456789")
-            large.send(bytes(2_000_000))
-            file.touch()
-            for wire in (upload, large, *slow):
-                answer = wire.answer()
-                assert (answer.status, answer.header("connection")) == (200, "close")
-            for wire in downloads:
-                assert wire.answer().status == 200
-            opened.close()
-            assert server.wait() == 0, "the end comes with the last answer, not with the deadline"
 
 
 @pytest.mark.ci
@@ -123,22 +90,13 @@ def test_shutdown_aborts_a_request_that_exceeds_the_timeout(start_app: StartApp)
     assert server.wait() == 0
 
 
-def interrupt(server: AppServer, pid: int, *, signal_number: int, view: str = "/slow") -> None:
-    """Send a signal during a request that would never end, and wait until its connection closes without a response."""
-    with server.wire() as wire:
-        begin(wire, f"{view}?seconds={NEVER_S}")
-        os.kill(pid, signal_number)
-        with pytest.raises(Truncated):
-            wire.answer()
-
-
 @pytest.mark.ci
 def test_first_request_of_a_new_connection_is_served_during_shutdown(start_app: StartApp) -> None:
     server = start_app()
     with server.wire() as late:
         server.catch_up()
         os.kill(server.pid, signal.SIGTERM)
-        assert eventually(lambda: _refuses(server.port))
+        assert eventually(lambda: refuses_connections(server.port))
         late.send(get("/x"))
         assert late.answer().header("connection") == "close"
     assert server.wait() == 0
@@ -159,11 +117,6 @@ def test_sigint_stops_the_server_immediately(start_app: StartApp) -> None:
     assert server.wait() == 0
 
 
-def _refuses(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) != 0
-
-
 # -- Dying -----------------------------------------------------------------------------------------------------
 
 
@@ -171,18 +124,6 @@ def _refuses(port: int) -> bool:
 def test_a_killed_worker_is_replaced_while_others_serve(start_app: StartApp) -> None:
     """R-03 at process level: the worker is replaced, and other clients are unaffected."""
     kill_workers(start_app(workers=2))
-
-
-def kill_workers(server: AppServer, timed: Timed = UNTIMED) -> None:
-    for _ in range(3):
-        victim, survivor = server.worker_pids()
-        with timed:
-            os.kill(victim, signal.SIGKILL)
-            _wait_for_the_end(victim)
-            for _ in range(5):
-                assert server.get("/x").json["pid"] != victim
-            assert eventually(partial(_has_workers, server, 2, victim))
-        assert is_alive(survivor)
 
 
 @pytest.mark.ci
@@ -196,26 +137,9 @@ def test_workers_exit_immediately_when_the_master_dies(start_app: StartApp) -> N
     kill_the_master(server)
 
 
-def kill_the_master(server: AppServer) -> None:
-    pids = server.worker_pids()
-    os.kill(server.pid, signal.SIGKILL)
-    server.wait()
-    _wait_for_the_end(*pids)
-    assert _refuses(server.port)
-
-
 @pytest.mark.full
 def test_hung_worker_is_replaced(start_app: StartApp) -> None:
     stand_still(start_app(settings={"timeout": 2}))
-
-
-def stand_still(server: AppServer) -> None:
-    """Block the only worker's hub, and wait until the master has replaced it."""
-    (pid,) = wait_until(server.worker_pids, "a worker")
-    with server.wire() as wire:
-        wire.send(get(f"/stuck?seconds={NEVER_S}"))
-        _wait_for_the_end(pid)
-    assert eventually(partial(_has_workers, server, 1, pid))
 
 
 @pytest.mark.ci
@@ -226,14 +150,6 @@ def test_aborted_worker_logs_its_stack_trace(start_app: StartApp) -> None:
     assert "worker.stood_still" in server.log()
     assert "in stuck" in server.log()
     assert server.get("/x").status == 200
-
-
-def _wait_for_the_end(*pids: int) -> None:
-    wait_until(lambda: not any(map(is_alive, pids)), "the workers to end")
-
-
-def _has_workers(server: AppServer, count: int, gone: int) -> bool:
-    return len(set(server.worker_pids()) - {gone}) == count
 
 
 # -- Signals ---------------------------------------------------------------------------------------------------
@@ -291,18 +207,6 @@ def test_max_requests_is_honoured_without_a_failed_request(start_app: StartApp) 
 def test_worker_survives_more_idle_connections_than_file_descriptors(start_app: StartApp) -> None:
     """R-17: with 256 file descriptors and 500 silent connections, a new client is still served."""
     flood(start_app(descriptors=256, limits={"evictable_after_ms": 0}))
-
-
-def flood(server: AppServer, timed: Timed = UNTIMED) -> None:
-    (pid,) = server.worker_pids()
-    with ExitStack() as opened:
-        for _ in range(500):
-            opened.enter_context(server.wire())
-        with timed:
-            assert server.get("/x").status == 200
-        assert len(targets(pid)) < 200
-    assert eventually(lambda: len(targets(pid)) < 30)
-    assert server.get("/x").json["pid"] == pid
 
 
 @pytest.mark.ci

@@ -4,104 +4,18 @@ from __future__ import annotations
 
 import os
 import signal
-import sys
-from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
-from botocore.exceptions import ClientError, ConnectionClosedError
 
 from tests.server.certificates import self_signed
-from tests.server.startup.test_settings import CONF
+from tests.server.processes.reloading import KINDS, Start, start
 from tests.server.wire import Wire
-from tests.support.servers import RunningServer, boto_client
-from tests.support.waiting import NEVER_S, eventually
+from tests.support.launchers import Configured, answer_to
+from tests.support.servers import boto_client
+from tests.support.waiting import eventually
 
-USER = "  - {name: %s, access_key: %s-key, secret_key: %s-secret-0123456789}\n"
-
-
-class Configured(RunningServer):
-    """`bleepstore serve` with a configuration file next to its data directory."""
-
-    @property
-    def file(self) -> Path:
-        return self.data_dir.parent / "bleepstore.yaml"
-
-    def command(self) -> list[str]:
-        return [sys.executable, "-m", "bleepstore", "serve", "--config", str(self.file), "--port", str(self.port)]
-
-    def environment(self) -> dict[str, str]:
-        return super().environment() | {
-            "BLEEPSTORE_SERVER_WORKERS": str(self.workers),
-            "BLEEPSTORE_DATA_DIR": str(self.data_dir),  # otherwise a `data` directory in the checkout would be used
-            "BLEEPSTORE_SERVER_SHUTDOWN_TIMEOUT_S": str(NEVER_S),
-            "BLEEPSTORE_SERVER_LIMITS_BODY_STALL_TIMEOUT_S": str(NEVER_S),
-        }
-
-    def configure(self, *users: str, more: str = "") -> None:
-        self.file.write_text(f"{more}\nauth:\n  users:\n{''.join(USER % (name, name, name) for name in users)}")
-
-    def reload(self) -> None:
-        """Send SIGHUP, and wait until every worker has been replaced."""
-        before = set(self.worker_pids())
-        os.kill(self.pid, signal.SIGHUP)
-        assert eventually(lambda: len(self.worker_pids()) == self.workers and not before & set(self.worker_pids()))
-
-    def refuse_reload(self) -> str:
-        """Send SIGHUP, expect the server to reject the new configuration, and return the log line with the reason."""
-        before, logged = self.worker_pids(), len(self.log())
-        os.kill(self.pid, signal.SIGHUP)
-        assert eventually(lambda: "reload.refused" in self.log()[logged:])
-        assert self.worker_pids() == before
-        return next(line for line in self.log()[logged:].splitlines() if "reload.refused" in line)
-
-    def client_of(self, user: str) -> Any:
-        return boto_client(self.endpoint, f"{user}-key", f"{user}-secret-0123456789")
-
-    def answer(self, user: str) -> str:
-        """Return an empty string if the user's key works, and the error code otherwise."""
-        return answer_to(self.client_of(user))
-
-
-def answer_to(client: Any) -> str:
-    try:
-        client.list_buckets()
-    except ClientError as error:
-        return str(error.response["Error"]["Code"])
-    except ConnectionClosedError:  # an exiting worker closed the connection before the request arrived
-        return "closed"
-    return ""
-
-
-class Gunicorn(Configured):
-    """The same server, started with `gunicorn -c gunicorn.conf.py wsgi:app`."""
-
-    def command(self) -> list[str]:
-        return [sys.executable, "-m", "gunicorn", "-c", str(CONF), "wsgi:app"]
-
-    def environment(self) -> dict[str, str]:
-        return super().environment() | {"BLEEPSTORE_CONFIG": str(self.file), "BLEEPSTORE_SERVER_PORT": str(self.port)}
-
-
-Start = Callable[..., Configured]
-KINDS = [Configured, pytest.param(Gunicorn, marks=pytest.mark.full)]
-
-
-@pytest.fixture
-def start(tmp_path: Path) -> Iterator[Start]:
-    started: list[Configured] = []
-
-    def begin(*users: str, kind: type[Configured] = Configured, workers: int = 1, more: str = "") -> Configured:
-        server = kind(tmp_path / "data", workers=workers)
-        server.configure(*users, more=more)
-        started.append(server)
-        server.start()
-        return server
-
-    yield begin
-    for server in started:
-        server.kill9()
+__all__ = ["start"]  # a fixture
 
 
 @pytest.mark.full

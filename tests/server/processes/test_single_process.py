@@ -13,10 +13,10 @@ import pytest
 
 from tests import ROOT
 from tests.reliability.counting import ask
-from tests.server.monitoring.test_scrape import START_EARLY_S, scraped, single
-from tests.server.processes.test_reload import Configured
 from tests.server.wire import Wire, get
 from tests.support.commands import command
+from tests.support.launchers import Configured
+from tests.support.metrics import START_EARLY_S, scraped, single
 from tests.support.process_tree import tree
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until

@@ -15,9 +15,9 @@ import pytest
 from tests import ROOT
 from tests.admin.api import Admin
 from tests.conftest import StartServer
-from tests.server.monitoring.test_listeners import ask
 from tests.support.brokers import Broker, Kafka, RabbitMq, RedisStreams
 from tests.support.components import require_python
+from tests.support.plain_http import ask
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 from tests.support.waiting import NEVER_S, PATIENCE_S, wait_until

@@ -11,12 +11,12 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
-from tests.server.monitoring.test_listeners import status
 from tests.server.queue.conftest import Channel, Node, StartNode, environment
 from tests.support.brokers import PASSWORD, RedisStreams
 from tests.support.databases import Redis
 from tests.support.gateways import BUCKET, aws_environment
 from tests.support.jobs import Jobs, outcome, rows
+from tests.support.plain_http import status
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually, takes_at_least, wait_until
 

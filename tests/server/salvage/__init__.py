@@ -1,0 +1,1 @@
+"""The command `salvage`, on damaged SQLite databases."""

@@ -10,8 +10,8 @@ import requests
 from botocore.exceptions import ClientError
 
 from tests.console.site import ROOT, Client, Site
-from tests.reliability.backups.test_scheduled_backups import scheduled, snapshots, wait_for
 from tests.server.salvage.sample import PUBLIC, overwrite, pages_by_kind, read_all, report_in
+from tests.support.backups import scheduled, snapshots, wait_for
 from tests.support.commands import administered, command
 from tests.support.components import require_python
 from tests.support.data_files import blob_files

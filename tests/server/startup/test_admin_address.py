@@ -9,7 +9,8 @@ import pytest
 
 from bleepstore.config import load_config
 from tests.conftest import StartServer
-from tests.server.monitoring.test_listeners import IN_MEMORY, status
+from tests.support.launchers import IN_MEMORY
+from tests.support.plain_http import status
 from tests.support.ports import free_port
 from tests.support.waiting import PATIENCE_S
 

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from tests import ROOT
-from tests.server.startup.test_settings import CONF
+from tests.support.launchers import GUNICORN_CONF
 from tests.support.nowhere import ADDRESS
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
@@ -170,7 +170,7 @@ class Gunicorn(FromFolder):
     """`gunicorn --chdir FOLDER -c gunicorn.conf.py wsgi:app`, started from another directory."""
 
     def command(self) -> list[str]:
-        options = ["--chdir", str(self.folder), "-c", str(CONF), "wsgi:app"]
+        options = ["--chdir", str(self.folder), "-c", str(GUNICORN_CONF), "wsgi:app"]
         return ["env", "-C", "/", sys.executable, "-m", "gunicorn", *options]
 
     def environment(self) -> dict[str, str]:

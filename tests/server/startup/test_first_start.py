@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import http.client
-import socket
 from pathlib import Path
 
 import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
+from tests.server.startup.port_checks import start_on_a_port_in_use
 from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import PATIENCE_S
 
@@ -34,16 +34,6 @@ def test_port_in_use_is_reported_with_the_setting_to_change(start_server: StartS
     assert f"cannot start: port {port} is already in use by another program" in said
     assert option.strip("-") in said
     assert "Retrying" not in said
-
-
-def start_on_a_port_in_use(start_server: StartServer, option: str) -> tuple[int, str]:
-    """Start a server on a port that is in use, wait until it exits, and return the port and the log."""
-    with socket.create_server(("127.0.0.1", 0)) as other:
-        port = other.getsockname()[1]
-        server = start_server(option, str(port) if option == "--port" else f"127.0.0.1:{port}", wait=False)
-        assert server.process is not None
-        assert server.process.wait(PATIENCE_S) != 0
-    return port, server.log()
 
 
 @pytest.mark.full

@@ -10,7 +10,7 @@ from pathlib import Path
 import boto3
 import pytest
 
-from tests.server.processes.test_reload import Configured, answer_to
+from tests.support.launchers import Configured, answer_to
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, boto_client
 
 pytestmark = pytest.mark.full

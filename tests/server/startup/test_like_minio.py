@@ -9,7 +9,6 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator
-from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
@@ -20,26 +19,9 @@ from botocore.httpsession import URLLib3Session
 
 from tests import ROOT
 from tests.server.wire import ask, get
-from tests.support.ports import free_port
+from tests.support.launchers import LikeMinio
 from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import PATIENCE_S
-
-
-@dataclass
-class LikeMinio(RunningServer):
-    console_port: int = field(default_factory=free_port)
-
-    def command(self) -> list[str]:
-        return [
-            sys.executable, "-m", "bleepstore", "minio", "server", str(self.data_dir), "--address", f":{self.port}",
-            "--console-address", f":{self.console_port}", "--quiet", *self.args,
-        ]  # fmt: skip
-
-    def environment(self) -> dict[str, str]:
-        ours = super().environment()
-        keys = {"MINIO_ROOT_USER": self.access_key, "MINIO_ROOT_PASSWORD": self.secret_key}
-        keys |= {"MINIO_IDENTITY_LDAP_LOOKUP_BIND_PASSWORD": "not-for-the-log"}
-        return {name: value for name, value in ours.items() if not name.startswith("BLEEPSTORE_AUTH_")} | keys
 
 
 @pytest.fixture(scope="module")

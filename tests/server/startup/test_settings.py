@@ -16,10 +16,7 @@ from bleepstore.server.settings import gunicorn_settings
 from bleepstore.server.worker_count import WORKER_MEMORY_BYTES, resolve_workers
 from bleepstore.util.cgroups import memory_bytes
 from tests import ROOT
-from tests.support.servers import RunningServer
-
-IN_MEMORY = {"BLEEPSTORE_METADATA_ENGINE": "memory", "BLEEPSTORE_STORAGE_BACKEND": "memory"}
-CONF = ROOT / "gunicorn.conf.py"
+from tests.support.launchers import IN_MEMORY_VARIABLES, PlainGunicorn
 
 
 def cgroup(root: Path, files: dict[str, str]) -> Path:
@@ -98,20 +95,10 @@ print(json.dumps({name: repr(value) for name, value in given.items() if name in 
 
 @pytest.mark.full
 def test_the_configuration_file_and_serve_have_the_same_settings() -> None:
-    environ = IN_MEMORY | {"BLEEPSTORE_SERVER_PORT": "9123", "BLEEPSTORE_SERVER_WORKERS": "3"}
+    environ = IN_MEMORY_VARIABLES | {"BLEEPSTORE_SERVER_PORT": "9123", "BLEEPSTORE_SERVER_WORKERS": "3"}
     shown = run(SHOW, environ)
     settings: dict[str, Any] = gunicorn_settings(load_config({}, environ))
     assert json.loads(shown) == {name: repr(value) for name, value in settings.items() if not callable(value)}
-
-
-class PlainGunicorn(RunningServer):
-    """`gunicorn -c gunicorn.conf.py wsgi:app`, configured only through environment variables."""
-
-    def command(self) -> list[str]:
-        return [sys.executable, "-W", "error", "-m", "gunicorn", "-c", str(CONF), "wsgi:app"]
-
-    def environment(self) -> dict[str, str]:
-        return super().environment() | IN_MEMORY | {"BLEEPSTORE_SERVER_PORT": str(self.port)}
 
 
 @pytest.mark.full

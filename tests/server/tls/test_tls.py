@@ -12,8 +12,8 @@ import pytest
 from bleepstore.runtime import DISK_THREADS
 from tests.server.certificates import self_signed
 from tests.server.conftest import SHORT_MS, SHORT_S, begin, paused
-from tests.server.http.test_large_bodies import BODY, MIB, sha256, waiting_bytes
-from tests.server.http.test_responses import stop_reading
+from tests.server.http.body_checks import BODY, MIB, sha256, waiting_bytes
+from tests.server.http.response_checks import stop_reading
 from tests.server.wire import Wire, get
 from tests.support.waiting import attempts, eventually, takes_at_least
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Sequence
 from contextlib import suppress
 from copy import deepcopy
@@ -11,42 +10,12 @@ from itertools import pairwise
 import pytest
 from hypothesis import given, strategies as st
 
-from bleepstore.auth.chunked import CHUNK_MAX_BYTES, LINE_MAX_BYTES, ChunkedDecoder, ChunkSigner
+from bleepstore.auth.chunked import CHUNK_MAX_BYTES, LINE_MAX_BYTES, ChunkedDecoder
 from bleepstore.domain.errors import IncompleteBody, MalformedTrailerError, S3Error, SignatureDoesNotMatch
-from tests.unit.auth.examples import SCOPE, TIMESTAMP
+from tests.unit.auth.chunks import encode, signer, tiny_chunks
 
 CRC = "x-amz-checksum-crc32"
 TRAILERS = ((CRC, "AAAAAA=="),)
-
-
-def signer() -> ChunkSigner:
-    return ChunkSigner(b"k" * 32, TIMESTAMP, SCOPE, "5" * 64)
-
-
-def encode(
-    chunks: Sequence[bytes],
-    trailers: Sequence[tuple[str, str]] = (),
-    *,
-    signed: bool,
-    sign_trailer: bool = False,
-    like_minio_go: bool = False,
-) -> bytes:
-    """Encode a body as aws-chunked.
-
-    With `like_minio_go`, trailer lines end with LF and an empty line follows the last one.
-    """
-    chain = signer()
-    out = b""
-    for chunk in (*chunks, b""):
-        extension = f";chunk-signature={chain.chunk(hashlib.sha256(chunk).hexdigest())}" if signed else ""
-        out += f"{len(chunk):x}{extension}\r\n".encode() + chunk + (b"\r\n" if chunk else b"")
-    line_end = "\n" if like_minio_go else "\r\n"
-    out += "".join(f"{name}:{value}{line_end}" for name, value in trailers).encode()
-    out += b"\r\n" if like_minio_go else b""
-    if sign_trailer:
-        lines = "".join(f"{name}:{value}\n" for name, value in trailers)
-        out += f"x-amz-trailer-signature:{chain.trailer(hashlib.sha256(lines.encode()).hexdigest())}\r\n".encode()
-    return out + b"\r\n"
 
 
 def decoder(mode: str, decoded_length: int | None = None) -> ChunkedDecoder:
@@ -334,13 +303,6 @@ def test_line_length_limit_is_enforced_to_the_byte() -> None:
         encoded = b"0\r\n" + line.replace(b":A", b":AA") + b"\r\n"
         with pytest.raises(IncompleteBody):
             decode(decoder("unsigned-trailer"), [encoded[at : at + step] for at in range(0, len(encoded), step)])
-
-
-def tiny_chunks(count: int, feed_bytes: int) -> bytes:
-    """Decode `count` chunks of one byte each."""
-    encoded = b"1\r\na\r\n" * count
-    plain = ChunkedDecoder(None, False, frozenset(), None)
-    return b"".join(plain.feed(encoded[at : at + feed_bytes]) for at in range(0, len(encoded), feed_bytes))
 
 
 @pytest.mark.parametrize("feed_bytes", [1, 1 << 20])

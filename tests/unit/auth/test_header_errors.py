@@ -11,7 +11,6 @@ import pytest
 from bleepstore.auth.canonical import joined_headers
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.payload_mode import STREAMING_UNSIGNED_TRAILER, UNSIGNED, PayloadHashMissing, PayloadMode
-from bleepstore.auth.signing import sign_headers
 from bleepstore.domain.errors import (
     AccessDenied,
     AuthorizationHeaderMalformed,
@@ -32,38 +31,16 @@ from tests.unit.auth.examples import (
     HOST,
     NOW_S,
     OWNER,
-    REGION,
     SCOPE,
     TIMESTAMP,
-    Headers,
     authenticate,
     authenticator,
     authorization,
 )
+from tests.unit.auth.signed_headers import GOOD, HOSTILE, ZEROS, many_headers, refusal, signed, signed_but_for
 
-URL = f"http://{HOST}/key"
 GIVEN = [("host", HOST), ("x-amz-date", TIMESTAMP), ("x-amz-content-sha256", "UNSIGNED-PAYLOAD")]
 SIGNED = "host;x-amz-content-sha256;x-amz-date"
-ZEROS = "0" * 64
-
-
-def signed(
-    method: str = "GET",
-    url: str = URL,
-    headers: Headers = (),
-    *,
-    credential: Credential = CREDENTIAL,
-    region: str = REGION,
-    now_s: float = NOW_S,
-    payload_hash: str = "UNSIGNED-PAYLOAD",
-) -> list[tuple[str, str]]:
-    return sign_headers(method, url, headers, credential, region=region, now_s=now_s, payload_hash=payload_hash).headers
-
-
-def refusal(headers: Headers, target: str = "/key", *, region: str = REGION) -> S3Error:
-    with pytest.raises(S3Error) as caught:
-        authenticate("GET", target, headers, region=region)
-    return caught.value
 
 
 def test_a_request_without_authentication_is_anonymous() -> None:
@@ -109,7 +86,6 @@ def test_unsupported_schemes_are_rejected_without_echoing_the_credentials(value:
         assert "AWS4-HMAC-SHA256" in caught.message
 
 
-GOOD = f"Credential={CREDENTIAL.access_key}/{SCOPE}"
 MALFORMED = [
     "",
     " ",
@@ -399,35 +375,10 @@ def test_a_host_rewritten_by_a_proxy_is_accepted_if_listed_in_signing_hosts() ->
         checker.authenticate("PUT", "/key", "", joined_headers(headers))
 
 
-HOSTILE = [
-    ("authorization", "AWS4-HMAC-SHA256 " + "," * 65_536),
-    ("authorization", "AWS4-HMAC-SHA256 " + "Credential=" + "/" * 65_536),
-    ("authorization", f"AWS4-HMAC-SHA256 {GOOD},SignedHeaders={'a;' * 8000},Signature={ZEROS}"),
-    ("authorization", f"AWS4-HMAC-SHA256 {GOOD},SignedHeaders={'a' * 16_000},Signature={ZEROS}"),
-    ("authorization", " " * 65_536),
-    ("authorization", "\t" * 65_536 + "AWS4"),
-    ("x-amz-content-sha256", "a" * 65_536),
-    ("x-amz-date", "2" * 65_536),
-    ("date", ", " * 32_768),
-    ("x-amz-meta-a", " \t" * 32_768),
-    ("host", "  a" * 21_845),
-]
-
-
-def signed_but_for(name: str, value: str) -> Headers:
-    """Return the headers of a signed request, with one header replaced."""
-    replaced = {name, "x-amz-date"} if name == "date" else {name}
-    return [pair for pair in signed(headers=[("x-amz-meta-a", "b")]) if pair[0] not in replaced] + [(name, value)]
-
-
 @pytest.mark.parametrize(("name", "value"), HOSTILE, ids=lambda text: text[:24])
 def test_a_huge_malformed_header_is_rejected(name: str, value: str) -> None:
     """S-23"""
     assert refusal(signed_but_for(name, value)).status in (400, 403)
-
-
-def many_headers() -> Headers:
-    return [(f"a{number % 3}", "v") for number in range(10_000)] + [(f"b{number}", "v") for number in range(10_000)]
 
 
 def test_twenty_thousand_unsigned_headers_do_not_change_the_signature() -> None:

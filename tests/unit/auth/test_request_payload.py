@@ -33,8 +33,8 @@ from bleepstore.domain.payload import BytesPayload, Expected, verify
 from bleepstore.domain.types import Checksum
 from bleepstore.s3.parsing.body import RequestPayload, read_all
 from bleepstore.s3.request import Headers
+from tests.unit.auth.chunks import encode, signer
 from tests.unit.auth.examples import EMPTY_SHA256, OWNER
-from tests.unit.auth.test_chunked import encode, signer
 
 DATA = b"some data"
 

@@ -17,7 +17,7 @@ from bleepstore.config import ConfigError, load_config
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.layout import Layout, Node
-from tests.unit.cluster.test_operations import THREE, disk, healed, node, nodes_of
+from tests.unit.cluster.layouts import THREE, disk, healed, node, nodes_of
 
 
 def nodes_in(zones: str) -> list[Node]:

@@ -7,10 +7,7 @@ import pytest
 from bleepstore.config import load_config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.values.buckets import DefaultBucket
-
-
-def buckets(text: str) -> tuple[DefaultBucket, ...]:
-    return load_config({"server.default_buckets": text}, {}).server.default_buckets
+from tests.unit.config.default_buckets import buckets, refuse_far_too_many
 
 
 def test_default_buckets_are_parsed_with_their_options() -> None:
@@ -44,11 +41,6 @@ def test_minios_default_buckets_variable_applies_unless_ours_is_set() -> None:
 def test_invalid_default_buckets_are_rejected_with_the_reason(text: str, said: str) -> None:
     with pytest.raises(ConfigError, match=said):
         buckets(text)
-
-
-def refuse_far_too_many() -> None:
-    with pytest.raises(ConfigError, match="at most 1000 buckets"):
-        buckets(",".join(f"bucket-{number}" for number in range(100_000)))
 
 
 @pytest.mark.ci

@@ -10,7 +10,7 @@ from bleepstore.cli import main
 from bleepstore.config import load_config
 from bleepstore.config.minio import data_dir as minio_data
 from bleepstore.config.values.buckets import DefaultBucket
-from tests.server.startup.test_like_minio import LikeMinio
+from tests.support.launchers import LikeMinio
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
 

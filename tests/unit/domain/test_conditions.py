@@ -15,23 +15,12 @@ from bleepstore.domain.conditions import (
 from bleepstore.domain.dates import http_date
 from bleepstore.domain.errors import InvalidArgument, NotModified, PreconditionFailed
 from bleepstore.domain.types import Condition
+from tests.unit.domain.read_headers import ETAG, LONG_CONDITIONS, MODIFIED_MS, read
 
-ETAG = "9b2cf535f27731c974343645a3985328"
-MODIFIED_MS = 1_771_761_600_500
 AT = http_date(MODIFIED_MS)
 BEFORE = http_date(MODIFIED_MS - 1000)
 AFTER = http_date(MODIFIED_MS + 1000)
 NO_HEADERS: dict[str, str] = {}
-
-
-def read(**headers: str) -> str:
-    """Return the error code for a read with these headers, or "" if the object would be sent."""
-    named = {name.replace("_", "-"): value for name, value in headers.items()}
-    try:
-        evaluate_read(named.get, ETAG, MODIFIED_MS)
-    except (NotModified, PreconditionFailed) as answer:
-        return answer.code
-    return ""
 
 
 @pytest.mark.parametrize(
@@ -187,9 +176,6 @@ def test_a_malformed_delete_condition_is_rejected(name: str, value: str) -> None
 def test_a_delete_also_accepts_write_conditions() -> None:
     asked = {"if-none-match": ETAG, "x-amz-if-match-size": "17"}
     assert delete_condition(asked.get) == Condition(if_none_match=(ETAG,), if_match_size_bytes=17)
-
-
-LONG_CONDITIONS = [piece * (65_536 // len(piece)) for piece in (",", '"', 'W/"', " ,", '"a",', "*", "W/", "\\")]
 
 
 @pytest.mark.parametrize("header", LONG_CONDITIONS, ids=lambda header: header[:4])

@@ -7,6 +7,7 @@ from hypothesis import given, strategies as st
 
 from bleepstore.domain.errors import InvalidArgument, InvalidRange
 from bleepstore.domain.ranges import ByteRange, parse_copy_source_range, parse_range
+from tests.unit.domain.read_headers import LONG_RANGES
 
 
 @pytest.mark.parametrize(
@@ -120,9 +121,6 @@ def test_another_form_of_copy_source_range_is_an_invalid_argument(header: str) -
 def test_a_copy_source_range_beyond_the_end_is_an_invalid_range(header: str, size: int) -> None:
     with pytest.raises(InvalidRange):
         parse_copy_source_range(header, size)
-
-
-LONG_RANGES = ["bytes=" + piece * (65_536 // len(piece)) for piece in ("bytes=0-1,", "-", "9", "bytes=", " ", "=-")]
 
 
 @pytest.mark.parametrize("header", LONG_RANGES, ids=lambda header: header[:16])

@@ -10,8 +10,7 @@ from bleepstore.core.store import Limits
 from bleepstore.healing.repairs import Repairs
 from bleepstore.healing.survey import Survey
 from bleepstore.storage.erasure.calls import DiskCalls
-from tests.unit.core.gc.test_quarantine import GRACE_S, WEEK_S, assert_suspended
-from tests.unit.core.gc.test_remnants import MANY
+from tests.unit.core.gc.orphans import GRACE_S, MANY, WEEK_S, assert_suspended
 from tests.unit.healing.rig import Process
 
 pytestmark = pytest.mark.ci

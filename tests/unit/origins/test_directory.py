@@ -10,48 +10,16 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.config import load_config
-from bleepstore.config.values.origins import Origin
-from bleepstore.core.objects.read import Chunks
 from bleepstore.origins.sources.base import Entry, ObjectChanged, OriginUnavailable, Unreadable
 from bleepstore.origins.sources.directory import source as directory
 from bleepstore.origins.sources.directory.walk import DEPTH_MAX, FORBIDDEN
 from bleepstore.util import syscalls
+from tests.support.directory_source import LONG, at_once, listed, opened, raised, read, source_at
 from tests.support.origins import write_files
 from tests.support.process_tree import open_files
 from tests.support.waiting import wait_until
 
-LONG = bytes(range(251)) * 9_000  # three chunks
 NOBODY = 65_534
-
-
-def source_at(root, data_dir="/no/such/store", **settings):
-    config = load_config({"data_dir": str(data_dir), **settings}, environ={})
-    return directory.DirectorySource(Origin("nas", "directory", str(root)), config, "")
-
-
-def listed(source):
-    return {each.key: each for page in source.pages() for each in page}
-
-
-def opened(source, entry, start=0, length=None):
-    return closing(Chunks(source.read(entry.key, entry.token, start, length or entry.size_bytes), iter(())))
-
-
-def read(*arguments):
-    with opened(*arguments) as chunks:
-        return b"".join(chunks)
-
-
-def raised(kind, function, *arguments):
-    with pytest.raises(kind) as caught:
-        function(*arguments)
-    return caught.value
-
-
-def at_once(source, entry):
-    """Return a short file's bytes, or None if reading them needs a thread."""
-    return source._open_at_once(entry.key, entry.token, 0, entry.size_bytes)
 
 
 @pytest.fixture

@@ -104,7 +104,7 @@ def _text_of(part: ast.expr) -> str:
 
 def _tested() -> Iterator[tuple[str, str]]:
     """Yield the command and the phrase of each call of `advised`."""
-    for path in (ROOT / "tests").rglob("test_*.py"):
+    for path in (ROOT / "tests").rglob("*.py"):
         if "tests.support.advice" in (source := path.read_text()):
             for node in ast.walk(ast.parse(source)):
                 match node:

@@ -32,6 +32,7 @@ from bleepstore.domain.principals import Principal
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.s3.views.objects.downloads import _keys_in
 from bleepstore.s3.xml import tree
+from tests.support.iam_users import long_policy
 
 ANN = Principal("a" * 64, "ann")
 VALUES = {"aws:username": ("ann",)}.get
@@ -56,12 +57,6 @@ def calls_between_pauses(work: Callable[[], object]) -> list[int]:
 
 def calls(work: Callable[[], object]) -> int:
     return sum(calls_between_pauses(work))
-
-
-def long_policy(name: str, effect: str = "Allow") -> str:
-    resources = [f"{S3_ARN}{name}-{number}/${{aws:username}}/*" for number in range(60)]
-    statements = [{"Effect": effect, "Action": "s3:*", "Resource": each} for each in resources]
-    return json.dumps({"Version": "2012-10-17", "Statement": statements})
 
 
 def long_rights(count: int) -> IdentityPolicies:

@@ -25,18 +25,9 @@ from bleepstore.s3.parsing.headers import (
     reject_write_offset,
     response_overrides,
 )
-from bleepstore.s3.request import Headers, Query
+from bleepstore.s3.request import Query
 from tests.support.cases import for_each
-
-
-class Users:
-    def exists(self, user_id: str) -> bool:
-        return user_id in ("alice", "bob")
-
-
-def headers(*items: tuple[str, str], **named: str) -> Headers:
-    return Headers([*items, *((name.replace("_", "-"), value) for name, value in named.items())])
-
+from tests.unit.s3.long_headers import Users, headers, read_long_headers
 
 # -- Stored headers
 
@@ -299,24 +290,6 @@ def test_a_response_override_cannot_inject_headers(value: str) -> None:
     for name in ("type", "disposition", "language", "encoding"):
         with pytest.raises(InvalidArgument):
             response_overrides(Query([(f"response-content-{name}", value)]), is_signed=True)
-
-
-def read_long_headers() -> None:
-    """Read 20 headers of about 64 KiB in two ways each."""
-    for value in ("a" * 65_536, "aws-chunked," * 5_000, ",;=" * 20_000, '"' * 65_536):
-        for name in (
-            "content-encoding",
-            "x-amz-grant-read",
-            "x-amz-acl",
-            "x-amz-tagging",
-            "x-amz-website-redirect-location",
-        ):
-            asked = headers((name, value))
-            for read in (read_attributes, lambda given: acl_from_headers(given, "alice", "bob", Users())):
-                try:
-                    read(asked)
-                except (InvalidArgument, MetadataTooLarge):
-                    pass
 
 
 def test_long_headers_are_parsed_or_rejected_as_invalid() -> None:

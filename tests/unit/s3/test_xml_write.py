@@ -23,30 +23,17 @@ from bleepstore.domain.types import (
     Part,
     Upload,
     UploadQuery,
-    Version,
     Versioning,
     VersionQuery,
 )
 from bleepstore.s3 import xml
 from bleepstore.s3.xml.text import TOGETHER_MAX_BYTES, escape, key_text, key_texts, url_encoded
 from tests.support.cases import for_each
+from tests.unit.s3.listed_versions import CRC, ETAG, NOON_MS, PEOPLE, version
 
-NOON_MS = 1_771_761_600_000
-ETAG = "9b2cf535f27731c974343645a3985328"
-CRC = Checksum("CRC64NVME", "rosUhgp5mYg=")
 NASTY = ' a&<b>"\r\n\t+%/é😀 '
 
 MODEL = botocore.session.get_session().get_service_model("s3")
-
-
-class People:
-    """A user directory with two named users. All other ids have no display name."""
-
-    def display_name(self, user_id: str) -> str:
-        return {"alice-id": "Alice & Co", "bob-id": "Bob"}.get(user_id, "")
-
-
-PEOPLE = People()
 
 
 def as_boto3(operation: str, document: bytes) -> Any:
@@ -60,22 +47,6 @@ def as_boto3(operation: str, document: bytes) -> Any:
 
 def root_of(document: bytes) -> ET.Element:
     return ET.fromstring(document)
-
-
-def version(key: str, **fields: Any) -> Version:
-    values: dict[str, Any] = {
-        "bucket": "b",
-        "version_id": "null",
-        "sequence": 1,
-        "is_current": True,
-        "is_delete_marker": False,
-        "owner_id": "alice-id",
-        "modified_ms": NOON_MS,
-        "size_bytes": 17,
-        "etag": ETAG,
-        "checksum": CRC,
-    }
-    return Version(key=key, **(values | fields))
 
 
 def part(number: int, checksum: Checksum | None = CRC) -> Part:

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from bleepstore.util import file_modes
 from tests.support.components import require_root
+from tests.unit.umask import umask_of
 
 
 @pytest.mark.parametrize(
@@ -80,15 +79,6 @@ def test_creating_a_directory_over_a_file_is_an_error(tmp_path: Path) -> None:
 
 def mode_of(path: Path) -> int:
     return stat.S_IMODE(path.stat().st_mode)
-
-
-@contextmanager
-def umask_of(mask: int) -> Iterator[None]:
-    before = os.umask(mask)
-    try:
-        yield
-    finally:
-        os.umask(before)
 
 
 def test_the_nearest_existing_path_is_the_path_itself_or_an_ancestor(tmp_path: Path) -> None:

@@ -24,8 +24,7 @@ from bleepstore.storage.base import MAIN
 from bleepstore.storage.local.backend import LocalStorage
 from tests.contract.storage_contract import SHORT, put
 from tests.support.waiting import wait_until
-from tests.unit.core.gc.test_sweep_backends import Town
-from tests.unit.core.gc.test_sweep_loop import Loop
+from tests.unit.core.gc.sweeping import Loop, Town
 from tests.unit.core.world import BUCKET, World
 
 REASON = "The metadata are older than its blobs."

@@ -13,7 +13,7 @@ from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.maintenance.fsck import fsck
 from bleepstore.core.maintenance.lost_and_found import BUCKET as LOST_AND_FOUND, adopt_orphans
-from bleepstore.core.store import Limits, Store
+from bleepstore.core.store import Limits
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Content
 from bleepstore.metadata import properties
@@ -21,12 +21,9 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import MAIN
 from tests.contract.storage_contract import put, read_all
 from tests.support.faulty import Countdown, faulty
-from tests.unit.core.gc.test_sweep_backends import Town, sweep
+from tests.unit.core.gc.orphans import DAY_S, GRACE_S, WEEK_S, assert_suspended
+from tests.unit.core.gc.sweeping import Town, sweep
 from tests.unit.core.world import OWNER, md5
-
-DAY_S = 86_400
-WEEK_S = 7 * DAY_S
-GRACE_S = 3_601
 
 
 @pytest.fixture
@@ -41,13 +38,6 @@ def orphans(town: Town, count: int, name: str = MAIN) -> list[BlobRef]:
     blobs = [put(town.storage.members()[name], b"orphan") for _ in range(count)]
     town.later(GRACE_S)
     return blobs
-
-
-def assert_suspended(store: Store) -> None:
-    sweeper = Sweeper(store, "test")
-    with pytest.raises(ServiceUnavailable, match="bleepstore sweep --confirm-orphans"):
-        sweeper.run_once()
-    assert sweeper.report.orphans_deleted == 0
 
 
 # -- seven days ------------------------------------------------------------------------------------------------------

@@ -12,11 +12,9 @@ from bleepstore.core.store import Limits
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from tests.support.erasure import Array, Arrays
-from tests.unit.core.gc.test_quarantine import GRACE_S, WEEK_S, assert_suspended
-from tests.unit.core.gc.test_sweep_backends import sweep
+from tests.unit.core.gc.orphans import GRACE_S, MANY, WEEK_S, assert_suspended
+from tests.unit.core.gc.sweeping import sweep
 from tests.unit.core.world import OWNER, World
-
-MANY = 4  # more orphans than the sweep accepts in a store of this size
 
 
 def world_on(array: Array) -> World:

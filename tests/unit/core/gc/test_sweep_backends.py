@@ -5,79 +5,22 @@ An unavailable backend does not delay the others, and nothing is deleted from a 
 
 from __future__ import annotations
 
-import dataclasses
 import logging
 
 import pytest
 
 from bleepstore.core.gc.sweep import Sweeper
-from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.maintenance.fsck import Severity, fsck
-from bleepstore.core.placement import Placement, Rule
-from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
-from bleepstore.domain.types import BlobRef, Body, Content, Health
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import MAIN
-from bleepstore.storage.memory.backend import MemoryStorage
-from bleepstore.storage.multi import MultiBackend
 from tests.contract.storage_contract import put
-from tests.unit.core.gc.test_sweep_loop import Loop
-from tests.unit.core.world import World, md5
-
-
-class Service(MemoryStorage):
-    """A backend that can be made unavailable, and counts the calls that it receives meanwhile."""
-
-    is_away = False
-    asked = 0
-
-    def _ask(self) -> None:
-        self.asked += self.is_away
-        if self.is_away:
-            raise ServiceUnavailable("nobody answers")
-
-    def delete(self, ref: BlobRef) -> None:
-        self._ask()
-        super().delete(ref)
-
-    def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
-        self._ask()
-        return super().read(ref, start, length)
-
-    def scan(self, before_ms: int):  # type: ignore[no-untyped-def]
-        self._ask()
-        return super().scan(before_ms)
-
-    def check(self) -> Health:
-        return Health(ok=not self.is_away)
-
-
-class Town(World):
-    def __init__(self, metadata: MetadataStore) -> None:
-        self.main, self.cold = MemoryStorage(now_ms=self.now_ms), Service(now_ms=self.now_ms)
-        super().__init__(metadata, MultiBackend(self.main, {"cold": self.cold}))
-        self.store = self.store_over(self.main, cold=self.cold)
-
-    def store_over(self, main: MemoryStorage, **named: MemoryStorage) -> Store:
-        storage = MultiBackend(main, named) if named else main
-        storage.open()
-        placement = Placement(storage, [Rule(name) for name in named]) if named else None
-        return dataclasses.replace(self.store, storage=storage, placement=placement)
-
-    def put_at(self, name: str, key: str) -> BlobRef:
-        blob = put(self.storage.members()[name], key.encode())
-        self.publish(key, Content(blob=blob), len(key), md5(key.encode()))
-        return blob
+from tests.unit.core.gc.sweeping import Loop, Service, Town, sweep
 
 
 @pytest.fixture
 def town(metadata: MetadataStore) -> Town:
     return Town(metadata)
-
-
-def sweep(store: Store) -> SweepReport:
-    return Sweeper(store, "test").run_once()
 
 
 def test_each_backend_is_swept(town: Town) -> None:

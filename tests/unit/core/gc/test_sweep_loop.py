@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import itertools
 import logging
 from collections.abc import Iterator
@@ -10,42 +9,14 @@ from collections.abc import Iterator
 import pytest
 
 from bleepstore.core.background import BACKOFF_MAX_S, BACKOFF_MIN_S
-from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.leases import LEASE_TTL_MS
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.storage.base import BlobInfo, ObjectStorage
+from bleepstore.storage.base import BlobInfo
 from tests.contract.storage_contract import FAR_FUTURE_MS
 from tests.support.faulty import Countdown, faulty
+from tests.unit.core.gc.sweeping import Loop
 from tests.unit.core.world import World
-
-
-class Loop:
-    """A sweeper whose sleep advances the simulated time. `run(seconds)` runs it for that long."""
-
-    def __init__(
-        self,
-        world: World,
-        holder: str = "one",
-        metadata: MetadataStore | None = None,
-        storage: ObjectStorage | None = None,
-    ) -> None:
-        self.world = world
-        self.seconds = 0.0
-        self.sleeps: list[float] = []
-        engines = {"metadata": metadata or world.metadata, "storage": storage or world.storage}
-        store = dataclasses.replace(world.store, **engines)  # type: ignore[arg-type]
-        self.sweeper = Sweeper(store, holder, monotonic=lambda: self.seconds, sleep=self.sleep)
-
-    def sleep(self, seconds: float) -> None:
-        assert seconds > 0
-        self.sleeps.append(seconds)
-        self.seconds += seconds
-        self.world.later(seconds)
-
-    def run(self, seconds: float) -> None:
-        end = self.seconds + seconds
-        self.sweeper.run_forever(lambda: self.seconds >= end)
 
 
 @pytest.fixture

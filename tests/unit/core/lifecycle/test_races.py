@@ -18,10 +18,11 @@ from bleepstore.domain.config.lifecycle import Filter, Rule
 from bleepstore.domain.types import Versioning
 from bleepstore.storage.memory.backend import MemoryStorage
 from bleepstore.storage.multi import MultiBackend
-from tests.unit.core.lifecycle.test_worker import DAY_S, expire, keys, remove, rows, rules, run, world  # noqa: F401
+from tests.unit.core.lifecycle.rules import DAY_S, expire, keys, remove, rows, rules, run, world
 from tests.unit.core.world import BUCKET, World
 
-# ruff: noqa: F811 - `world` is the imported fixture
+__all__ = ["world"]  # a fixture
+
 
 TEMPORARY = (("temporary", "yes"),)
 

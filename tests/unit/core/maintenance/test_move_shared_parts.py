@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bleepstore.domain.types import Content, Manifest, PartRun
 from bleepstore.metadata.base import MetadataStore
-from tests.unit.core.maintenance.test_move_bucket import Town
+from tests.unit.core.maintenance.two_backends import Town
 
 
 def test_the_parts_of_every_manifest_are_moved_once(metadata: MetadataStore) -> None:

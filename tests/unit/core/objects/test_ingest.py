@@ -22,7 +22,7 @@ from bleepstore.storage.memory.backend import MemoryStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, read_all
 from tests.support.faulty import Countdown, faulty
 from tests.unit.core.world import World
-from tests.unit.test_runtime import in_gevent
+from tests.unit.gevent_child import in_gevent
 
 MIB = 1 << 20
 DATA = random.Random(8).randbytes(YIELD_AFTER_BYTES + 3 * MIB + 7)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import itertools
 import json
 import shutil
 import sqlite3
@@ -17,69 +16,17 @@ from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.maintenance.lost_and_found import adopt_orphans
 from bleepstore.core.ownership.check import PlaceForeign, PlaceMissing
 from bleepstore.core.ownership.delete_gate import OpenDeleteGate
-from bleepstore.core.ownership.monitor import HEARTBEATS_MIN, OwnershipMonitor
+from bleepstore.core.ownership.monitor import HEARTBEATS_MIN
 from bleepstore.core.store import Limits, Store
-from bleepstore.domain.errors import BucketAlreadyOwnedByYou, S3Error
-from bleepstore.domain.types import BlobRef, Content, NewBucket, NewVersion
-from bleepstore.metadata.base import MetadataStore
+from bleepstore.domain.errors import S3Error
+from bleepstore.domain.types import BlobRef, Content, NewVersion
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.sqlite.rewrite_checksums import renew_checksums_on_request
 from bleepstore.metadata.sqlite.store import SqliteStore
-from bleepstore.storage.base import MAIN, PlaceUnavailable
+from bleepstore.storage.base import MAIN
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.multi import MultiBackend
-
-OWNER = "a" * 64
-numbers = itertools.count(1)
-
-
-class Server:
-    """One run of a server: its metadata, a directory of blobs, and the clock that schedules its heartbeats."""
-
-    def __init__(self, metadata: MetadataStore, folder: Path, *, home: str = "here", adopt: str = "", name: str = MAIN):
-        self.metadata, self.folder, self.name = metadata, folder, name
-        self.storage = LocalStorage(str(folder))
-        self.now_s = 0.0
-        self.monitor = OwnershipMonitor(
-            metadata, lambda: home, seen_as=f"server {next(numbers)}", adopt=adopt, monotonic=lambda: self.now_s
-        )
-        self.monitor.add(name, self.storage, str(folder))
-        with contextlib.suppress(BucketAlreadyOwnedByYou):
-            metadata.create_bucket(NewBucket("bucket", OWNER, "", 0), f"{next(numbers)}")
-
-    def start(self) -> PlaceUnavailable | None:
-        return self.monitor.start().get(self.name)
-
-    def put(self, *, is_known: bool = True) -> BlobRef:
-        """Store a blob. With `is_known`, also publish an object that refers to it."""
-        self.storage.open()
-        with self.storage.create() as writer:
-            writer.write(b"bytes")
-            blob = writer.commit()
-        self.storage.close()
-        if is_known:
-            content = Content(blob=blob if self.name == MAIN else BlobRef(f"{self.name}:{blob}"))
-            version = NewVersion("bucket", blob, blob, OWNER, 0, 5, "", content)
-            self.metadata.publish(version, None, f"{next(numbers)}")
-        return blob
-
-    def later(self, beats: int = 1) -> None:
-        for _ in range(beats):
-            self.now_s += 3_600
-            self.monitor.heartbeat()
-
-    def rejection(self) -> str | None:
-        self.now_s += 60  # expires any cached result
-        return self.monitor.rejection(self.name)
-
-    def mark(self) -> dict[str, object]:
-        found: dict[str, object] = json.loads(self.storage.read_mark() or b"{}")
-        return found
-
-
-def token_in(rejection: PlaceUnavailable | None) -> str:
-    assert rejection is not None
-    return rejection.advice.partition("--storage.adopt ")[2][:12]
+from tests.unit.core.ownership.servers import OWNER, Server, token_in
 
 
 @pytest.fixture

@@ -17,8 +17,7 @@ from bleepstore.storage.base import MAIN
 from bleepstore.storage.erasure.backend import ErasureStorage
 from tests.support.damage import flip
 from tests.support.erasure import Array, Arrays
-from tests.unit.core.ownership.test_monitor import Server, token_in
-from tests.unit.core.ownership.test_rollback import Database
+from tests.unit.core.ownership.servers import Database, Server, token_in
 
 pytestmark = pytest.mark.ci
 

@@ -9,7 +9,7 @@ import pytest
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import MAIN
 from tests.support.faulty import Crash
-from tests.unit.core.ownership.test_monitor import Server
+from tests.unit.core.ownership.servers import Server
 
 
 @pytest.fixture

@@ -19,46 +19,9 @@ from bleepstore.core.ownership.monitor import WENT_BACK, OwnershipMonitor
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.types import Content, NewBucket, NewVersion
 from bleepstore.metadata.base import STORE_NOTE, MetadataStore
-from bleepstore.metadata.engines.jsonl import LinesKeyspace
-from bleepstore.metadata.kv.keyspace import Keyspace
-from bleepstore.metadata.kv.store import KeyValueStore
 from bleepstore.storage.base import MAIN
 from bleepstore.storage.local.backend import LocalStorage
-from tests.unit.core.ownership.test_monitor import OWNER, Server, token_in
-
-
-class Database:
-    """A keyspace that can be dumped and restored while stores are using it."""
-
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
-        self._stores: list[KeyValueStore] = []
-        self.keyspace = self._open()
-
-    def connect(self) -> KeyValueStore:
-        """Return a store for another simulated process."""
-        store = KeyValueStore(self.keyspace, inline_max_bytes=100)
-        store.is_remote = True
-        self._stores.append(store)
-        return store
-
-    def dump(self, name: str) -> None:
-        shutil.copytree(self._folder / "live", self._folder / name)
-
-    def restore(self, name: str | None) -> None:
-        """Restore the named dump, or empty the database if `name` is None."""
-        self.keyspace.close()
-        shutil.rmtree(self._folder / "live")
-        if name is not None:
-            shutil.copytree(self._folder / name, self._folder / "live")
-        self.keyspace = self._open()
-        for store in self._stores:
-            store._keyspace = self.keyspace
-
-    def _open(self) -> Keyspace:
-        keyspace = LinesKeyspace(str(self._folder / "live"))
-        keyspace.open()
-        return keyspace
+from tests.unit.core.ownership.servers import OWNER, Database, Server, token_in
 
 
 @pytest.fixture

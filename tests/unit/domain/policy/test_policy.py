@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import json
 import random
 import re
 from typing import Any
@@ -20,17 +19,11 @@ from bleepstore.domain.policy.patterns import Pattern, no_values
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.s3.routing.rule import Level
 from bleepstore.s3.views import BLUEPRINTS
+from tests.unit.domain.policy.documents import ALLOW, BOB, COSTLY, costly_policy, document, verdict_on_a_long_request
 
 ALICE = Principal("a" * 64, "alice", "key-of-alice")
-BOB = Principal("b" * 64, "bob", "key-of-bob")
 ROOT = Principal("c" * 64, "root", "key-of-root", is_root=True)
 USERS = {ALICE.id, ALICE.name, BOB.id, BOB.name}
-
-ALLOW = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::b/*"}
-
-
-def document(*statements: dict[str, Any], version: str = "2012-10-17") -> str:
-    return json.dumps({"Version": version, "Statement": list(statements)})
 
 
 def verdict(
@@ -247,28 +240,6 @@ def test_patterns_match_as_regular_expressions_would() -> None:
         assert Pattern(f"-*{pattern}").matches("-" * SEARCHED_MAX_CHARS + text, lambda _: None) == (
             re.search(re.escape(pattern).replace(r"\*", ".*").replace(r"\?", ".") + "$", "-" * 9 + text) is not None
         ), (pattern, text)
-
-
-REFERER = {"aws:referer": ("a" * 8_000,), "aws:username": ("bob",), "aws:sourceip": ("127.0.0.1",)}
-
-
-COSTLY = [
-    {"Resource": "arn:aws:s3:::b/" + "a*" * 10_000 + "b"},
-    {"Resource": ["arn:aws:s3:::b/*" + "a?" * 500 + "b*"] * 19},
-    {"Resource": [f"arn:aws:s3:::b/*{number}*${{aws:username}}?*b" for number in range(400)]},
-    {"Resource": "arn:aws:s3:::b/*", "Condition": {"StringLike": {"aws:Referer": ["*aaaabaaaa*"] * 1_400}}},
-    {"Resource": "arn:aws:s3:::b/*", "Condition": {"StringLike": {"aws:Referer": ["*a?ab*"] * 2_000}}},
-    {"Condition": {"IpAddress": {"aws:SourceIp": [f"10.{n // 256}.{n % 256}.0/24" for n in range(1_200)]}}},
-    {"Condition": {"StringEquals": {f"s3:RequestObjectTag/{number}": "${aws:username}" for number in range(350)}}},
-]
-
-
-def costly_policy(changes: dict[str, Any]) -> str:
-    return document({**ALLOW, **changes}).replace('", "', '","')
-
-
-def verdict_on_a_long_request(text: str) -> Verdict:
-    return load(text).verdict(BOB, "s3:GetObject", "b/" + "a" * 1_024, REFERER.get)
 
 
 @pytest.mark.parametrize("changes", COSTLY)

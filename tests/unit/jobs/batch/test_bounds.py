@@ -16,7 +16,8 @@ from bleepstore.domain.batch import Job, JobStatus
 from bleepstore.jobs.batch import execution, manifests, progress as checkpoints, runner, selections
 from tests.support.faulty import Countdown, Crash, faulty
 from tests.unit.core.world import BUCKET, md5
-from tests.unit.jobs.batch.test_runner import ARN, COPY_IN_PLACE, GENERATOR, KEYS, LISTED, MANIFEST, WRITES, Site
+from tests.unit.jobs.batch.definitions import ARN, COPY_IN_PLACE, GENERATOR, KEYS, LISTED, MANIFEST
+from tests.unit.jobs.batch.site import WRITES, Site
 
 ROWS = b"".join(b"bucket,%s,%032d\n" % (key, number) for key in (b"a", b"b") for number in range(5))
 FILE = {"key": "rows", "MD5checksum": md5(ROWS)}

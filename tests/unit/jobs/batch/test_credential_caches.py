@@ -13,7 +13,7 @@ from bleepstore.jobs.batch import records
 from bleepstore.metadata import properties
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.unit.jobs.batch.test_runner import Site
+from tests.unit.jobs.batch.site import Site
 
 
 @pytest.mark.parametrize("engine", ["memory", "sqlite"])

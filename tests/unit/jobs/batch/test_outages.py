@@ -12,7 +12,7 @@ from bleepstore.domain.batch import JobStatus
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.jobs.batch import runner
 from tests.support.faulty import faulty
-from tests.unit.jobs.batch.test_runner import STEPS_MAX, Site, _Outage
+from tests.unit.jobs.batch.site import STEPS_MAX, Outage, Site
 
 pytestmark = pytest.mark.full
 
@@ -21,7 +21,7 @@ def test_many_attempts_within_a_short_outage_do_not_fail_a_job() -> None:
     """Every change of a job wakes the runner, so attempts can follow each other closely."""
     site = Site()
     site.create(site.job("j"))
-    worker = site.runner(faulty(site.metadata, _Outage(2 * runner.FAULTS_MAX), ("publish",)))
+    worker = site.runner(faulty(site.metadata, Outage(2 * runner.FAULTS_MAX), ("publish",)))
     for _ in range(STEPS_MAX):
         site.later(1)
         with suppress(ServiceUnavailable):

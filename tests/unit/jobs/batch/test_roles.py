@@ -16,7 +16,8 @@ from bleepstore.s3.batch.requests import RoleSession, Server
 from bleepstore.s3.outcome import Outcome
 from tests.support.jobs import ACCOUNT, allow, policy, trust
 from tests.unit.core.world import BUCKET, OWNER
-from tests.unit.jobs.batch.test_runner import KEYS, ROUTER, Site
+from tests.unit.jobs.batch.definitions import KEYS
+from tests.unit.jobs.batch.site import ROUTER, Site
 
 BY = Actor("root")
 

@@ -2,100 +2,25 @@
 
 from __future__ import annotations
 
-import hashlib
-import json
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
-from typing import Any
 
 import pytest
 
-from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.iterate import versions_of
-from bleepstore.domain.batch import Job, JobStatus, Location, Report
+from bleepstore.domain.batch import JobStatus
 from bleepstore.domain.errors import OperationAborted, ServiceUnavailable
-from bleepstore.domain.principals import Principal
 from bleepstore.jobs.batch import execution, progress, records, runner
-from bleepstore.jobs.batch.runner import JobRunner
 from bleepstore.metadata import properties
-from bleepstore.metadata.base import MetadataStore
-from bleepstore.s3.batch.requests import RoleSession, Server
-from bleepstore.s3.routing.router import Router
-from bleepstore.s3.views import BLUEPRINTS
 from tests.support.faulty import Countdown, Crash, faulty
-from tests.unit.core.world import BUCKET, OWNER, World
-
-ROUTER = Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules)
-ARN = f"arn:aws:s3:::{BUCKET}"
-KEYS = [f"in/{number}" for number in range(5)]
-WRITES = ("put_note", "change_identities", "publish", "update_version")
-STEPS_MAX = 100
-
-TAG = "<S3PutObjectTagging><TagSet><member><Key>a</Key><Value/></member></TagSet></S3PutObjectTagging>"
-COPY_IN_PLACE = (
-    f"<S3PutObjectCopy><TargetResource>{ARN}</TargetResource><StorageClass>STANDARD_IA</StorageClass></S3PutObjectCopy>"
-)
-LISTED = "".join(f"{BUCKET},{key}\n" for key in [*KEYS, "absent"]).encode()
-MANIFEST = (
-    f"<Manifest><Spec><Format>S3BatchOperations_CSV_20180820</Format></Spec><Location><ObjectArn>{ARN}/list</ObjectArn>"
-    f"<ETag>{hashlib.md5(LISTED, usedforsecurity=False).hexdigest()}</ETag></Location></Manifest>"
-)
-GENERATOR = (
-    f"<ManifestGenerator><S3JobManifestGenerator><SourceBucket>{ARN}</SourceBucket><Filter><KeyNameConstraint>"
-    "<MatchAnyPrefix><member>in/</member></MatchAnyPrefix></KeyNameConstraint></Filter></S3JobManifestGenerator>"
-    "</ManifestGenerator>"
-)
+from tests.unit.core.world import BUCKET
+from tests.unit.jobs.batch.definitions import COPY_IN_PLACE, GENERATOR, KEYS, MANIFEST, TAG
+from tests.unit.jobs.batch.site import STEPS_MAX, WRITES, Outage, Site
 
 
 @pytest.fixture(autouse=True)
 def _small_batches(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(execution, "BATCH_TASKS", 2)
-
-
-class Site(World):
-    def __init__(self) -> None:
-        super().__init__()
-        self._client = RoleSession(self._server(self.metadata), self.job("client"))
-        for key, body in {**dict.fromkeys(KEYS, b""), "list": LISTED}.items():
-            self._client.write(Report(BUCKET, "", only_failures=False), key, body, "text/plain")
-
-    def job(self, name: str, operation: str = TAG, source: str = MANIFEST) -> Job:
-        report = f"<Report><Enabled>true</Enabled><Bucket>{ARN}</Bucket></Report>"
-        return Job(
-            id=name, fingerprint="", document=f"<Operation>{operation}</Operation>{source}{report}", operation="",
-            role_arn="", role_id="", writer_id="", priority=1, created_ms=self.now_ms(),
-        )  # fmt: skip
-
-    def create(self, job: Job) -> None:
-        records.create(self.metadata, job)
-        self.later(1)
-
-    def runner(self, metadata: MetadataStore | None = None) -> JobRunner:
-        server = self._server(metadata or self.metadata)
-        return JobRunner(server.store, partial(RoleSession, server))
-
-    def step(self, worker: JobRunner, times: int = STEPS_MAX) -> None:
-        """Let the runner work until it is idle, for at most `times` steps."""
-        all(worker.work(StoreClock(self.store).read()) for _ in range(times))
-
-    def found(self, name: str) -> Job:
-        job = records.find(self.metadata, name)
-        assert job is not None
-        return job
-
-    def reported(self, name: str) -> list[str]:
-        """Return the keys in a report, whose manifest must list every file that exists."""
-        files = [each["Key"] for each in json.loads(self._read(f"job-{name}/manifest.json"))["Results"]]
-        assert files == [each.key for each in versions_of(self.metadata, BUCKET, f"job-{name}/results/")]
-        return sorted(line.split(",")[1] for key in files for line in self._read(key).splitlines())
-
-    def _read(self, key: str) -> str:
-        return self._client.read(Location(BUCKET, key), 0, 1 << 20).data.decode()
-
-    def _server(self, metadata: MetadataStore) -> Server:
-        return Server(replace(self.store, metadata=metadata), ROUTER, lambda *_, **__: None, Principal(OWNER))
 
 
 @pytest.mark.ci
@@ -177,26 +102,12 @@ def test_a_lasting_outage_of_the_report_fails_the_job_and_a_short_one_does_not()
     for outages, status in ((runner.FAULTS_MAX - 1, JobStatus.COMPLETE), (2 * runner.FAULTS_MAX, JobStatus.FAILED)):
         site = Site()
         site.create(site.job("j"))
-        worker = site.runner(faulty(site.metadata, _Outage(outages), ("publish",)))
+        worker = site.runner(faulty(site.metadata, Outage(outages), ("publish",)))
         for _ in range(STEPS_MAX):
             site.later(100)
             with suppress(ServiceUnavailable):
                 site.step(worker)
         assert site.found("j").status is status
-
-
-class _Outage(Countdown):
-    """Fails the first `calls` calls."""
-
-    def __init__(self, calls: int) -> None:
-        super().__init__(0)
-        self._left = calls
-
-    def run(self, call: Callable[..., Any], *args: Any, **options: Any) -> Any:
-        self._left -= 1
-        if self._left >= 0:
-            raise ServiceUnavailable
-        return call(*args, **options)
 
 
 def test_a_job_from_a_backup_waits_for_confirmation() -> None:

@@ -14,8 +14,7 @@ from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from bleepstore.metadata.features.consistency import NEEDS_CURRENT
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import lift, lift_common_timeouts, set_default
-from tests.contract.test_metadata_raft import empty
-from tests.support.databases import Rqlite
+from tests.support.databases import Rqlite, drop_tables
 from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer
 from tests.support.waiting import NEVER_S
 
@@ -55,7 +54,7 @@ def rig(node: Rqlite, monkeypatch: pytest.MonkeyPatch) -> Iterator[Rig]:
             return stack.enter_context(closing(RqliteStore(RqliteClient([url]), *args, **named)))
 
         client = stack.enter_context(closing(RqliteClient([node.url])))
-        empty(client)
+        drop_tables(client)
         another().migrate()
         proxy = stack.enter_context(FaultProxy(node.url))
         proxy.add(Fault(answer(503), contains=("/nodes",), times=ALWAYS))  # or the client would bypass the proxy

@@ -11,7 +11,9 @@ import pytest
 
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Keyspace, Transaction
 from tests.support.databases import Database, Postgres
-from tests.unit.metadata.engines.test_databases import POSTGRES, REDIS, keyspace_of, patient  # noqa: F401 - a fixture
+from tests.unit.metadata.engines.keyspaces import POSTGRES, REDIS, keyspace_of, patient
+
+__all__ = ["patient"]  # a fixture
 
 S, KEY = b"scope", b"counter"
 _places = count()
@@ -24,7 +26,7 @@ def server(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
 
 @pytest.fixture
-def keyspace(server: Database, patient: None) -> Iterator[Keyspace]:  # noqa: F811
+def keyspace(server: Database, patient: None) -> Iterator[Keyspace]:
     with closing(keyspace_of(server, f"place{next(_places)}")) as keyspace:
         keyspace.prepare()
         yield keyspace

@@ -16,7 +16,7 @@ from tests.contract.metadata.scene import Scene, inline
 from tests.contract.patience import lift
 from tests.support import emulators
 from tests.support.waiting import wait_until
-from tests.unit.metadata.engines.test_lost_replies import S, cosmos
+from tests.unit.metadata.engines.services import S, cosmos
 
 pytestmark = pytest.mark.full
 

@@ -3,51 +3,20 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
-from bleepstore.metadata.kv.keyspace import Batch, Conflict, Keyspace
+from bleepstore.metadata.kv.keyspace import Batch, Conflict
 from tests.support.components import require_python
 from tests.support.databases import Database, Postgres, Redis
-from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, let_pass, wait_until
+from tests.support.waiting import PATIENCE_S, eventually, let_pass, wait_until
+from tests.unit.metadata.engines.keyspaces import POSTGRES, REDIS, S, keyspace_of, patient, server
 
-S = b"scope"
-REDIS, POSTGRES = pytest.param(Redis, marks=pytest.mark.full), pytest.param(Postgres, marks=pytest.mark.ci)
-
-
-@pytest.fixture(params=[REDIS, POSTGRES])
-def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Database]:
-    with request.param.running(tmp_path) as server:
-        yield server
-
-
-@pytest.fixture
-def patient(server: Database, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let the engine wait for as long as the database takes."""
-    engine = f"bleepstore.metadata.engines.{type(server).__name__.lower()}"
-    monkeypatch.setattr(f"{engine}.UNKNOWN_MAX_S", NEVER_S)
-    monkeypatch.setattr(f"{engine}.CHECK_MAX_S", int(PATIENCE_S))
-    if isinstance(server, Redis):
-        monkeypatch.setattr(f"{engine}.REPLY_MAX_S", PATIENCE_S)
-    else:
-        monkeypatch.setattr(f"{engine}.FREE_MAX_S", NEVER_S)
-        monkeypatch.setattr(f"{engine}_pool.CONNECT_MAX_S", int(PATIENCE_S))
-        monkeypatch.setattr(f"{engine}_pool.Pool.__init__.__defaults__", (int(PATIENCE_S),))
-
-
-def keyspace_of(server: Database, place: str = "", *, requires_persistence: bool = True) -> Keyspace:
-    if isinstance(server, Redis):
-        from bleepstore.metadata.engines.redis import RedisKeyspace
-
-        return RedisKeyspace(server.url, place, requires_persistence=requires_persistence)
-    from bleepstore.metadata.engines.postgres import PostgresKeyspace
-
-    return PostgresKeyspace(server.url, place or "bleepstore", requires_persistence=requires_persistence)
+__all__ = ["patient", "server"]  # fixtures
 
 
 @pytest.mark.full

@@ -27,8 +27,9 @@ from tests.support.components import require, require_python
 from tests.support.databases import Database, Postgres, Redis, Rqlite
 from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer
 from tests.support.waiting import NEVER_S
-from tests.unit.metadata.engines.test_databases import S, keyspace_of, patient, server  # noqa: F401 - fixtures
-from tests.unit.metadata.engines.test_jsonl_files import opened
+from tests.unit.metadata.engines.keyspaces import S, keyspace_of, opened_files, patient, server
+
+__all__ = ["patient", "server"]  # fixtures
 
 ONE = Batch({}, {b"key": b"value"})
 
@@ -40,7 +41,7 @@ class TestPostgres:
     @pytest.mark.parametrize("error", ["EIO", "ENOSPC"])
     def test_a_commit_replayed_by_crash_recovery_is_not_reported_as_rejected(
         self,
-        server: Database,  # noqa: F811
+        server: Database,
         error: str,
     ) -> None:
         """A failed fsync of the log causes a PANIC with code 58030 or 53100, after the commit was written to the log.
@@ -64,7 +65,7 @@ class TestPostgres:
             assert keyspace.get(S, b"key") is not None
 
     @pytest.mark.parametrize("code", ["53100", "XX001"], ids=["listed", "not listed"])
-    def test_a_commit_that_failed_is_reported_with_its_cause(self, server: Database, code: str) -> None:  # noqa: F811
+    def test_a_commit_that_failed_is_reported_with_its_cause(self, server: Database, code: str) -> None:
         with closing(keyspace_of(server)) as keyspace, require_python(Postgres.package).connect(server.url) as admin:
             keyspace.prepare()
             admin.execute(
@@ -81,7 +82,7 @@ class TestPostgres:
 @pytest.mark.full
 @pytest.mark.parametrize("server", [Redis], indirect=True)
 class TestRedis:
-    def test_a_script_that_fails_after_a_write_has_an_unknown_outcome(self, server: Database) -> None:  # noqa: F811
+    def test_a_script_that_fails_after_a_write_has_an_unknown_outcome(self, server: Database) -> None:
         """Redis does not roll back the script's earlier writes.
 
         Fails if every error from Redis counts as a rejection, or if the "begun" marker is removed.
@@ -93,7 +94,7 @@ class TestRedis:
             assert keyspace.get(S, b"written") is not None
 
     @pytest.mark.parametrize("setting", ["maxmemory", "min-replicas-to-write"])
-    def test_commits_are_rejected_when_redis_accepts_no_writes(self, server: Database, setting: str) -> None:  # noqa: F811
+    def test_commits_are_rejected_when_redis_accepts_no_writes(self, server: Database, setting: str) -> None:
         with closing(keyspace_of(server)) as keyspace, require_python(Redis.package).from_url(server.url) as admin:
             admin.config_set(setting, 1)
             with pytest.raises(MetadataUnavailable):
@@ -149,7 +150,7 @@ def test_a_failed_jsonl_append_has_an_unknown_outcome_if_its_rollback_cannot_be_
     def fail(*_: object) -> None:
         raise OSError(errno.EIO, os.strerror(errno.EIO))
 
-    with closing(opened(tmp_path)) as keyspace, monkeypatch.context() as patch:
+    with closing(opened_files(tmp_path)) as keyspace, monkeypatch.context() as patch:
         patch.setattr(os, "write", fail)
         with pytest.raises(MetadataUnavailable):
             keyspace.commit(S, ONE)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import random
-from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
@@ -16,41 +15,17 @@ from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Keyspace
 from tests.contract.metadata.scene import Scene
-from tests.support import emulators
-from tests.support.components import require_python
 from tests.support.databases import Rqlite
 from tests.support.fault_proxy import ALWAYS, Action, Exchange, Fault, FaultProxy, answer, hang, sometimes, swallow
 from tests.support.ports import free_port
+from tests.unit.metadata.engines.services import S, behind, dynamodb, firestore, service
 
-S = b"scope"
+__all__ = ["behind", "service"]  # fixtures
+
 COMMITS = 60
 JSON = "application/json"
 
 
-def firestore(url: str) -> Keyspace:
-    require_python("google.auth", "google-auth")
-    from bleepstore.metadata.engines.firestore import FirestoreKeyspace
-
-    return FirestoreKeyspace("metadata", "project", endpoint_url=url)
-
-
-def cosmos(url: str) -> Keyspace:
-    require_python("azure.cosmos", "azure-cosmos")
-    from bleepstore.metadata.engines.cosmos import CosmosKeyspace
-
-    return CosmosKeyspace("database", "container", connection_string=f"AccountEndpoint={url}/;AccountKey=a2V5;")
-
-
-def dynamodb(url: str) -> Keyspace:
-    from bleepstore.metadata.engines.dynamodb import DynamoKeyspace
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("AWS_ACCESS_KEY_ID", "any")
-        patch.setenv("AWS_SECRET_ACCESS_KEY", "any")
-        return DynamoKeyspace("metadata", "us-east-1", url)
-
-
-ENGINES = {"dynamodb": dynamodb, "firestore": firestore, "cosmos": cosmos}
 THROTTLED = {
     "dynamodb": answer(400, b'{"__type": "ThrottlingException"}', JSON),
     "firestore": answer(429, b'{"error": {"status": "RESOURCE_EXHAUSTED"}}', JSON),
@@ -73,24 +48,6 @@ def done_but(status: int, body: bytes) -> Action:
         answer(status, body, JSON)(exchange)
 
     return act
-
-
-@pytest.fixture(scope="module", params=[pytest.param(name, marks=pytest.mark.full) for name in ENGINES])
-def service(request: pytest.FixtureRequest) -> Iterator[tuple[str, str]]:
-    """Yield the name of an engine and the URL of its emulator."""
-    with getattr(emulators, request.param)() as place:
-        yield request.param, place.partition(";")[0].removeprefix("AccountEndpoint=").rstrip("/")
-
-
-@pytest.fixture
-def behind(service: tuple[str, str]) -> Iterator[tuple[Keyspace, FaultProxy]]:
-    """Yield an engine and the proxy between it and its service."""
-    name, url = service
-    with FaultProxy(url) as proxy:
-        keyspace = ENGINES[name](proxy.url)
-        keyspace.prepare()
-        yield keyspace, proxy
-        keyspace.close()
 
 
 def test_each_commit_is_applied_exactly_once_despite_lost_replies(behind: tuple[Keyspace, FaultProxy]) -> None:

@@ -19,7 +19,9 @@ from tests.contract.metadata import appending, exchange, guards, replicas
 from tests.contract.metadata.renaming import rename
 from tests.contract.metadata.scene import Scene, inline
 from tests.support.databases import Database, Postgres
-from tests.unit.metadata.engines.test_databases import patient, server  # noqa: F401 - fixtures
+from tests.unit.metadata.engines.keyspaces import patient, server
+
+__all__ = ["patient", "server"]  # fixtures
 
 pytestmark = [
     pytest.mark.full,
@@ -32,7 +34,7 @@ TOKEN = Token("a token", "digest")
 
 
 @pytest.fixture
-def make(server: Database, tmp_path: Path) -> Iterator[Make]:  # noqa: F811
+def make(server: Database, tmp_path: Path) -> Iterator[Make]:
     """Provide a function that takes an engine and a name, and returns a store that is not open yet."""
     with ExitStack() as stack:
         from bleepstore.metadata.engines.postgres import PostgresKeyspace, PostgresStore

@@ -16,7 +16,9 @@ from bleepstore.metadata.kv.keyspace import Batch, Keyspace
 from tests.support.components import require_python
 from tests.support.databases import Database, Postgres
 from tests.support.waiting import PATIENCE_S, eventually, wait_until
-from tests.unit.metadata.engines.test_databases import S, keyspace_of, patient, server  # noqa: F401 - fixtures
+from tests.unit.metadata.engines.keyspaces import S, keyspace_of, patient, server
+
+__all__ = ["patient", "server"]  # fixtures
 
 pytestmark = [
     pytest.mark.full,
@@ -54,7 +56,7 @@ class Admin:
 
 
 @pytest.fixture
-def admin(server: Database) -> Admin:  # noqa: F811
+def admin(server: Database) -> Admin:
     return Admin(server.url)
 
 
@@ -114,7 +116,7 @@ def test_abandoned_commits_count_towards_the_connection_limit_and_reads_continue
 
 
 def test_another_server_rejects_commits_while_one_is_stuck_waiting_for_the_standby(
-    server: Database,  # noqa: F811
+    server: Database,
     admin: Admin,
     keyspace: Keyspace,
     threads: ThreadPoolExecutor,

@@ -6,12 +6,11 @@ import json
 import secrets
 import threading
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, nullcontext
+from contextlib import closing
 from itertools import count
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -26,6 +25,11 @@ from tests.support.databases import Rqlite, RqliteCluster, wait_for_leader
 from tests.support.fault_proxy import FaultProxy
 from tests.support.ports import free_port
 from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, let_pass, wait_until
+from tests.unit.metadata.engines.rqlite_checks import (
+    from_a_follower,
+    read_past_a_frozen_node,
+    work_past_a_frozen_leader,
+)
 from tests.unit.metadata.engines.rqlite_scenes import as_a_get  # noqa: F401 - a fixture
 
 pytestmark = [pytest.mark.full, pytest.mark.usefixtures("as_a_get")]
@@ -46,12 +50,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RqliteCluster]
         store.migrate()
         store.close()
         yield running
-
-
-def from_a_follower(cluster: RqliteCluster) -> list[str]:
-    """Return the nodes' URLs with a follower first. The client treats the first node as the nearest."""
-    leader = cluster.leader().url
-    return sorted(cluster.urls, key=lambda url: url == leader)
 
 
 @pytest.mark.parametrize("consistency", ["eventual", "bounded", "session", "leader", "linearizable", "strong"])
@@ -110,23 +108,6 @@ def test_each_commit_is_applied_exactly_once_while_leaders_are_killed(cluster: R
     store.close()
 
 
-def work_past_a_frozen_leader(cluster: RqliteCluster, timed: Callable[[], Any] = nullcontext) -> None:
-    """Freeze the leader, and then write and read through a client that knows it and through two new clients."""
-    leader, name = cluster.leader(), secrets.token_hex(4)
-    followers = [url for url in cluster.urls if url != leader.url]
-    orders = ([leader.url, *followers], [*followers, leader.url], [*reversed(followers), leader.url])
-    with ExitStack() as stack, ThreadPoolExecutor(6) as pool:
-        stores = [stack.enter_context(closing(RqliteStore(RqliteClient(urls)))) for urls in orders]
-        assert stores[0].put_note(name, "before", None)
-        with leader.frozen(), timed():
-            writes = [pool.submit(store.put_note, f"{name}-{at}", "new", None) for at, store in enumerate(stores)]
-            reads = [pool.submit(store.note, name) for store in stores]
-            assert [each.result(PATIENCE_S) for each in (*writes, *reads)] == [True] * 3 + ["before"] * 3
-        for url in cluster.urls:
-            wait_for_leader(url)
-        assert stores[0].note(f"{name}-2") == "new"
-
-
 def test_requests_go_to_the_new_leader_without_waiting_for_a_frozen_one_to_time_out(
     cluster: RqliteCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -176,14 +157,6 @@ def test_reads_work_after_a_membership_change_without_an_intervening_write(tmp_p
         finally:
             first.kill9()
             second.kill9()
-
-
-def read_past_a_frozen_node(cluster: RqliteCluster, urls: list[str]) -> None:
-    """Read ten times while the first of `urls` is frozen."""
-    nearest = next(node for node in cluster.nodes if node.url == urls[0])
-    with closing(RqliteClient(urls)) as client, nearest.frozen():
-        for _ in range(10):
-            assert client.query_nearby([("SELECT 1", {})], is_fresh=False) == [[[1]]]
 
 
 def test_reads_wait_only_once_for_a_frozen_nearest_node(

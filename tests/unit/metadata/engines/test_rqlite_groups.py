@@ -26,7 +26,7 @@ from bleepstore.metadata.sql.execution import PublishRequest, RemoveRequest, Req
 from bleepstore.metadata.sql.mutation import Outcome
 from bleepstore.metadata.sql.schema import SCHEMA_VERSION
 from tests.contract.metadata.scene import OWNER, START_MS, Scene, inline
-from tests.contract.test_metadata_raft import empty
+from tests.support.databases import drop_tables
 from tests.support.fault_proxy import Action, Exchange, Fault, answer, passing, receive_all, swallow
 from tests.unit.metadata.engines.rqlite_scenes import EXECUTE, Rig, node, rig  # noqa: F401 - fixtures
 from tests.unit.metadata.sqlite.scenarios import made_store
@@ -325,7 +325,7 @@ def test_a_server_that_loses_the_race_to_create_the_tables_starts_normally(rig: 
         passing(exchange)
 
     winner: RqliteStore = rig.another()
-    empty(rig.client)
+    drop_tables(rig.client)
     fault = rig.proxy.add(Fault(let_another_win, contains=(EXECUTE,)))
     rig.store.migrate()
     assert fault.met == 1

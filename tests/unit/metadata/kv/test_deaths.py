@@ -25,7 +25,7 @@ from bleepstore.metadata.engines.memory import MemoryKeyspace
 from bleepstore.metadata.kv.keyspace import Batch
 from bleepstore.metadata.kv.store import KeyValueStore
 from tests.contract.metadata.scene import OWNER, REGION, START_MS, Scene
-from tests.unit.metadata.kv.test_interleavings import outcome
+from tests.unit.metadata.kv.interleaving import outcome
 
 COMMITS_MAX = 2_000
 Action = Callable[[], object]

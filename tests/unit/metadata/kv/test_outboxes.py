@@ -12,7 +12,7 @@ from bleepstore.metadata.kv.keyspace import Batch, Entry
 from bleepstore.metadata.kv.outboxes import IDLE_MS, PATROL_BUCKETS, PATROL_EVERY_MS
 from bleepstore.metadata.kv.store import KeyValueStore
 from tests.contract.metadata.scene import Scene
-from tests.unit.metadata.kv.test_interleavings import Case, cuts
+from tests.unit.metadata.kv.interleaving import Case, cuts
 
 
 class Reader:

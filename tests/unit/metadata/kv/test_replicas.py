@@ -11,7 +11,7 @@ from bleepstore.domain.types import Lookup, NewVersion, VersionChange, Versionin
 from bleepstore.metadata.kv.keyspace import Batch, Conflict
 from tests.contract.metadata.annotations import annotate, names
 from tests.contract.metadata.replicas import add, assert_order, replica
-from tests.unit.metadata.kv.test_interleavings import Action, Case, cuts
+from tests.unit.metadata.kv.interleaving import Action, Case, cuts
 
 TAGS = (("a", "b"),)
 

@@ -7,7 +7,7 @@ import pytest
 from bleepstore.domain.types import Content, Versioning
 from bleepstore.metadata.kv import layout, verify
 from bleepstore.metadata.kv.keyspace import Batch
-from tests.unit.metadata.kv.test_interleavings import Case
+from tests.unit.metadata.kv.interleaving import Case
 
 pytestmark = pytest.mark.parametrize("versioning", [Versioning.UNVERSIONED, Versioning.ENABLED])
 

@@ -12,7 +12,7 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.support.waiting import PATIENCE_S
 from tests.unit.metadata.sqlite.scenarios import made_store
-from tests.unit.metadata.sqlite.test_foreign_log import keys_of, killed, publish
+from tests.unit.metadata.sqlite.stores import keys_of, killed, publish
 
 KEYS = {f"k{number}" for number in range(50)}
 

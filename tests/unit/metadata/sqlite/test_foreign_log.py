@@ -13,27 +13,8 @@ from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.metadata.sqlite.wal_check import ForeignLog, record_content
 from tests.support.waiting import PATIENCE_S
-from tests.unit.metadata.sqlite.scenarios import made_store, new_version
-
-
-def publish(store: SqliteStore, *keys: str) -> None:
-    for key in keys:
-        store.publish(new_version(key, b"x"), None, f"op {key}")
-
-
-def killed(store: SqliteStore, directory: Path) -> SqliteStore:
-    """Return a copy of the store as a kill would leave it, including its log."""
-    shutil.copytree(os.path.dirname(store.path), directory)
-    return SqliteStore(str(directory / "metadata.db"))
-
-
-def keys_of(store: SqliteStore) -> set[str]:
-    store.migrate()
-    store.open()
-    try:
-        return {row.key for row in store.scan_versions(0, 1_000)}
-    finally:
-        store.close()
+from tests.unit.metadata.sqlite.scenarios import made_store
+from tests.unit.metadata.sqlite.stores import keys_of, killed, publish
 
 
 @pytest.fixture

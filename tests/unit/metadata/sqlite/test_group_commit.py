@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import threading
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -27,11 +26,11 @@ from bleepstore.metadata.sql.objects import REMOVE
 from bleepstore.metadata.sql.params import of_removal
 from bleepstore.metadata.sqlite import writer as writer_module
 from bleepstore.metadata.sqlite.store import SqliteStore
-from bleepstore.metadata.sqlite.write_lock import FairWriteLock
-from bleepstore.metadata.sqlite.writer import Writer
-from tests.support.waiting import NEVER_S, attempts
+from tests.support.waiting import NEVER_S
 from tests.unit.metadata.sqlite.faults import FaultyDisk
+from tests.unit.metadata.sqlite.groups import as_one_group
 from tests.unit.metadata.sqlite.scenarios import BUCKET, made_store, put, running_writer
+from tests.unit.metadata.sqlite.stores import keys_in
 
 pytestmark = pytest.mark.usefixtures("still_writer_clock")
 
@@ -50,41 +49,6 @@ def store(tmp_path: Path) -> Iterator[SqliteStore]:
 @pytest.fixture
 def disk() -> FaultyDisk:
     return FaultyDisk()
-
-
-def as_one_group(path: str, writer: Writer, requests: list[Request]) -> list[Outcome | Exception]:
-    """Submit the requests as one transaction, and return their results in order.
-
-    The function holds the write lock while it submits them, so that they form one group.
-    """
-    write_lock = FairWriteLock(path)
-    write_lock.enter()
-    answers: list[Outcome | Exception] = [RuntimeError("no answer")] * len(requests)
-
-    def submit(index: int) -> None:
-        try:
-            answers[index] = writer.submit(requests[index])
-        except Exception as error:
-            answers[index] = error
-
-    threads = []
-    for index in range(len(requests)):
-        threads.append(threading.Thread(target=submit, args=(index,)))
-        threads[-1].start()
-        _until(writer, index + 1)
-    write_lock.close()
-    for thread in threads:
-        thread.join()
-    return answers
-
-
-def _until(writer: Writer, depth: int) -> None:
-    """Wait until `depth` requests are queued. The writer dequeues none before it has the write lock."""
-    assert any(writer.depth() >= depth for _ in attempts(pause_s=0.0005))
-
-
-def keys_in(store: SqliteStore) -> list[str]:
-    return [version.key for version in store.scan_versions(0, 10_000)]
 
 
 def test_requests_in_one_group_share_a_single_sync(store: SqliteStore, disk: FaultyDisk) -> None:

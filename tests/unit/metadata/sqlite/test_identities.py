@@ -16,7 +16,7 @@ import pytest
 from bleepstore.metadata.features.identities import IdentityEdit
 from tests import ROOT
 from tests.unit.metadata.sqlite.scenarios import made_store
-from tests.unit.metadata.sqlite.test_foreign_log import publish
+from tests.unit.metadata.sqlite.stores import publish
 
 DIES = """
 import os, signal, sys

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -14,29 +13,8 @@ from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests import ROOT
 from tests.support.waiting import PATIENCE_S
+from tests.unit.metadata.sqlite.process_checks import write_until_killed
 from tests.unit.metadata.sqlite.scenarios import BUCKET, made_store
-
-WRITERS = 2
-
-WRITE = """
-import os, sys, threading
-from bleepstore.metadata.sqlite import space
-from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.unit.metadata.sqlite.scenarios import new_version
-from tests.support.waiting import PATIENCE_S
-space.WAL_CHECKPOINT_BYTES = int(sys.argv[3])
-store = SqliteStore(sys.argv[1], wait_max_s=PATIENCE_S)
-store.open()
-def put(thread):
-    number = 0
-    while True:
-        key = f"{sys.argv[2]}-{thread}-{number}"
-        store.publish(new_version(key, key.encode() * 20 if number % 2 else None), None, "op")
-        os.write(1, (key + "\\n").encode())
-        number += 1
-for thread in range(8):
-    threading.Thread(target=put, args=(thread,)).start()
-"""
 
 FORK = """
 import apsw
@@ -61,30 +39,6 @@ store.open()
 print(codes, len(store.scan_versions(0, 100)), store.verify())
 store.close()
 """
-
-
-def write_until_killed(path: str, cycle: int, writes: int, checkpoint_bytes: int) -> list[str]:
-    """Kill the writers once each has acknowledged `writes` writes. Return all acknowledged keys."""
-    reading, writing = os.pipe()
-    names = [f"{cycle}.{number}" for number in range(WRITERS)]
-    writers = [
-        subprocess.Popen([sys.executable, "-c", WRITE, path, name, str(checkpoint_bytes)], cwd=ROOT, stdout=writing)
-        for name in names
-    ]
-    os.close(writing)
-    keys, counts = list[str](), Counter[str]()
-    with open(reading) as said:
-        try:
-            while min(counts[name] for name in names) < writes:
-                keys.append(said.readline().strip())
-                counts[keys[-1].partition("-")[0]] += 1
-                assert all(writer.poll() is None for writer in writers), "a writer has ended by itself"
-        finally:
-            for writer in writers:
-                writer.kill()
-            for writer in writers:
-                writer.wait()
-        return keys + said.read().splitlines()
 
 
 @pytest.mark.parametrize(

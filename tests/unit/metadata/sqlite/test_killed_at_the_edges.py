@@ -14,7 +14,7 @@ from tests import ROOT
 from tests.support.components import require
 from tests.support.waiting import NEVER_S
 from tests.unit.metadata.sqlite.scenarios import made_store
-from tests.unit.metadata.sqlite.test_foreign_log import keys_of, killed, publish
+from tests.unit.metadata.sqlite.stores import keys_of, killed, publish
 
 pytestmark = pytest.mark.full
 

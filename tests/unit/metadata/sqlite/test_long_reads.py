@@ -18,7 +18,7 @@ from bleepstore.metadata.sql import verify
 from bleepstore.metadata.sqlite import long_reads
 from bleepstore.metadata.sqlite.space import DiskSpace
 from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.unit.metadata.sqlite.test_snapshot import OWNER, opened
+from tests.unit.metadata.sqlite.stores import OWNER, opened
 
 pytestmark = pytest.mark.ci
 

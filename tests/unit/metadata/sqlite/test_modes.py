@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.unit.util.test_file_modes import umask_of
+from tests.unit.umask import umask_of
 
 
 def modes_of(directory: Path, umask: int) -> dict[str, int]:

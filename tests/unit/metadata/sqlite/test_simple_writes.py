@@ -32,8 +32,9 @@ from bleepstore.metadata.sql.execution import PublishRequest, RemoveRequest, Req
 from bleepstore.metadata.sql.mutation import Outcome
 from bleepstore.metadata.sql.schema import ROOT_ID
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.unit.metadata.sqlite.groups import as_one_group
 from tests.unit.metadata.sqlite.scenarios import BUCKET, OWNER, made_store, new_version, running_writer
-from tests.unit.metadata.sqlite.test_group_commit import as_one_group, keys_in
+from tests.unit.metadata.sqlite.stores import keys_in
 
 TABLES = ("versions", "inline_data", "garbage", "changes", "plan", "bucket_usage", "user_usage", "reminders")
 

@@ -22,19 +22,11 @@ from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from tests.support.waiting import NEVER_S
-
-OWNER = "a" * 64
+from tests.unit.metadata.sqlite.stores import OWNER, opened
 
 
 def nothing(share: float) -> None:
     """Ignore a progress report."""
-
-
-def opened(path: Path) -> SqliteStore:
-    store = SqliteStore(str(path), reserve_bytes=0)
-    store.migrate()
-    store.open()
-    return store
 
 
 @pytest.fixture

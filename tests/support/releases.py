@@ -1,0 +1,28 @@
+"""Unpacks the code of earlier releases from the repository's history."""
+
+from __future__ import annotations
+
+import io
+import subprocess
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from tests import ROOT
+from tests.released.stores import SAFELY
+from tests.support.components import MISSING, require
+
+BEFORE_PATCHES = "a76e71e15fe5731909ae9f4f1a7594debeae9dab"  # 0.20.7, which came with a stock rqlited
+BEFORE_ARRIVALS = "04733c38b0e812907a3cb92d1bef594c37c84d20"  # 0.11.2, which cannot read the arrival times of replicas
+RQLITED = "BLEEPSTORE_CLUSTER_RQLITED"
+
+
+def unpack_release(commit: str, folder: Path) -> Path:
+    """Return a directory with the package as of a commit."""
+    done = subprocess.run([require("git"), "archive", commit, "app"], cwd=ROOT, capture_output=True)
+    if done.returncode:
+        pytest.skip(f"{MISSING}the commit {commit}. Get it by: git fetch --unshallow")
+    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
+        archive.extractall(folder, **SAFELY)
+    return folder / "app"
