@@ -1,4 +1,4 @@
-"""Configuration: every setting from every source, the precedence of sources, and errors that suggest a fix."""
+"""Configuration: the values of settings, the precedence of sources, and errors that suggest a fix."""
 
 from __future__ import annotations
 
@@ -125,13 +125,14 @@ def nested(path: str, value: object) -> dict[str, object]:
     return {head: nested(tail, value) if dot else value}
 
 
-# -- Every setting from every source -----------------------------------------------------------------------------
+# -- Sources and their precedence --------------------------------------------------------------------------------
 
 
 @given(path=st.sampled_from(ALONE), draw=st.data())
-def test_every_setting_is_reachable_by_file_variable_and_flag(
+def test_random_values_mean_the_same_in_a_file_a_variable_and_a_flag(
     tmp_path_factory: pytest.TempPathFactory, path: str, draw: st.DataObject
 ) -> None:
+    """Each run draws only some of the settings. test_sources.py tries all of them."""
     text, value = other_value(SETTINGS[path], draw)
     folder = tmp_path_factory.mktemp("config")
     file = file_with(folder, yaml.safe_dump(nested(path, text)))

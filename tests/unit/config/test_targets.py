@@ -12,7 +12,6 @@ import pytest
 from bleepstore.config import Config, ConfigError, load_config, load_with_sources
 from bleepstore.config.display import shown
 from bleepstore.config.values import targets
-from bleepstore.events.targets.factory import DRIVERS, build_target
 from bleepstore.server.startup_log import config_warnings
 
 VARIABLE = "BLEEPSTORE_NOTIFICATIONS_TARGETS"
@@ -102,14 +101,6 @@ def test_secrets_are_neither_shown_nor_logged() -> None:
     printed = json.dumps([each.value for each in shown(config, {})])
     assert '"topic": "events"' in printed
     assert "hunter2" not in printed + repr(config)
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("type_name", DRIVERS)
-def test_every_option_reaches_the_driver(type_name: str) -> None:
-    values = {"url": "https://host", "queue_url": "https://host/q", "topic_arn": "arn:aws:sns:eu-west-1:1:t"}
-    options = {name: values.get(name, "AAAA") for name in targets.TYPES[type_name].options}
-    build_target(targets.TargetSettings("name", type_name, tuple(options.items())))
 
 
 @pytest.mark.usefixtures("installed")

@@ -48,6 +48,10 @@ def pages(root, monkeypatch):
         yield begun
 
 
+def open_below(root):
+    return [target for _, target in open_files() if Path(target).is_relative_to(root.resolve())]
+
+
 @contextmanager
 def without_privileges():
     """Make this thread obey file modes, even as root."""
@@ -130,8 +134,12 @@ def test_a_listing_streams_and_ignores_what_vanishes(root, pages):
     assert not any(pages)
 
 
-def test_a_listing_can_be_abandoned(pages):
+def test_a_listing_can_be_abandoned(root, pages):
+    """Closing it releases its folders at once, and leaves the rest of the tree unread."""
+    assert open_below(root)
     pages.close()
+    assert not open_below(root)
+    assert list(pages) == []
 
 
 def test_a_root_that_is_replaced_fails_the_listing(root, pages):
