@@ -1,9 +1,9 @@
 """Checks whether the history of one key is linearizable. Does no I/O.
 
-tests/reliability/concurrency/register.py is faster, but it needs a unique value for every write. That excludes deletes, and it has
-no conditions. This checker replays the history in the order of time, and keeps every state that the key can be in. It
-applies an operation as late as possible: when its response arrives, after any of the operations that are in flight.
-Source: Lowe, "Testing for linearizability", Concurrency and Computation 29 (2017).
+tests/reliability/concurrency/register.py is faster, but it needs a unique value for every write. That excludes deletes,
+and it has no conditions. This checker replays the history in the order of time, and keeps every state that the key can
+be in. It applies an operation as late as possible: when its response arrives, after any of the operations that are in
+flight. Source: Lowe, "Testing for linearizability", Concurrency and Computation 29 (2017).
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Subjects a cluster under load to one fault after another, and then checks every acknowledged write.
 
-Each fault lasts for a number of writes, so nothing here depends on time. tests/limits/test_cluster_faults.py passes a
+Each fault lasts for a number of writes, so nothing here depends on time. tests/limits/test_cluster.py passes a
 real clock, and derives the stalls from the episodes.
 """
 

@@ -1,4 +1,7 @@
-"""Runs the server with access logs delivered every second: `python -m tests.s3.access_logs.access_logs_often serve …`."""
+"""Runs the server with access logs delivered every second.
+
+python -m tests.s3.access_logs.access_logs_often serve …
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Runs a server whose inventories stall before their manifests: `python -m tests.s3.reports.inventories_stall serve …`."""
+"""Runs a server whose inventories stall before their manifests.
+
+python -m tests.s3.reports.inventories_stall serve …
+"""
 
 from __future__ import annotations
 
