@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import random
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -14,62 +14,19 @@ from bleepstore.core.helper_threads import HELPERS_MAX, Helper, Helpers
 from bleepstore.core.objects.ingest import YIELD_AFTER_BYTES, ReceivedBody, receive_body
 from bleepstore.domain.digests import checksum_of
 from bleepstore.domain.errors import BadDigest, EntityTooLarge, IncompleteBody, SlowDown
-from bleepstore.domain.payload import BytesPayload, Expected
+from bleepstore.domain.payload import BytesPayload
 from bleepstore.domain.types import Checksum
 from bleepstore.storage.base import BlobWriter
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.memory.backend import MemoryStorage
-from tests.contract.storage_contract import FAR_FUTURE_MS, read_all
+from tests.contract.storage_contract import read_all
 from tests.support.faulty import Countdown, faulty
+from tests.unit.core.objects.payloads import Arriving, arriving, blobs
 from tests.unit.core.world import World
 from tests.unit.gevent_child import in_gevent
 
 MIB = 1 << 20
 DATA = random.Random(8).randbytes(YIELD_AFTER_BYTES + 3 * MIB + 7)
-
-
-class Arriving:
-    """A payload that delivers one chunk of the given sizes at each wait. The connection may end early."""
-
-    def __init__(self, data: bytes, pieces: list[int], expected: Expected, *, declares: bool = True) -> None:
-        self.size_bytes = len(data) if declares else None
-        self.expected = expected
-        self.is_held_back = self.is_whole = False
-        self.waits = 0
-        self._data = memoryview(data)
-        self._pieces = pieces
-        self._at = self._arrived = 0
-
-    def receive(self, max_bytes: int) -> bytes:
-        if self._at == self._arrived:
-            self.wait()
-        count = min(max_bytes, self._arrived - self._at)
-        self._at += count
-        return bytes(self._data[self._at - count : self._at])
-
-    def decode(self, received: bytes) -> bytes:
-        return received
-
-    def wait(self) -> bool:
-        self.waits += 1
-        if self._pieces and self._at == self._arrived:
-            self._arrived = min(len(self._data), self._arrived + self._pieces.pop(0))
-        return self._at < self._arrived
-
-    def read_into(self, room: memoryview) -> int | None:
-        piece = self._data[self._at : self._arrived][: len(room)]
-        room[: len(piece)] = piece
-        self._at += len(piece)
-        return len(piece) or None
-
-    @property
-    def is_ended(self) -> bool:
-        return self._at == len(self._data)
-
-    def finish(self) -> Mapping[str, str]:
-        if not self.is_ended:
-            raise IncompleteBody
-        return {}
 
 
 @pytest.fixture(params=["memory", "local"])
@@ -82,13 +39,6 @@ def world(request: pytest.FixtureRequest, tmp_path: Path) -> World:
 def take(world: World, payload: Arriving | BytesPayload, **limits: int) -> ReceivedBody:
     limits = {"max_bytes": 1 << 40, "inline_max_bytes": 1_000} | limits
     return receive_body(world.store, world.store.storage, payload, algorithm=None, **limits)
-
-
-def arriving(data: bytes, pieces: list[int], *, declares: bool = True, **said: str) -> Arriving:
-    expected = Expected(
-        payload_sha256=said.get("sha256"), checksum_algorithm="CRC32C", checksum_value=said.get("crc32c")
-    )
-    return Arriving(data, pieces, expected, declares=declares)
 
 
 PIECES: dict[str, Callable[[int], list[int]]] = {
@@ -114,10 +64,6 @@ def test_a_body_is_stored_intact_regardless_of_chunk_sizes(
     assert taken.declared == taken.checksum == Checksum("CRC32C", value)
     assert taken.content.blob is not None
     assert read_all(world.storage.read(taken.content.blob)) == data
-
-
-def blobs(world: World) -> list[str]:
-    return [each.ref for each in world.storage.scan(FAR_FUTURE_MS)]
 
 
 @pytest.mark.parametrize("size", [5_000, len(DATA)])
@@ -169,7 +115,9 @@ def test_the_body_of_a_request_killed_while_waiting_for_a_thread_is_not_read() -
     """By then the client's socket is closed, and its file descriptor may belong to another client."""
     printed = in_gevent("""
 from bleepstore.core.objects.ingest import receive_body
-from tests.unit.core.objects.test_ingest import MIB, World, arriving, blobs
+from tests.unit.core.objects.payloads import arriving, blobs
+from tests.unit.core.world import World
+MIB = 1 << 20
 world = World()
 payload = arriving(bytes(MIB), [MIB])
 gate = _thread.allocate_lock()
