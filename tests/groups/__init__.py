@@ -6,6 +6,7 @@ import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from tests import ROOT
 from tests.s3 import endpoint, on_cluster
 from tests.support import engines, storages
 from tests.support.components import PYTHON_ONLY
@@ -94,6 +95,11 @@ FULL = {
     "console": Group("console"),
     "pages": Group("pages"),
     "long-way": Group("s3", f"(not full or each_path) and {USUAL}", {"BLEEPSTORE_SERVER_SHORT_WAY": "false"}),
+    "hooked": Group(
+        "s3 conformance iam",
+        f"(not full or each_path) and {USUAL}",
+        {"BLEEPSTORE_SERVER_EXTENSION": str(ROOT / "tests/support/empty_hooks.py")},
+    ),
     **ON_BACKENDS,
     "s3-cluster": in_cluster(on_cluster.WHOLE, f"not full or {EACH_STORE}"),
     "s3-cluster-degraded": in_cluster(on_cluster.DEGRADED, EACH_STORE),

@@ -114,13 +114,14 @@ class S3Flask(flask.Flask):
 
     def serve_s3(self, environ: Environ, start_response: Any, website: str | None = None) -> Iterable[bytes]:
         """Serve a request for S3, for another API on its port, or for the website of the bucket `website`."""
-        with Exchange(self.backing, environ, website):
+        with Exchange(self, environ, website):
             return super().wsgi_app(environ, start_response)
 
     def create_url_adapter(self, request: flask.Request | None) -> Any:
         exchange: Exchange | None = None if request is None else request.environ.get(EXCHANGE)
         if exchange is None:
             return super().create_url_adapter(request)
+        exchange.request = request
         make_real = partial(super().create_url_adapter, request)
         if self.config["TRUSTED_HOSTS"] is not None:
             make_real()  # checks the host

@@ -46,7 +46,11 @@ class Request(flask.Request):
 class Exchange:
     """The state of one request. Inside its `with` block, hooks cannot read the request's body."""
 
-    def __init__(self, backing: Backing, environ: Environ, website: str | None) -> None:
+    request: Any  # Flask's `Request`, once Flask has made it
+
+    def __init__(self, app: Any, environ: Environ, website: str | None) -> None:
+        self._app = app
+        backing: Backing = app.backing
         self._backing = backing
         self._environ = environ
         self._website = website
@@ -73,7 +77,8 @@ class Exchange:
         del self._environ[EXCHANGE]
         self._environ["wsgi.input"] = self._input
         # Break the reference cycles, or the bodies would stay in memory until the garbage collector runs.
-        del self._environ, self._incoming, self._verdict
+        self.request = self._verdict = None
+        del self._environ, self._incoming
 
     def run(self) -> Any:
         """Run the request through the pipeline, and return what a Flask view does."""
@@ -83,7 +88,7 @@ class Exchange:
             response, self._tracker = self._backing.pipeline.handle(self._incoming, self._routed)
         else:
             response, self._tracker = self._backing.websites.handle(self._website, self._environ, self._after_auth)
-        flask.request.caller = self._tracker.outcome.principal  # type: ignore[attr-defined]  # see `Request`
+        self.request.caller = self._tracker.outcome.principal
         converted = self._converted(response)
         if self._verdict is None:
             return converted
@@ -140,21 +145,22 @@ class Exchange:
         if self._body is not None:
             self._body.close()
         self._body = SentBody(response)
-        status, headers = start_line(response)
-        converted = flask.current_app.response_class(self._body, status)
-        converted.headers = type(converted.headers)(headers)  # without Flask's default Content-Type
+        _, headers = start_line(response)
+        # Werkzeug would check each header with a pattern, which takes a tenth of the request's time. The server checks
+        # them anyway. This also drops Flask's default Content-Type.
+        converted: flask.Response = self._app.response_class(self._body, response.status, content_type="")
+        converted.headers._list[:] = headers
         return converted
 
     def _after_auth(self, authorised: S3Request) -> None:
         """Call the `after_auth` functions. If one ends the request, stop the pipeline, and leave the rest to `run`."""
         if self.operation != authorised.rule.operation and self.operation not in _NOT_ROUTED:
             raise InvalidRequest("The request's query and its headers name different operations.")
-        request: Any = flask.globals.request_ctx.request
-        request.caller = authorised.principal
+        self.request.caller = authorised.principal
         self.view_args.update(view_args_of(authorised.target))  # a form names its key in the body
         if self._verdict is None:
             try:
-                self._verdict = _first_result(flask.globals.request_ctx.app, request.blueprint)
+                self._verdict = _first_result(self._app, self.request.blueprint)
             except Exception as error:  # `run` raises it again, for Flask's error handlers
                 self._verdict = error
         if self._verdict is not None:

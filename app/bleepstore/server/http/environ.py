@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import io
 import sys
+from functools import lru_cache
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
@@ -50,11 +51,11 @@ def make_environ(
     environ["SERVER_PROTOCOL"] = f"HTTP/1.{head.minor_version}"
     environ["REMOTE_ADDR"], environ["REMOTE_PORT"] = peer
     environ["wsgi.input"] = environ["bleepstore.input"] = io.BufferedReader(WsgiInput(wire))
-    environ["bleepstore.headers"] = headers = head.headers
+    environ["bleepstore.headers"] = head.headers
     environ["bleepstore.fields"] = head.fields
     environ["bleepstore.body"] = wire
     environ["bleepstore.closables"] = []  # the server closes these after the response
-    _add_headers(environ, headers)
+    _add_headers(environ, head)
     return environ
 
 
@@ -71,15 +72,17 @@ def _origin_form(target: str) -> str:
     return rest if rest.startswith("/") else "/" + rest
 
 
-def _add_headers(environ: dict[str, Any], headers: list[tuple[str, str]]) -> None:
+def _add_headers(environ: dict[str, Any], head: RequestHead) -> None:
     """Add the headers to `environ` as HTTP_* variables, skipping those whose names contain an underscore.
 
     WSGI maps `my_key` and `my-key` to the same variable, so a client could forge one header by sending the other.
     """
-    for name, value in headers:
-        if "_" in name:
-            continue
-        key = "HTTP_" + name.upper().replace("-", "_")
-        if key in ("HTTP_CONTENT_TYPE", "HTTP_CONTENT_LENGTH"):
-            key = key[5:]
-        environ[key] = f"{environ[key]},{value}" if key in environ else value
+    for name, value in head.fields.values.items():
+        if "_" not in name:
+            environ[_variable(name)] = value
+
+
+@lru_cache(maxsize=256)
+def _variable(header: str) -> str:
+    name = header.upper().replace("-", "_")
+    return name if name in ("CONTENT_TYPE", "CONTENT_LENGTH") else f"HTTP_{name}"
