@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
+from textwrap import indent
 
 import pytest
 import requests
@@ -17,6 +19,7 @@ from bleepstore.s3.views import BLUEPRINTS
 from tests import ROOT
 from tests.server.flask_app.programs import events, send
 from tests.support.components import require_python
+from tests.support.servers import boto_client
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.ci
@@ -145,3 +148,16 @@ def test_the_example_runs_in_bleepstore_serve_and_survives_a_reload(start_server
     assert "Windows cannot store" in requests.post(form["url"], form["fields"], files={"file": b"x"}).text
     assert [each["Key"] for each in s3.list_objects_v2(Bucket="photos")["Contents"]] == ["fine.txt"]
     assert requests.get(f"{server.endpoint}/_names/check", {"key": "a:b"}).json() == {"allowed": False}
+
+
+def test_the_manuals_code_runs_together(start_server, tmp_path):
+    first, _, *fragments = re.findall(r"```python\n(.*?)```", (ROOT / "docs/extending.md").read_text(), re.DOTALL)
+    (tmp_path / "guard.py").write_text(first + indent("".join(fragments), "    "))
+    users = json.dumps([{"name": "ann", "access_key": "ann-key", "secret_key": "ann-secret-of-a-test"}])
+    server = start_server("--server.extension", str(tmp_path / "guard.py"), environ={"BLEEPSTORE_AUTH_USERS": users})
+    ann = boto_client(server.endpoint, "ann-key", "ann-secret-of-a-test")
+    ann.create_bucket(Bucket="photos")
+    assert ann.put_object(Bucket="photos", Key="k")["ResponseMetadata"]["HTTPHeaders"]["x-served-by"] == "rack-7"
+    with pytest.raises(ClientError, match="ann may not use key files"):
+        ann.put_object(Bucket="photos", Key="k.pem")
+    assert requests.get(f"{server.endpoint}/_status/rack").json() == {"rack": 7}

@@ -246,3 +246,9 @@ def test_policies_see_the_tls_version_of_direct_callers(start: Start, tmp_path: 
     denial = statement("photos", "PutObject", effect="Deny", condition={"NumericEquals": {"s3:TlsVersion": "1.3"}})
     server.client(verify=str(certificate)).put_bucket_policy(Bucket="photos", Policy=policy(denial))
     assert status_of(lambda: client.put("photos", "k")) == status
+
+
+def test_flask_hooks_see_calls(start: Start) -> None:
+    _, client = start("--server.extension", "examples/windows_names.py")
+    client.put("photos", "allowed")
+    assert status_of(lambda: client.put("photos", "what?")) == "INVALID_ARGUMENT"
