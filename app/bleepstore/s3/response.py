@@ -86,6 +86,13 @@ class SentBody:
         if isinstance(self._finish, RequestTracker):
             self._finish.fail(broken_by, error)
 
+    def conclude(self, broken_by: str = "", error: S3Error | None = None) -> None:
+        """Record how sending has ended. Middleware around this body hides that, and may never have iterated over it."""
+        if broken_by:
+            self.fail(broken_by, error)
+        elif self._finish is not None and not self.sent:
+            self.begin(None)
+
     def __iter__(self) -> Iterator[bytes]:
         body = self._body
         if not isinstance(body, bytes):

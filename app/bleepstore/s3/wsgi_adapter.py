@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 
+from bleepstore.domain.errors import S3Error
 from bleepstore.s3.outcome import PLAIN, RequestTracker
 from bleepstore.s3.parsing.body import Wire
 from bleepstore.s3.pipeline import Pipeline
@@ -20,6 +21,7 @@ Environ = dict[str, Any]
 
 
 class Closable(Protocol):
+    def conclude(self, broken_by: str = "", error: S3Error | None = None) -> None: ...
     def close(self) -> None: ...
 
 
@@ -39,7 +41,7 @@ def respond(
 
 
 def close_later(environ: Environ, closable: Closable) -> None:
-    """Make the HTTP server call `close` after the response. Middleware often forgets to, which would leak a file."""
+    """Make the HTTP server call both methods after the response. Middleware may forget `close`, and leak a file."""
     environ["bleepstore.closables"].append(closable)
 
 

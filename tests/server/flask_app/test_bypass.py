@@ -29,6 +29,7 @@ WAYS = {
     "wsgi_app": f"{MIDDLEWARE}app.wsgi_app = wrap(app.wsgi_app)",
     "forwarding": f"{MIDDLEWARE}inner = app\napp = type('W', (), dict(__call__=staticmethod(wrap(inner)), __getattr__=lambda _, name: getattr(inner, name)))()",
     "generator": f"{MIDDLEWARE}inner = wrap(app)\ndef app(environ, start_response):\n    yield from inner(environ, start_response)",
+    "closing": f"{MIDDLEWARE}from werkzeug.wsgi import ClosingIterator\ninner = wrap(app)\napp = lambda *arguments: ClosingIterator(inner(*arguments))",
     "signal": f"flask.request_started.connect(lambda _: {SEE}, app, weak=False)",
     "teardown": f"app.teardown_request(lambda _: {SEE})",
     "blueprint": f"app.blueprints['object'].before_request(lambda: {SEE})",
@@ -60,6 +61,8 @@ def test_middleware_and_hooks_see_every_request_and_the_log_says_so_once(embed, 
     assert event["operations"] == ("DeleteObject,GetObject,HeadObject,PutObject" if way == "blueprint" else "all")
     in_flight = "bleepstore_s3_requests_in_flight 0.0"
     assert eventually(lambda: in_flight in requests.get(f"{server.endpoint}/metrics").text)
+    metrics = requests.get(f"{server.endpoint}/metrics").text
+    assert 'bleepstore_s3_operations_total{operation="DeleteObject",status="204"} 1.0' in metrics
 
 
 COUNT_FLASK = """

@@ -14,7 +14,7 @@ import flask
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, S3Error
 from bleepstore.domain.principals import Principal
 from bleepstore.observe.endpoints import Services
-from bleepstore.s3.flask_app.operations import OTHER_ENDPOINTS, identify, identify_page, view_args_of
+from bleepstore.s3.flask_app.operations import OTHER_ENDPOINTS, UNKNOWN, identify, identify_page, view_args_of
 from bleepstore.s3.outcome import RequestTracker
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Request, S3Response
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 EXCHANGE: Final = "bleepstore.exchange"  # the key in the WSGI environ
 
-_NOT_ROUTED: Final = frozenset(operation for _, operation, _, _ in OTHER_ENDPOINTS)
+_NOT_ROUTED: Final = frozenset(operation for _, operation, _, _ in OTHER_ENDPOINTS) - {UNKNOWN}
 
 
 class Backing(NamedTuple):
@@ -118,6 +118,12 @@ class Exchange:
         start_response(response.status, headers)
         return self._sent
 
+    def conclude(self, broken_by: str = "", error: S3Error | None = None) -> None:
+        if isinstance(self._sent, SentBody):
+            self._sent.conclude(broken_by, error)
+        elif broken_by and self._tracker is not None:
+            self._tracker.fail(broken_by, error)
+
     def close(self) -> None:
         """Release the bodies, and record the request. The HTTP server calls this."""
         if self._sent is not None:
@@ -200,14 +206,9 @@ class _HookBody:
         tracker.begin(None)
 
     def __iter__(self) -> Iterator[bytes]:
-        try:
-            for chunk in self._response.iter_encoded():
-                yield chunk
-                self._sent_bytes += len(chunk)
-        except BaseException as error:
-            if self._tracker is not None:
-                self._tracker.fail("client" if isinstance(error, GeneratorExit) else "server", None)
-            raise
+        for chunk in self._response.iter_encoded():
+            yield chunk
+            self._sent_bytes += len(chunk)
 
     def close(self) -> None:
         if self._tracker is not None:

@@ -24,6 +24,7 @@ from bleepstore.s3.outcome import PLAIN, Protocols, RequestTracker
 from bleepstore.s3.request import S3Response
 from bleepstore.s3.response import SentBody
 from bleepstore.s3.routing.routed import Incoming, Routed
+from bleepstore.s3.wsgi_adapter import Closable
 from bleepstore.server.http.body import NO_BODY, BodyReader, NoBody
 from bleepstore.server.http.environ import make_environ
 from bleepstore.server.http.error_responses import render_error
@@ -291,7 +292,7 @@ class Connection:
         service = self._service
         response = Response(self._transport, head, wire, service.limits)
         body: Any = None
-        closables: list[Any] = []
+        closables: list[Closable] = []
         try:
             # NO_BODY is not tied to a connection. Use a real reader, so that long work can detect a client disconnect.
             reader = BodyReader(self._transport, head, service.limits) if wire is NO_BODY else wire
@@ -299,10 +300,16 @@ class Connection:
             environ["bleepstore.routed"], environ["bleepstore.protocols"] = routed, self._protocols[head.minor_version]
             closables = environ["bleepstore.closables"]
             body = service.application(environ, response.start_response)
-            return response.send(body, may_keep=not service.is_stopping)
-        except (Disconnected, TooSlow):
-            raise
+            keeps = response.send(body, may_keep=not service.is_stopping)
+            if not isinstance(body, SentBody):
+                for each in closables:
+                    each.conclude()
+            return keeps
         except Exception as error:
+            for each in closables:
+                each.conclude(*blame(error))
+            if isinstance(error, Disconnected | TooSlow):
+                raise
             # The S3 pipeline counts the request when its body is closed.
             is_counted = bool(closables) or isinstance(body, SentBody)
             return self._send_failure(error, head, is_begun=response.is_begun, is_counted=is_counted)
