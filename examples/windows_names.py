@@ -10,6 +10,7 @@ from flask import Blueprint, Flask, request
 from bleepstore.domain.errors import InvalidArgument
 
 FORBIDDEN = re.compile(r'[<>:"\\|?*]|[ .](/|$)')
+UNPACK = "x-amz-meta-snowball-auto-extract"
 CREATES_OBJECT = {
     "object.PutObject",
     "copy.CopyObject",
@@ -27,7 +28,11 @@ def check() -> dict[str, bool]:
 
 
 def reject_forbidden_names() -> None:
-    if request.endpoint in CREATES_OBJECT and FORBIDDEN.search(request.view_args["key"]):
+    if request.endpoint not in CREATES_OBJECT:
+        return
+    if UNPACK in request.headers or UNPACK in map(str.lower, request.args):
+        raise InvalidArgument("The names in an archive cannot be checked. Upload its files one by one.")
+    if FORBIDDEN.search(request.view_args["key"]):
         raise InvalidArgument(f"Windows cannot store a file with this name, {request.caller.name}.")
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 import sys
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
@@ -29,12 +30,14 @@ def load_extension(path: str, application: S3Flask) -> None:
     spec = spec_from_file_location(MODULE_NAME, path, loader=loader)
     assert spec is not None
     module = sys.modules[MODULE_NAME] = module_from_spec(spec)
+    sys.path.append(os.path.dirname(os.path.abspath(path)))  # last, so that its files hide no installed module
     try:
         code = loader.source_to_code(loader.get_data(path), path)  # writes no __pycache__ beside the file
         exec(code, vars(module))  # noqa: S102 - the operator has named this file
         if not callable(getattr(module, "init_app", None)):
             raise ConfigError(f"server.extension: {path} has no function init_app(app)")
-        module.init_app(application)
+        if module.init_app(application) not in (None, application):
+            raise ConfigError(f"server.extension: {path}: init_app must return nothing. Put middleware in app.wsgi_app")
     except ConfigError:
         raise
     except Exception as error:
@@ -63,17 +66,23 @@ def front_of(served: object) -> WsgiApp | None:
 
 
 def require_own_worker() -> None:
-    """Exit if Gunicorn is loading the application for another worker class, which would not open or lock the store."""
-    frame: Any = sys._getframe()  # Gunicorn tells an application nothing about itself
+    """Exit if the application is being loaded for a server that would not recover, lock or open the store."""
+    if server := _foreign_server():
+        from bleepstore.s3.flask_app.application import NEEDS_GUNICORN
+
+        sys.stderr.write(f"bleepstore: cannot start with {server}. {NEEDS_GUNICORN}\n")
+        sys.exit(3)  # from a worker, this status makes Gunicorn's master stop instead of starting another
+
+
+def _foreign_server() -> str | None:
+    frame: Any = sys._getframe()  # a server tells an application nothing about itself
     while frame is not None:
-        if frame.f_globals.get("__name__") == "gunicorn.app.base" and frame.f_code.co_name == "wsgi":
+        caller = frame.f_globals.get("__name__"), frame.f_code.co_name
+        if caller == ("flask.cli", "run_command"):
+            return "`flask run`"
+        if caller == ("gunicorn.app.base", "wsgi"):
             settings = frame.f_locals["self"].cfg
             if not getattr(settings.worker_class, "opens_store", False):
-                from bleepstore.s3.flask_app.application import NEEDS_GUNICORN
-
-                message = (
-                    f"bleepstore: cannot start with the worker class {settings.worker_class_str}. {NEEDS_GUNICORN}"
-                )
-                sys.stderr.write(f"{message}\n")
-                sys.exit(3)  # from a worker, this status makes the master stop instead of starting another
+                return f"the worker class {settings.worker_class_str}"
         frame = frame.f_back
+    return None

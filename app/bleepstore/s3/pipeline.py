@@ -11,7 +11,7 @@ bodies are accepted in that case (s3/parsing/unhashed_body.py).
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -26,6 +26,8 @@ from bleepstore.domain.errors import (
     AccessDenied,
     InternalError,
     MethodNotAllowed,
+    NoSuchKey,
+    NoSuchVersion,
     OriginIsThisStore,
     S3Error,
 )
@@ -280,11 +282,10 @@ class Pipeline:
             found = request.looked_up = look_up_target(request)
         if found is not None:
             self._on_bucket(outcome, found.bucket, incoming, page, request)
-        _admit(request)
-        if incoming.on_authorised is not None:
-            request.on_authorised = incoming.on_authorised
-            if rule.operation != "PostObject":
-                incoming.on_authorised(request)
+        if incoming.on_authorised is None:
+            _admit(request)
+        else:
+            _admit_and_report(request, incoming.on_authorised)
         # IAM accepts any action as a GET.
         is_read = request.method in _READS and (routed is None or "iam" not in routed.services)
         try:
@@ -408,6 +409,18 @@ def _admit(request: S3Request) -> None:
         awaited_rebuild.check(request)
     if not is_ordinary and request.target.key is not None and request.rule.operation != "PutObject":
         reject_write_offset(request.headers)
+
+
+def _admit_and_report(request: S3Request, on_authorised: Callable[[S3Request], None]) -> None:
+    try:
+        _admit(request)
+    except (NoSuchKey, NoSuchVersion):  # or a caller whom `on_authorised` rejects would learn which keys exist
+        on_authorised(request)
+        raise
+    if request.rule.operation == "PostObject":
+        request.on_authorised = on_authorised
+    else:
+        on_authorised(request)
 
 
 def _write(request: S3Request) -> S3Response:

@@ -7,7 +7,7 @@ may change the client's address, the scheme and the host, as `ProxyFix` does, an
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.outcome import PLAIN, RequestTracker
@@ -18,6 +18,8 @@ from bleepstore.s3.response import SentBody, start_line
 from bleepstore.s3.routing.routed import Incoming, Routed
 
 Environ = dict[str, Any]
+
+TRACKERS: Final = "bleepstore.trackers"  # a list in the environ, if there is middleware (flask_app/middleware.py)
 
 
 class Closable(Protocol):
@@ -36,6 +38,7 @@ def respond(
 ) -> Iterable[bytes]:
     body = SentBody(response, tracker, tracker.begin)
     close_later(environ, body)
+    note_tracker(environ, tracker)
     start_response(*start_line(response))
     return body
 
@@ -45,14 +48,22 @@ def close_later(environ: Environ, closable: Closable) -> None:
     environ["bleepstore.closables"].append(closable)
 
 
-def incoming_of(environ: Environ, on_authorised: Callable[[S3Request], None] | None = None) -> Incoming:
+def note_tracker(environ: Environ, tracker: RequestTracker) -> None:
+    if TRACKERS in environ:
+        environ[TRACKERS].append(tracker)
+
+
+def incoming_of(
+    environ: Environ, on_authorised: Callable[[S3Request], None] | None = None, *, reads_body: bool = True
+) -> Incoming:
+    wire = _wire_of(environ) if reads_body else environ["bleepstore.body"]
     is_secure = environ.get("wsgi.url_scheme") == "https"
     headers: Headers = environ["bleepstore.fields"]
     if (host := environ.get("HTTP_HOST")) != headers.get("host") and host:
         host = host.removesuffix(":443" if is_secure else ":80")  # clients sign for the host without these
         headers = Headers([("host", host), *(each for each in headers if each[0] != "host")])
     return Incoming(
-        environ["REQUEST_METHOD"], environ["bleepstore.target"], headers, _wire_of(environ),
+        environ["REQUEST_METHOD"], environ["bleepstore.target"], headers, wire,
         environ.get("REMOTE_ADDR", ""), is_secure, environ.get("bleepstore.protocols", PLAIN[1]), None, on_authorised,
     )  # fmt: skip
 
@@ -69,11 +80,11 @@ def _wire_of(environ: Environ) -> Wire:
     wire: Wire = environ["bleepstore.body"]
     if not (wire.length or wire.is_chunked):
         return wire
-    stream = environ["wsgi.input"]
-    if stream is not environ["bleepstore.input"]:
+    stream, original = environ["wsgi.input"], environ["bleepstore.input"]
+    if stream is not original:
         from bleepstore.s3.parsing.wsgi_input import StreamWire
 
-        return StreamWire(wire, stream)
-    if stream.raw.was_read:
+        return StreamWire(wire, stream, lambda: original.raw.read_bytes)
+    if stream.raw.read_bytes:
         raise RuntimeError("middleware has read the body of an S3 request, and has not replaced wsgi.input with it")
     return wire

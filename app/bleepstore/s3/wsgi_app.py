@@ -146,21 +146,22 @@ class WsgiApp:
         self._flask = _LazyApp(partial(self._make_flask, application))
         self.load()
 
-    def honour_extensions(self, served: object, fast_path: FastPath | None, *, logs: bool) -> None:
+    def honour_extensions(self, served: Application, fast_path: FastPath | None, *, logs: bool) -> Application:
         """Make sure that no request bypasses middleware or a hook. A worker calls this before it accepts connections.
 
-        `served` is the application that the worker calls, which may be middleware around this one.
+        `served` is what Gunicorn has loaded, which may be middleware around this one. Return the application
+        to call instead.
         """
         application = self._flask.loaded
         if application is None:
-            return
-        from bleepstore.s3.flask_app import hooks
+            return served
+        is_wrapped = served is not self and served is not application
 
         def review(*, logs: bool) -> None:
-            operations, causes = hooks.hooked_operations(application)
+            operations, causes = application.hooked_operations()
             if causes or application.own_segments:
                 self._extended = application
-            if served is not self and served is not application:
+            if is_wrapped:
                 operations, causes = frozenset(application.s3_rules), ["middleware", *causes]
             if fast_path is not None and (operations or application.own_segments):
                 fast_path.leave_to_wsgi(operations, application.own_segments)
@@ -169,9 +170,13 @@ class WsgiApp:
                 _log.info("fast_path.disabled", extra={"operations": shown, "because_of": ",".join(causes)})
             self._hooked = operations
 
-        application.end_setup()
         review(logs=logs)
-        hooks.on_new_receiver(lambda: review(logs=True))
+        application.end_setup(partial(review, logs=True))
+        if not is_wrapped and "wsgi_app" not in vars(application):
+            return served
+        from bleepstore.s3.flask_app.middleware import Outermost
+
+        return Outermost(served, application.backing.pipeline, self._is_for_s3)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         if self._websites is not None:
@@ -180,9 +185,7 @@ class WsgiApp:
                 return self._extended.serve_s3(environ, start_response, bucket)
             if bucket is not None:
                 return self._websites.serve(bucket, environ, start_response)
-        template = (
-            None if self._count is None else "/" if self._greets(environ) else template_of(environ, self._domains)
-        )
+        template = None if self._count is None else self._template_of(environ)
         if template is None or self._count is None:
             return self._dispatch(environ, start_response)
         began_s = perf_counter()
@@ -229,9 +232,29 @@ class WsgiApp:
         extended = self._extended
         if extended is None:
             return (self._serve_s3 or self.load().serve_s3)(environ, start_response)
-        if extended.own_segments and first_segment(environ, self._domains) in extended.own_segments:
+        if self._own_segment(environ):
             return extended.serve_route(environ, start_response)
         return extended.serve_s3(environ, start_response)
+
+    def _own_segment(self, environ: Environ) -> str | None:
+        """Return the first segment of the path, if it leads to the routes of an extension."""
+        if self._extended is None or not self._extended.own_segments:
+            return None
+        segment = first_segment(environ, self._domains)
+        return segment if segment in self._extended.own_segments else None
+
+    def _template_of(self, environ: Environ) -> str | None:
+        """Return the metrics label `path`, or None for an S3 request."""
+        if self._greets(environ):
+            return "/"
+        template = template_of(environ, self._domains)
+        if template is None and (segment := self._own_segment(environ)):
+            return f"/{segment}/"
+        return template
+
+    def _is_for_s3(self, environ: Environ) -> bool:
+        is_website = self._websites is not None and self._websites.bucket_of(environ) is not None
+        return not is_website and self._template_of(environ) is None
 
     def _start_page(self, environ: Environ) -> str:
         """Return the console's URL if it is known, and otherwise the path of the API reference.

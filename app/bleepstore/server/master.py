@@ -169,6 +169,8 @@ class MasterHooks:
     def child_exit(self, server: Any, worker: BleepWorker) -> None:
         if worker.shares is not None:
             worker.shares.give_back(worker.slot)
+        if exporter := sys.modules.get("bleepstore.observe.metrics.flask_exporter"):
+            exporter.forget_worker(worker.pid)
 
     def on_exit(self, server: Any) -> None:
         final_checkpoint.run(server.master_state.config)

@@ -8,6 +8,7 @@ Nothing relies on a clean shutdown. Once the requests in flight are done, the pr
 
 from __future__ import annotations
 
+import atexit
 import gc
 import logging
 import math
@@ -57,6 +58,7 @@ SWITCH_INTERVAL_S = 0.0005  # a CPU-bound thread hands the GIL back to the hub a
 YOUNG_OBJECTS_MAX = 10_000
 STOP_RESERVE_S = 2.0  # a stopping worker finishes this long before the master would kill it
 RETIRED_MAX_S = 24 * 3_600  # how long the requests of a worker that a reload has replaced may go on
+EXIT_HANDLERS_MAX_S = 5.0
 RELEASE_MAX_S = 2.0  # how long such a worker delays its exit to release its leases
 
 _log = logging.getLogger("bleepstore.server")
@@ -183,6 +185,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             # If the write-ahead log was deleted, this check rescues its content while this process still has it open.
             runtime.offload(lifecycle.store.metadata.check)
             lifecycle.leave()
+        self._run_exit_handlers()
         self._exit(wants_successor=self.alive)
 
     @property
@@ -214,11 +217,12 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         with_files = weight_of(self.listener_names, has_grpc=self.grpc is not None)
         shares, limits = self.shares, fitting_limits(self.limits, with_files)
         short_way, counters = (None, None) if lifecycle is None else (lifecycle.short_way, lifecycle.counters)
+        app = self.wsgi
         if self._front is not None:
-            self._front.honour_extensions(self.wsgi, short_way, logs=self.age == 1)
+            app = self._front.honour_extensions(app, short_way, logs=self.age == 1)
         rejected = None if counters is None else counters.rejected
         note = None if shares is None else partial(shares.note, self.slot)
-        services = {S3: Service(self.wsgi, limits, tls, short_way, note, rejected)}
+        services = {S3: Service(app, limits, tls, short_way, note, rejected)}
         for name in self.listener_names:
             if name not in (S3, WEBSITE):
                 most = CONSOLE_CONNECTIONS_MAX if name == CONSOLE else SERVICE_CONNECTIONS_MAX
@@ -230,7 +234,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         if WEBSITE in self.listener_names:
             services[WEBSITE] = Service(self.wsgi, limits, tls, note_rejected=rejected)
         if self.grpc is not None:
-            services[GRPC] = Service(self.wsgi, limits, tls if self.grpc.is_secure else None, short_way, None, rejected)
+            services[GRPC] = Service(app, limits, tls if self.grpc.is_secure else None, short_way, None, rejected)
         if tls is not None and self.trusted_proxies:
             from bleepstore.s3.parsing.proxies import TrustedProxies
 
@@ -311,6 +315,11 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         """From now on, give the requests in flight only as long as `server.shutdown_timeout_s` allows."""
         patience_s = max(self.cfg.graceful_timeout - STOP_RESERVE_S, self.cfg.graceful_timeout / 2)
         self._drains_until_s = min(self._drains_until_s, monotonic() + patience_s)
+
+    def _run_exit_handlers(self) -> None:
+        """Let extensions flush their buffers, as they would in Gunicorn's own workers. The server registers none."""
+        if self._front is not None and self.wsgi is not self._front:
+            gevent.spawn(runtime.offload_scan, atexit._run_exitfuncs).join(EXIT_HANDLERS_MAX_S)
 
     def _exit(self, *, wants_successor: bool) -> NoReturn:
         if self.own_master is not None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 
@@ -114,7 +115,9 @@ import io
 inner = app
 def app(environ, start_response):
     how, stream = environ.get("HTTP_X_TEST"), environ["wsgi.input"]
-    if how:
+    if how == "declared":
+        environ["wsgi.input"] = io.BytesIO(stream.read(int(environ.get("CONTENT_LENGTH") or 0)))
+    elif how:
         body = stream.read()
     if how in ("replace", "lengthen", "shorten"):
         environ["wsgi.input"] = io.BytesIO({"replace": body, "lengthen": body + b"x", "shorten": body[:-1]}[how])
@@ -127,13 +130,47 @@ def test_middleware_that_reads_a_body_never_causes_a_wrong_object(embed):
     server = embed(READS_BODY)
     s3 = server.client()
     s3.create_bucket(Bucket="photos")
-    for how, status in (("replace", 200), ("lengthen", 400), ("shorten", 400), ("drop", 500)):
+    for how, status in (("replace", 200), ("lengthen", 500), ("shorten", 500), ("drop", 500), ("declared", 200)):
         url = server.client(signature_version="s3v4").generate_presigned_url(
             "put_object", {"Bucket": "photos", "Key": how}
         )
         assert requests.put(url, LARGE, headers={"X-Test": how}).status_code == status
+        chunked = requests.put(url, iter([LARGE[:10_000]]), headers={"X-Test": how})
+        assert chunked.status_code == (200 if how == "replace" else 500)
     assert send(server, "PUT", "/photos/small", {"X-Test": "replace"}, b"abc").status_code == 200
     stored = {each["Key"]: each["Size"] for each in s3.list_objects_v2(Bucket="photos")["Contents"]}
-    assert stored == {"replace": len(LARGE), "small": 3}
-    assert s3.get_object(Bucket="photos", Key="replace")["Body"].read() == LARGE
+    assert stored == {"replace": 10_000, "declared": len(LARGE), "small": 3}
+    assert s3.get_object(Bucket="photos", Key="declared")["Body"].read() == LARGE
     assert "middleware has read the body" in server.log()
+
+
+REFUSES = """
+from bleepstore.domain.errors import AccessDenied
+inner = app.wsgi_app
+def middleware(environ, start_response):
+    how = environ["PATH_INFO"].rpartition("/")[2]
+    if how == "own":
+        return flask.Response("no", 403)(environ, start_response)
+    if how == "changed":
+        return inner(environ, lambda _, headers: start_response("418 Teapot", headers))
+    if how == "raised":
+        raise AccessDenied
+    if how == "aborted":
+        flask.abort(403)
+    if how == "broken":
+        raise KeyError
+    return inner(environ, start_response)
+app.wsgi_app = middleware
+"""
+
+
+@pytest.mark.ci
+def test_what_middleware_refuses_is_audited_with_the_status_that_the_client_gets(embed, tmp_path):
+    audit = tmp_path / "audit"
+    server = embed(REFUSES, settings={"observability.audit_file": str(audit)})
+    statuses = {"own": 403, "changed": 418, "raised": 403, "aborted": 403, "broken": 500}
+    assert {how: send(server, "GET", f"/photos/{how}").status_code for how in statuses} == statuses
+    assert eventually(lambda: audit.read_text().count("\n") >= len(statuses))
+    records = [json.loads(line) for line in audit.read_text().splitlines()]
+    assert sorted((each["key"], each["status"]) for each in records) == sorted(statuses.items())
+    assert {each["operation"] for each in records} == {"GetObject"}

@@ -10,6 +10,7 @@ import subprocess
 import sys
 from textwrap import indent
 
+import boto3
 import pytest
 import requests
 from botocore.exceptions import ClientError
@@ -115,7 +116,7 @@ def test_opentelemetry_records_a_span_for_each_request(embed):
     ]
 
 
-def test_flask_routes_lists_every_operation_and_touches_no_data(tmp_path):
+def test_flask_routes_lists_every_operation_but_flask_run_is_refused(tmp_path):
     environ = {"BLEEPSTORE_DATA_DIR": str(tmp_path / "data")}
     done = subprocess.run(
         [sys.executable, "-m", "flask", "routes"], cwd=ROOT, env=environ, capture_output=True, text=True, check=True
@@ -125,6 +126,10 @@ def test_flask_routes_lists_every_operation_and_touches_no_data(tmp_path):
     endpoints = {f"{blueprint.name}.{rule.operation}" for blueprint in BLUEPRINTS for rule in blueprint.rules}
     assert endpoints <= {row[0] for row in rows}
     assert not (tmp_path / "data").exists()
+    done = subprocess.run(
+        [sys.executable, "-m", "flask", "run"], cwd=ROOT, env=environ, capture_output=True, text=True, check=False
+    )
+    assert "cannot start with `flask run`" in done.stderr
 
 
 def test_the_example_runs_in_bleepstore_serve_and_survives_a_reload(start_server):
@@ -144,6 +149,8 @@ def test_the_example_runs_in_bleepstore_serve_and_survives_a_reload(start_server
     ):
         with pytest.raises(ClientError, match="Windows cannot store"):
             write()
+    with pytest.raises(ClientError, match="names in an archive"):
+        s3.put_object(Bucket="photos", Key="a.tar", Metadata={"snowball-auto-extract": "true"})
     form = s3.generate_presigned_post(**bad)
     assert "Windows cannot store" in requests.post(form["url"], form["fields"], files={"file": b"x"}).text
     assert [each["Key"] for each in s3.list_objects_v2(Bucket="photos")["Contents"]] == ["fine.txt"]
@@ -161,3 +168,32 @@ def test_the_manuals_code_runs_together(start_server, tmp_path):
     with pytest.raises(ClientError, match="ann may not use key files"):
         ann.put_object(Bucket="photos", Key="k.pem")
     assert requests.get(f"{server.endpoint}/_status/rack").json() == {"rack": 7}
+
+
+def test_only_unrestricted_root_is_root_and_a_wrong_signature_is_nobody(embed):
+    server = embed('app.blueprints["list_buckets"].after_request(lambda response: note(*request.caller) or response)')
+    sts = boto3.session.Session().client(
+        "sts", "us-east-1", endpoint_url=server.endpoint,
+        aws_access_key_id=server.access_key, aws_secret_access_key=server.secret_key,
+    )  # fmt: skip
+    rule = {"Effect": "Allow", "Action": "s3:ListAllMyBuckets", "Resource": "*"}
+    policy = json.dumps({"Version": "2012-10-17", "Statement": [rule]})
+    keys = sts.assume_role(RoleArn="arn:xxx:xxx:xxx:xxxx", RoleSessionName="guest", Policy=policy)["Credentials"]
+    server.client().list_buckets()
+    boto_client(
+        server.endpoint, keys["AccessKeyId"], keys["SecretAccessKey"], token=keys["SessionToken"]
+    ).list_buckets()
+    with pytest.raises(ClientError, match="SignatureDoesNotMatch"):
+        boto_client(server.endpoint, server.access_key, "wrong").list_buckets()
+    assert server.seen() == [
+        ("root", server.access_key, True, False),
+        ("root", keys["AccessKeyId"], False, False),
+        ("", "", False, True),
+    ]
+
+
+def test_a_stopping_worker_runs_exit_handlers(embed):
+    server = embed("import atexit, os\natexit.register(lambda: note(os.getpid()))")
+    (worker,) = server.worker_pids()
+    assert server.terminate() == 0
+    assert (worker,) in server.seen()

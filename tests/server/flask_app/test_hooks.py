@@ -191,6 +191,11 @@ def test_a_hook_that_ends_a_write_prevents_it_and_is_audited(server, s3, bucket,
     assert what != "read" or "a hook cannot read the body" in server.log()
 
 
+def test_a_refusal_does_not_reveal_whether_the_key_exists(server, bucket):
+    for key in ("small", "missing"):
+        assert send(server, "GET", f"/{bucket}/{key}", {"X-Test": "auth abort"}).status_code == 403
+
+
 def test_a_client_gets_the_message_of_a_refusal(s3, bucket):
     with pytest.raises(ClientError, match=r"\(AccessDenied\).*Not you\."):
         s3.put_object(Bucket=bucket, Key="refused-auth", Body=LARGE)
@@ -248,5 +253,6 @@ def test_hooks_see_health_probes(server):
 def test_an_own_blueprint_serves_its_path_but_not_a_key_of_that_name(server, s3, bucket):
     assert requests.post(f"{server.endpoint}/_own/echo/a", json=[1]).json() == {"a": [1]}
     assert requests.get(f"{server.endpoint}/_own/echo/a").status_code == 405
+    assert 'path="/_own/"' in requests.get(f"{server.endpoint}/metrics").text
     assert send(server, "PUT", "/_own/echo/a", {"Host": f"{bucket}.s3.test"}, b"key").status_code == 200
     assert s3.get_object(Bucket=bucket, Key="_own/echo/a")["Body"].read() == b"key"

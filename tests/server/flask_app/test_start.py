@@ -71,6 +71,7 @@ def test_a_route_that_no_request_could_reach_is_refused(config):
         (None, "FileNotFoundError"),
         ("x = 1", r"has no function init_app\(app\)"),
         ("def init_app(app):\n    app.blueprints['objects']", "line 2: KeyError: 'objects'"),
+        ("def init_app(app):\n    return lambda *arguments: app(*arguments)", "must return nothing"),
         ("def init_app(app)", r"SyntaxError.*line 1"),
     ],
 )

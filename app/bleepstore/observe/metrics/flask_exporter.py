@@ -6,6 +6,7 @@ The exporter's own route is not used. It would ignore `observability.metrics_tok
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from typing import Final
 
 from bleepstore.observe.metrics import worker_files
@@ -32,3 +33,12 @@ def include_in(metrics: Metrics | NoMetrics) -> None:
         os.environ[DIRECTORY_VARIABLE] = str(worker_files.directory())
         values.ValueClass = values.get_value_class()  # type: ignore[no-untyped-call]  # it is chosen at the import
     metrics.register(multiprocess.MultiProcessCollector(None))  # type: ignore[no-untyped-call]
+
+
+def forget_worker(pid: int) -> None:
+    """Drop a dead worker's share of the gauges whose `multiprocess_mode` begins with "live"."""
+    if DIRECTORY_VARIABLE in os.environ:
+        from prometheus_client import multiprocess
+
+        with suppress(OSError):
+            multiprocess.mark_process_dead(pid)  # type: ignore[no-untyped-call]

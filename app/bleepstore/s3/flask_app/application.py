@@ -19,7 +19,7 @@ from werkzeug.exceptions import HTTPException
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe.endpoints import service_blueprint
 from bleepstore.observe.metrics import flask_exporter
-from bleepstore.s3.flask_app import blueprints, own_routes
+from bleepstore.s3.flask_app import blueprints, hooks, own_routes
 from bleepstore.s3.flask_app.errors import plain_error_response, s3_error_of
 from bleepstore.s3.flask_app.exchange import EXCHANGE, Backing, Exchange, Request, current_exchange
 
@@ -69,9 +69,16 @@ class S3Flask(flask.Flask):
             self.own_segments.add(own_routes.checked_segment(rule))
         super().add_url_rule(rule, *arguments, **options)
 
-    def end_setup(self) -> None:
-        """Make Flask reject further hooks. It would wait for its first request, but the fast path may take them all."""
+    def end_setup(self, review: Callable[[], None]) -> None:
+        """Reject further hooks, and call `review` whenever a signal gets a new receiver.
+
+        Flask would reject them after its first request, but the fast path may take all requests.
+        """
         self._got_first_request = True
+        hooks.on_new_receiver(review)
+
+    def hooked_operations(self) -> tuple[frozenset[str], list[str]]:
+        return hooks.hooked_operations(self)
 
     @cached_property
     def logger(self) -> logging.Logger:

@@ -26,6 +26,6 @@ def s3_error_of(error: HTTPException) -> S3Error | None:
 
 def plain_error_response(error: S3Error) -> flask.Response:
     """Return the response to an S3 error in a request that is not for S3, such as a health probe."""
-    rendered = render_error(error, incoming_of(flask.request.environ), new_request_id(), "")
+    rendered = render_error(error, incoming_of(flask.request.environ, reads_body=False), new_request_id(), "")
     assert isinstance(rendered.body, bytes)
     return flask.Response(rendered.body, rendered.status, rendered.headers)

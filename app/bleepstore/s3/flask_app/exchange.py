@@ -14,12 +14,19 @@ import flask
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, S3Error
 from bleepstore.domain.principals import Principal
 from bleepstore.observe.endpoints import Services
-from bleepstore.s3.flask_app.operations import OTHER_ENDPOINTS, UNKNOWN, identify, identify_page, view_args_of
+from bleepstore.s3.flask_app.operations import (
+    OTHER_ENDPOINTS,
+    UNKNOWN,
+    identify,
+    identify_page,
+    track_unhandled,
+    view_args_of,
+)
 from bleepstore.s3.outcome import RequestTracker
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Request, S3Response
-from bleepstore.s3.response import SentBody, start_line
-from bleepstore.s3.wsgi_adapter import close_later, incoming_of, routed_of
+from bleepstore.s3.response import STATUS_LINES, SentBody, start_line
+from bleepstore.s3.wsgi_adapter import close_later, incoming_of, note_tracker, routed_of
 
 if TYPE_CHECKING:
     from bleepstore.s3.web.website import Websites
@@ -39,8 +46,27 @@ class Backing(NamedTuple):
     services: Services
 
 
+class Caller(NamedTuple):
+    """Who has sent a request, as docs/extending.md describes it."""
+
+    name: str
+    access_key: str
+    is_root: bool
+    is_anonymous: bool
+
+
 class Request(flask.Request):
-    caller: Principal | None = None  # None until the request has been authenticated, or has failed to be
+    principal: Principal | None = None  # None until the request has been authenticated, or has failed to be
+
+    @property
+    def caller(self) -> Caller | None:
+        principal = self.principal
+        if principal is None:
+            return None
+        if principal.is_anonymous:  # after a wrong signature, it has the access key that the client has claimed
+            return Caller("", "", is_root=False, is_anonymous=True)
+        is_root = principal.is_root and not principal.origin.limits
+        return Caller(principal.name, principal.access_key, is_root, is_anonymous=False)
 
 
 class Exchange:
@@ -88,7 +114,7 @@ class Exchange:
             response, self._tracker = self._backing.pipeline.handle(self._incoming, self._routed)
         else:
             response, self._tracker = self._backing.websites.handle(self._website, self._environ, self._after_auth)
-        self.request.caller = self._tracker.outcome.principal
+        self.request.principal = self._tracker.outcome.principal
         converted = self._converted(response)
         if self._verdict is None:
             return converted
@@ -101,7 +127,7 @@ class Exchange:
         """Return the response for an error that a hook has raised."""
         return self._converted(self._backing.pipeline.refuse(error, self._incoming, self._tracked().outcome))
 
-    def send(self, response: flask.Response, _: Environ, start_response: Any) -> Iterable[bytes]:
+    def send(self, response: flask.Response, environ: Environ, start_response: Any) -> Iterable[bytes]:
         """Start the response that the hooks have left, as a WSGI application does."""
         tracker, headers = self._tracked(), response.headers.to_wsgi_list()
         outcome, self._flask_response = tracker.outcome, response
@@ -115,7 +141,8 @@ class Exchange:
             if "x-amz-request-id" not in response.headers:
                 headers.append(("x-amz-request-id", outcome.request_id))
             self._sent = _HookBody(response, tracker)
-        start_response(response.status, headers)
+        note_tracker(environ, tracker)
+        start_response(STATUS_LINES.get(outcome.status) or response.status, headers)
         return self._sent
 
     def conclude(self, broken_by: str = "", error: S3Error | None = None) -> None:
@@ -138,13 +165,7 @@ class Exchange:
     def _tracked(self) -> RequestTracker:
         """Return the request's tracker, which a request that never reached the pipeline does not have yet."""
         if self._tracker is None:
-            self._tracker = self._backing.pipeline.track(self._incoming)
-            outcome, names = self._tracker.outcome, self.view_args
-            outcome.operation, outcome.bucket, outcome.key = (
-                self.operation,
-                names.get("bucket", ""),
-                names.get("key", ""),
-            )
+            self._tracker = track_unhandled(self._backing.pipeline, self._incoming, self.operation, self.view_args)
         return self._tracker
 
     def _converted(self, response: S3Response) -> flask.Response:
@@ -162,7 +183,7 @@ class Exchange:
         """Call the `after_auth` functions. If one ends the request, stop the pipeline, and leave the rest to `run`."""
         if self.operation != authorised.rule.operation and self.operation not in _NOT_ROUTED:
             raise InvalidRequest("The request's query and its headers name different operations.")
-        self.request.caller = authorised.principal
+        self.request.principal = authorised.principal
         self.view_args.update(view_args_of(authorised.target))  # a form names its key in the body
         if self._verdict is None:
             try:

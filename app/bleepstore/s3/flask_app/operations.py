@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Final
 
 from bleepstore.domain.errors import S3Error
+from bleepstore.s3.outcome import RequestTracker
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Target
 from bleepstore.s3.routing.routed import Incoming, Routed
@@ -57,6 +58,15 @@ def identify_page(bucket: str, incoming: Incoming) -> tuple[str, dict[str, str]]
         if key := decode(incoming.raw_target.partition("?")[0][1:]):
             view_args["key"] = key
     return _WEBSITE_OPERATIONS.get(incoming.method, UNKNOWN), view_args
+
+
+def track_unhandled(pipeline: Pipeline, incoming: Incoming, operation: str, names: dict[str, str]) -> RequestTracker:
+    """Begin to record a request that will not reach the pipeline."""
+    tracker = pipeline.track(incoming)
+    tracker.outcome.operation = operation
+    tracker.outcome.bucket = names.get("bucket", "")
+    tracker.outcome.key = names.get("key", "")
+    return tracker
 
 
 def view_args_of(target: Target) -> dict[str, str]:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import IO, Final
 
-from bleepstore.domain.errors import IncompleteBody
 from bleepstore.s3.parsing.body import Wire
 
 READ_BYTES: Final = 1 << 18
@@ -13,7 +13,9 @@ READ_BYTES: Final = 1 << 18
 class StreamWire:
     """Implements `Wire`. The stream must yield the bytes that the client sent, and is read only on the gevent hub."""
 
-    def __init__(self, wire: Wire, stream: IO[bytes]) -> None:
+    def __init__(self, wire: Wire, stream: IO[bytes], taken_bytes: Callable[[], int]) -> None:
+        """`taken_bytes` returns how much middleware has read from `wire` so far."""
+        self._taken_bytes = taken_bytes
         self.length, self.is_chunked = wire.length, wire.is_chunked
         self._wire = wire
         self._stream = stream
@@ -31,9 +33,17 @@ class StreamWire:
             self._read_bytes += len(self._pending)
             is_complete = self.length is not None and self._read_bytes >= self.length
             self._is_ended = is_complete or not self._pending
-            if self._is_ended and self.length is not None and (self._read_bytes != self.length or self._stream.read(1)):
-                raise IncompleteBody
+            if self._is_ended:
+                self._require_whole()
         return bool(self._pending)
+
+    def _require_whole(self) -> None:
+        """Compare the stream with what the client sent (I10). A chunked body has no length that would reveal a loss."""
+        if self._stream.read(1) or self._wire.receive(1) or self._read_bytes != self._taken_bytes():
+            raise RuntimeError(
+                "middleware has replaced wsgi.input with a stream that is not the request's body. A chunked body has no "
+                "CONTENT_LENGTH, and must be read to its end"
+            )
 
     def read_into(self, room: memoryview) -> int | None:
         taken = self._take(len(room))

@@ -231,14 +231,14 @@ class WsgiInput(io.RawIOBase):
     def __init__(self, wire: BodyReader | NoBody) -> None:
         super().__init__()
         self._wire = wire
-        self.was_read = False
+        self.read_bytes = 0
 
     def readable(self) -> bool:
         return True
 
     def readinto(self, buffer: WriteableBuffer) -> int:
-        self.was_read = True
         view = memoryview(buffer).cast("B")
         received = self._wire.receive(len(view))
         view[: len(received)] = received
+        self.read_bytes += len(received)
         return len(received)
