@@ -149,8 +149,7 @@ class WsgiApp:
     def honour_extensions(self, served: Application, fast_path: FastPath | None, *, logs: bool) -> Application:
         """Make sure that no request bypasses middleware or a hook. A worker calls this before it accepts connections.
 
-        `served` is what Gunicorn has loaded, which may be middleware around this one. Return the application
-        to call instead.
+        `served` is what Gunicorn has loaded, and may be middleware. Return the application that the worker should call.
         """
         application = self._flask.loaded
         if application is None:

@@ -21,7 +21,8 @@ from bleepstore.observe.endpoints import service_blueprint
 from bleepstore.observe.metrics import flask_exporter
 from bleepstore.s3.flask_app import blueprints, hooks, own_routes
 from bleepstore.s3.flask_app.errors import plain_error_response, s3_error_of
-from bleepstore.s3.flask_app.exchange import EXCHANGE, Backing, Exchange, Request, current_exchange
+from bleepstore.s3.flask_app.exchange import EXCHANGE, Backing, Exchange, current_exchange
+from bleepstore.s3.flask_app.request import Request
 
 if TYPE_CHECKING:
     from bleepstore.s3.wsgi_app import Environ, WsgiApp
