@@ -55,7 +55,7 @@ def front_of(served: object) -> WsgiApp | None:
     if len(CREATED) > 1:
         gc.collect()
     lifecycle = getattr(served, "lifecycle", None)
-    fronts = [each.front for each in CREATED]
+    fronts = [each.front for each in CREATED if isinstance(each.front, WsgiApp)]
     found = [each for each in fronts if each.lifecycle is lifecycle] or fronts
     if len(found) > 1:
         raise ConfigError(

@@ -11,7 +11,7 @@ import logging
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 import flask
 from werkzeug.exceptions import HTTPException
@@ -21,11 +21,9 @@ from bleepstore.observe.endpoints import service_blueprint
 from bleepstore.observe.metrics import flask_exporter
 from bleepstore.s3.flask_app import blueprints, hooks, own_routes
 from bleepstore.s3.flask_app.errors import plain_error_response, s3_error_of
-from bleepstore.s3.flask_app.exchange import EXCHANGE, Backing, Exchange, current_exchange
+from bleepstore.s3.flask_app.exchange import EXCHANGE, Backing, Exchange, Front, current_exchange
 from bleepstore.s3.flask_app.request import Request
-
-if TYPE_CHECKING:
-    from bleepstore.s3.wsgi_app import Environ, WsgiApp
+from bleepstore.s3.wsgi_adapter import Environ
 
 Hook = TypeVar("Hook", bound=Callable[[], Any])
 
@@ -86,7 +84,7 @@ class S3Flask(flask.Flask):
         return logging.getLogger("bleepstore.extension")
 
     @property
-    def front(self) -> WsgiApp:
+    def front(self) -> Front:
         return self.backing.front
 
     @property

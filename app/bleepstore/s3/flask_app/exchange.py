@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import io
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 import flask
 
@@ -25,21 +25,29 @@ from bleepstore.s3.outcome import RequestTracker
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.response import STATUS_LINES, SentBody, start_line
-from bleepstore.s3.wsgi_adapter import close_later, incoming_of, note_tracker, routed_of
+from bleepstore.s3.wsgi_adapter import Environ, close_later, incoming_of, note_tracker, routed_of
 
 if TYPE_CHECKING:
     from bleepstore.s3.web.website import Websites
-    from bleepstore.s3.wsgi_app import Environ, WsgiApp
 
 EXCHANGE: Final = "bleepstore.exchange"  # the key in the WSGI environ
 
 _NOT_ROUTED: Final = frozenset(operation for _, operation, _, _ in OTHER_ENDPOINTS) - {UNKNOWN}
 
 
+class Front(Protocol):
+    """`s3.wsgi_app.WsgiApp`, which decides who serves a request."""
+
+    lifecycle: object
+    console_port: int | None
+
+    def __call__(self, environ: Environ, start_response: Any) -> Iterable[bytes]: ...
+
+
 class Backing(NamedTuple):
     """What the Flask application needs from the current configuration."""
 
-    front: WsgiApp
+    front: Front
     pipeline: Pipeline
     websites: Websites | None
     services: Services
