@@ -8,6 +8,7 @@ import re
 import signal
 import subprocess
 import sys
+from contextlib import ExitStack, closing
 from textwrap import indent
 
 import boto3
@@ -21,7 +22,7 @@ from tests import ROOT
 from tests.server.flask_app.programs import events, send
 from tests.support.components import require_python
 from tests.support.servers import boto_client
-from tests.support.waiting import eventually
+from tests.support.waiting import attempts, eventually
 
 pytestmark = pytest.mark.ci
 
@@ -71,12 +72,13 @@ def test_prometheus_metrics_count_all_workers_by_endpoint_behind_the_token(embed
     environ = {"PROMETHEUS_MULTIPROC_DIR": str(tmp_path)} if has_own_directory else {}
     server = embed(code, workers=2, settings={"observability.metrics_token": TOKEN}, environ=environ)
     first, second = server.worker_pids()
-    for stopped in (first, second):
-        os.kill(stopped, signal.SIGSTOP)
-        for _ in range(3):
-            server.client().list_buckets()
-        os.kill(stopped, signal.SIGCONT)
-    assert server.seen() == [(second,)] * 3 + [(first,)] * 3
+    with ExitStack() as stack:
+        for _ in attempts():  # the workers balance their open connections
+            stack.enter_context(closing(server.client())).list_buckets()
+            if len(set(server.seen())) == 2:
+                break
+    assert set(server.seen()) == {(first,), (second,)}
+    count = len(server.seen())
     os.kill(server.pid, signal.SIGHUP)
     assert eventually(lambda: {first, second}.isdisjoint(server.worker_pids()))
 
@@ -87,8 +89,10 @@ def test_prometheus_metrics_count_all_workers_by_endpoint_behind_the_token(embed
     def total(name, **labels):
         return sum(each.value for each in samples if each.name == name and labels.items() <= each.labels.items())
 
-    assert total("flask_http_request_duration_seconds_count", endpoint="list_buckets.ListBuckets", status="200") == 6
-    assert total("bleepstore_s3_operations_total", operation="ListBuckets") == 6
+    assert (
+        total("flask_http_request_duration_seconds_count", endpoint="list_buckets.ListBuckets", status="200") == count
+    )
+    assert total("bleepstore_s3_operations_total", operation="ListBuckets") == count
 
 
 def test_opentelemetry_records_a_span_for_each_request(embed):
