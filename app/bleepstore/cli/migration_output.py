@@ -10,9 +10,8 @@ from functools import partial
 from typing import Any
 
 from bleepstore.cli import tables
-from bleepstore.cli.admin.common import print_json
 from bleepstore.cli.progress import Display
-from bleepstore.cli.terminal import printable
+from bleepstore.cli.terminal import print_json, printable
 from bleepstore.migration.report import Counts, Operator, Report
 from bleepstore.util.sizes import decimal_size
 

@@ -16,7 +16,7 @@ from bleepstore.bootstrap.store_factory import build_store, check_tiered, root
 from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import Invocation
 from bleepstore.cli.suspend import deferring_suspend
-from bleepstore.cli.terminal import printable_json
+from bleepstore.cli.terminal import print_json
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths.relative import METADATA_PATHS
 from bleepstore.core.clock.store_clock import StoreClock
@@ -87,7 +87,7 @@ def fsck(invocation: Invocation) -> int:
             if name != "metadata":
                 unmark_damaged(path)  # the `sqlite` backend has no check of its own, but all its blobs have been read
     if options.json:
-        print(printable_json(_fsck_json(report, adoption), indent=2))
+        print_json(_fsck_json(report, adoption))
     else:
         _print_fsck(report)
     return 1 if report.exit_code or (adoption and adoption.missing_disks) else 0

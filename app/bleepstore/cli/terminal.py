@@ -28,3 +28,7 @@ def printable_json(value: object, indent: int | None = None) -> str:
     """Return JSON in which the letters of all scripts stay readable. `json` alone would leave DEL and C1 controls."""
     text = json.dumps(value, indent=indent, ensure_ascii=False)
     return text.translate({ord(each): json.dumps(each)[1:-1] for each in set(text) - {"\n"} if not each.isprintable()})
+
+
+def print_json(found: object) -> None:
+    print(printable_json(found, indent=2))

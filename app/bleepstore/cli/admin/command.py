@@ -21,7 +21,6 @@ from bleepstore.cli.admin.common import (
     Options,
     add_quota,
     named,
-    print_json,
     print_rows,
     prints_json,
     show,
@@ -30,7 +29,7 @@ from bleepstore.cli.admin.events import add_events
 from bleepstore.cli.admin.replication import add_replication
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.cli.spellings import add_endpoint_url
-from bleepstore.cli.terminal import printable, printable_lines
+from bleepstore.cli.terminal import print_json, printable, printable_lines
 from bleepstore.config.display import Shown
 from bleepstore.util.sqlite_files import DAMAGED
 

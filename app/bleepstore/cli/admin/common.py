@@ -11,7 +11,7 @@ from typing import Any, Final, Protocol
 
 from bleepstore.cli import tables
 from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient
-from bleepstore.cli.terminal import printable_json, shell_word
+from bleepstore.cli.terminal import print_json, shell_word
 from bleepstore.config import all_settings
 from bleepstore.config.kinds import Size
 from bleepstore.config.model import SIZE_MAX_BYTES
@@ -110,10 +110,6 @@ def prints_json(found: object, options: Options) -> bool:
     if options.as_json:
         print_json(found)
     return bool(options.as_json)
-
-
-def print_json(found: object) -> None:
-    print(printable_json(found, indent=2))
 
 
 def command_line(options: Options, *words: str) -> str:

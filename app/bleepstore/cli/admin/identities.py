@@ -15,7 +15,6 @@ from bleepstore.cli.admin.common import (
     add_quota,
     list_all,
     named,
-    print_json,
     print_one,
     print_rows,
     prints_json,
@@ -23,6 +22,7 @@ from bleepstore.cli.admin.common import (
     show,
 )
 from bleepstore.cli.admin.user_input import expiry, policy_of, read_file, secret_from_stdin
+from bleepstore.cli.terminal import print_json
 
 _USER_COLUMNS: Final = ("name", "enabled", "source", "groups", "policies", "access_keys")
 _KEY_COLUMNS: Final = ("access_key", "user", "enabled", "expires", "source", "created", "narrowed", "label")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cli.terminal import printable_json
+from bleepstore.cli.terminal import print_json
 from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.util.sizes import decimal_size
 
@@ -59,7 +59,7 @@ class BackupOutput:
     def end(self, problems: list[str]) -> None:
         """Print the JSON document if a snapshot was made, even if a later step has failed."""
         if self._is_json and self._document:
-            print(printable_json(self._document | {"problems": problems}, indent=2))
+            print_json(self._document | {"problems": problems})
 
     def _add(self, text: str, **fields: object) -> None:
         self._document |= fields
@@ -87,7 +87,7 @@ class ListOutput:
 
     def end(self) -> None:
         if self._is_json:
-            print(printable_json({"snapshots": self._snapshots, "unreadable": self._unreadable}, indent=2))
+            print_json({"snapshots": self._snapshots, "unreadable": self._unreadable})
 
 
 def described(manifest: Manifest) -> str:
