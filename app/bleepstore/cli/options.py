@@ -8,8 +8,9 @@ from argparse import ArgumentParser
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from bleepstore.cli import cluster_options, disk_options, migration_options, tier_options
+from bleepstore.cli import cluster_options, disk_options, tier_options
 from bleepstore.cli.invocation import Commands
+from bleepstore.cli.migration import options as migration_options
 from bleepstore.cli.spellings import add_dry_run, add_endpoint_url, whole_seconds
 from bleepstore.util.lazy_import import LazyModule
 
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
         health,
         identity_key,
         lifecycle,
-        migration,
         presign,
         salvage,
         scrub,
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
         tier,
     )
     from bleepstore.cli.backup import command as backup, safety_copies
+    from bleepstore.cli.migration import command as migration
 else:
     backup = LazyModule("bleepstore.cli.backup.command")
     clock = LazyModule("bleepstore.cli.clock")
@@ -39,7 +40,7 @@ else:
     health = LazyModule("bleepstore.cli.health")
     identity_key = LazyModule("bleepstore.cli.identity_key")
     lifecycle = LazyModule("bleepstore.cli.lifecycle")
-    migration = LazyModule("bleepstore.cli.migration")
+    migration = LazyModule("bleepstore.cli.migration.command")
     presign = LazyModule("bleepstore.cli.presign")
     safety_copies = LazyModule("bleepstore.cli.backup.safety_copies")
     salvage = LazyModule("bleepstore.cli.salvage")

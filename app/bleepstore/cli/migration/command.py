@@ -1,4 +1,4 @@
-"""The `bleepstore migrate` command. The package `migration` does the work."""
+"""Checks the options of `bleepstore migrate`, connects to both ends, and runs the migration."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from bleepstore import runtime
 from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient, AdminError
 from bleepstore.cli.endpoint import endpoint
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, Invocation
-from bleepstore.cli.migration_options import JOBS_MAX
-from bleepstore.cli.migration_output import TerminalOperator, print_as_json, print_as_text
+from bleepstore.cli.migration.options import JOBS_MAX
+from bleepstore.cli.migration.output import TerminalOperator, print_as_json, print_as_text
 from bleepstore.cli.origin_guard import require_outside
 from bleepstore.cli.progress import Display
 from bleepstore.cli.spellings import ENDPOINT_URL

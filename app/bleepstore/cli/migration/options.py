@@ -1,4 +1,4 @@
-"""The command line of `bleepstore migrate`. The command is in migration.py."""
+"""The command line of `bleepstore migrate`. The command is in command.py."""
 
 from __future__ import annotations
 
