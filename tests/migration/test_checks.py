@@ -9,7 +9,8 @@ from hashlib import md5
 import pytest
 
 from bleepstore.config import ConfigError
-from bleepstore.migration.inventory import Inventory, read_further_keys
+from bleepstore.migration.further_keys import read_further_keys
+from bleepstore.migration.inventory import Inventory
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service
 from bleepstore.migration.transfer import BUFFERED_MAX_BYTES, Transfer
@@ -50,7 +51,15 @@ def test_further_keys_keep_their_spaces_and_may_be_urls(tmp_path):
     assert read_further_keys(str(file), ["abc"]) == {"abc": ["a/b ", "é"]}
 
 
-@pytest.mark.parametrize("line", ["abc/", "other/key"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
+def test_further_keys_are_read_as_editors_and_spreadsheets_save_them(tmp_path, encoding, end):
+    lines = ["# hidden keys", "\t abc/é", '"abc/a,""b""" ', '""', "\ufeffabc/joined", "/abc/#c,d"]
+    (file := tmp_path / "keys").write_bytes(end.join(lines).encode(encoding))
+    assert read_further_keys(str(file), ["abc"]) == {"abc": ["é", 'a,"b"', "joined", "#c,d"]}
+
+
+@pytest.mark.parametrize("line", ["abc/", "other/key", "abc,key", '"abc/key","12"'])
 def test_a_further_key_needs_a_known_bucket_and_a_name(tmp_path, line):
     (file := tmp_path / "keys").write_text(f"abc/key\n{line}")
     with pytest.raises(ConfigError, match="line 2: expected BUCKET/KEY"):

@@ -6,6 +6,7 @@ In this package, *here* means the destination, and a *run* is one execution of t
 * `run` is the entry point, and `report` collects the results. Nothing in this package prints or prompts.
 * `service` reaches the two ends, `identity` recognises them, and `journal` records what earlier runs have copied.
 * `listing` and `inventory` find the `versions`, and `comparison` decides what to do with each.
+  `further_keys` reads the keys that the operator adds to the listings.
 * `scheduler` and `objects` do that, with `transfer` for new versions and `update` for changed ones.
 * `settings` merges the buckets' settings, and the identities that `minio_iam` reads, through `admin_api`.
 """

@@ -17,8 +17,18 @@ from bleepstore.migration.journal import SOURCE, Journal
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service
 from bleepstore.s3_client.errors import Rejected, Unavailable
+from bleepstore.s3_client.listing import NO_CONTINUATION
 
 BUCKET_PAGES_MAX: Final = 1_000
+
+# The elements that can lead to the next page of buckets, and their parameters. A service that has one of the first two
+# repeats the request's value in one of the others. Without any, a truncated list continues after its last name.
+_CONTINUATIONS: Final = {
+    "NextContinuationToken": "continuation-token",  # Cloudflare R2
+    "NextMarker": "marker",
+    "ContinuationToken": "continuation-token",  # AWS
+    "Marker": "marker",
+}
 
 
 class Identity(NamedTuple):
@@ -83,16 +93,25 @@ def _replaced(created: dict[str, str], here: Identity, journal: Journal) -> Iter
 
 
 def _from_bucket_listing(service: Service) -> Identity:
+    """Read the list of buckets to its last page (I16). The first page shows how the service continues it."""
     buckets: dict[str, str] = {}
     query: list[tuple[str, str]] = []
+    element, seen = "", set[str]()
     for _ in range(BUCKET_PAGES_MAX):
         page = service.get_once(query=query)
         if b"<ListAllMyBucketsResult" not in page.body:
             raise Rejected("it is not an S3 service; is this the address of its console?")
-        times = iter(page.texts("CreationDate"))
-        buckets |= {name: next(times, "") for name in page.texts("Name")}
-        if not (token := page.text("ContinuationToken")):
+        times, names = iter(page.texts("CreationDate")), page.texts("Name")
+        buckets |= {name: next(times, "") for name in names}
+        if not query:
+            element = next(filter(page.text, _CONTINUATIONS), "")
+        is_truncated = page.text("IsTruncated").strip().lower()
+        token = page.text(element) if element else "".join(names[-1:])
+        if is_truncated == "false" or not (is_truncated or (element and token)):
             found = page.headers
             return Identity(found.get("x-bleepstore-store", ""), buckets, found.get("x-amz-id-2") == HOST_ID)
-        query = [("continuation-token", token)]
+        if not token or token in seen:
+            raise Rejected(f"the list is incomplete, and {'it repeats a page' if token else NO_CONTINUATION}")
+        seen.add(token)
+        query = [(_CONTINUATIONS.get(element, "marker"), token)]
     raise Rejected(f"the listing has more than {BUCKET_PAGES_MAX} pages")

@@ -6,12 +6,13 @@
 | SeaweedFS | It drops keys between two pages of versions | Large pages, and a listing for each folder |
 | SeaweedFS | It lists the version "null" as the latest, and with a wrong ETag | The listing of objects, or HEAD |
 | MinIO | No listing has `photo/thumb` while `photo` exists | The operator names such keys |
+| Many | There is no listing of versions | The listing of objects, if the bucket has never had versioning |
 """
 
 from __future__ import annotations
 
 import pickle
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing, suppress
 from functools import partial
 from tempfile import NamedTemporaryFile
@@ -20,16 +21,14 @@ from typing import Final
 import apsw
 
 from bleepstore import runtime
-from bleepstore.config import ConfigError
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.types import NULL_VERSION
-from bleepstore.migration.listing import VERSIONS, in_order, listed, pages, versions_of
-from bleepstore.migration.report import Report
+from bleepstore.migration.listing import VERSIONS, NoVersions, in_order, listed, pages, versions_of
+from bleepstore.migration.report import NO_SUCH_KEY, Report
 from bleepstore.migration.service import Service, patiently
 from bleepstore.migration.versions import Listed
 from bleepstore.s3_client.errors import Rejected
 from bleepstore.s3_client.listing import OBJECTS
-from bleepstore.util.text_files import read_text
 
 LARGE_PAGE_VERSIONS: Final = 30_000  # fits into a response even if the keys are as long as S3 allows
 
@@ -42,27 +41,12 @@ _SCHEMA: Final = """
 """
 
 
-def read_further_keys(path: str, buckets: Collection[str]) -> dict[str, list[str]]:
-    """Return the keys in a file of BUCKET/KEY lines, by bucket. Raises: ConfigError."""
-    try:
-        lines = read_text(path).split("\n")
-    except ValueError as error:
-        raise ConfigError(f"--keys: {error}") from None
-    keys: dict[str, list[str]] = {}
-    for number, line in enumerate(lines, 1):
-        bucket, _, key = line.removeprefix("s3://").partition("/")
-        if key and bucket in buckets:
-            keys.setdefault(bucket, []).append(key)
-        elif line.strip():
-            raise ConfigError(f"--keys: {path}, line {number}: expected BUCKET/KEY, with a bucket of the source")
-    return keys
-
-
 class Inventory:
     """The methods return a key's versions oldest first, and raise Rejected and Unavailable."""
 
     def __init__(self, bucket: Service, report: Report) -> None:
         self._bucket, self._report = bucket, report
+        self._lists_versions = True
 
     def histories(self, further_keys: Iterable[str], directory: str | None) -> Iterator[list[Listed]]:
         """Yield the keys in order, once the listings have been read to their ends."""
@@ -71,7 +55,9 @@ class Inventory:
             list(db.execute(_SCHEMA))
         with closing(db):
             self._fill(db)
-            db.executemany("INSERT OR IGNORE INTO objects VALUES (?, NULL)", ((key,) for key in further_keys))
+            named = {key if key == key.rstrip() or self.served(key) else key.rstrip() for key in further_keys}
+            self._report.further_keys += len(named)
+            db.executemany("INSERT OR IGNORE INTO objects VALUES (?, NULL)", ((key,) for key in named))
             for (key,) in db.execute("SELECT key FROM objects UNION SELECT key FROM versions ORDER BY key"):
                 versions = _load(db, "SELECT listed FROM versions WHERE key = ? ORDER BY rowid", key)
                 current = _load(db, "SELECT listed FROM objects WHERE key = ? AND listed NOT NULL", key)
@@ -80,7 +66,7 @@ class Inventory:
 
     def history(self, key: str) -> list[Listed]:
         """Ask for one key again, also if no listing has it."""
-        versions = versions_of(self._bucket, key) or versions_of(self._bucket, key, OBJECTS)
+        versions = self.listed_versions(key) or versions_of(self._bucket, key, OBJECTS)
         if versions and self._bucket.is_minio:
             return in_order(versions)
         current = self.served(key)
@@ -89,6 +75,9 @@ class Inventory:
         if current is not None and self._bucket.is_versioned:
             self._note("The source does not list its versions, so only the current one is copied", key)
         return [] if current is None else [current]
+
+    def listed_versions(self, key: str) -> list[Listed]:
+        return versions_of(self._bucket, key) if self._lists_versions else []
 
     def served(self, key: str, version_id: str = "") -> Listed | None:
         """Return the object that the source serves, or None."""
@@ -121,16 +110,36 @@ class Inventory:
     def _fill(self, db: apsw.Connection) -> None:
         bucket = self._bucket
         if not bucket.is_minio:  # its two listings leave out the same keys
-            rows = ((each.key, pickle.dumps(each)) for each in self._counted(listed(bucket, OBJECTS)))
-            db.executemany("INSERT OR REPLACE INTO objects VALUES (?, ?)", rows)
-        if not (bucket.is_versioned and bucket.is_seaweedfs):
-            self._store(db, listed(bucket, VERSIONS))
+            self._store_objects(db)
+        try:
+            if not (bucket.is_versioned and bucket.is_seaweedfs):
+                self._store(db, listed(bucket, VERSIONS))
+        except NoVersions as error:
+            self._do_without_versions(error)
+            if bucket.is_minio:
+                self._store_objects(db)
         if bucket.is_versioned and (bucket.is_seaweedfs or self._dropped_key(db)):
             self._store(db, self._by_folder())
             if key := self._dropped_key(db):
                 self._report.buckets[bucket.name].missing += 1
                 reason = f"its listing of versions leaves out {key}, so the versions of deleted keys may be missing"
                 self._report.fail(f"bucket {bucket.name}", reason)
+
+    def _do_without_versions(self, error: NoVersions) -> None:
+        """Accept that only objects are listed, unless the bucket may have other versions (I18)."""
+        bucket = self._bucket
+        if bucket.is_versioned:
+            raise Rejected(f"it has versioning, but the source does not list its versions: {error}")
+        if not bucket.tells_versioning:
+            if error.answer in (400, 403):  # the service may well have versions
+                raise error
+            text = "The source tells neither its versioning nor its versions, so only current objects are copied"
+            self._report.note(text, f"bucket {bucket.name}")
+        self._lists_versions = False
+
+    def _store_objects(self, db: apsw.Connection) -> None:
+        rows = ((each.key, pickle.dumps(each)) for each in self._counted(listed(self._bucket, OBJECTS)))
+        db.executemany("INSERT OR REPLACE INTO objects VALUES (?, ?)", rows)
 
     def _store(self, db: apsw.Connection, versions: Iterator[Listed]) -> None:
         rows = ((each.key, each.source_id, pickle.dumps(each)) for each in self._counted(versions))
@@ -163,6 +172,10 @@ class Inventory:
 
     def _reconciled(self, key: str, versions: list[Listed], current: Listed | None) -> list[Listed]:
         if current is not None and not self._bucket.is_versioned:
+            if len(versions) > 1:
+                self._report.buckets[self._bucket.name].missing += len(versions) - 1
+                reason = f"it has {len(versions)} versions, but the source does not say that its bucket has versioning"
+                self._report.fail(f"{self._bucket.name}/{key}", reason)
             return [current]
         try:
             found = self._corrected(versions, current)
@@ -173,7 +186,7 @@ class Inventory:
             self._report.fail(f"{self._bucket.name}/{key}", f"cannot be read: {error}")
             return []
         if not found and current is None:
-            self._note("Named in --keys, but the source has no such object", key)
+            self._note(NO_SUCH_KEY, key)
         return found
 
     def _corrected(self, versions: list[Listed], current: Listed | None) -> list[Listed]:

@@ -24,6 +24,10 @@ POLL_S: Final = 0.01
 VERSIONS: Final = ("versions", "")
 
 
+class NoVersions(Rejected):
+    """The service does not have the listing of versions, or refuses it."""
+
+
 class Page(NamedTuple):
     versions: list[Listed]
     folders: list[str]
@@ -59,17 +63,10 @@ def listed(bucket: Service, *query: tuple[str, str]) -> Iterator[Listed]:
 
 
 def pages(bucket: Service, *query: tuple[str, str]) -> Iterator[Page]:
-    """Yield all pages of a listing. A listing of versions yields nothing if the service has no versioning.
-
-    Raises: Rejected, Unavailable.
-    """
+    """Yield all pages of a listing. Raises: Unavailable, Rejected, and NoVersions before the first page."""
     query, seen = (*query, ENCODED), set[int]()
     with _reading(bucket):
-        page = _page(bucket, query)
-        if VERSIONS in query and (page is None or page.tag == "ListBucketResult"):
-            if bucket.is_versioned or bucket.is_minio:
-                raise ValueError("the bucket can have versions, but the service does not list them")
-            return
+        page: Element | None = _first_page(bucket, query)
         while page is not None:
             found = ListingPage(page)
             is_last, markers = found.is_last, found.markers
@@ -100,12 +97,23 @@ def _after(older: Listed, newer: Listed) -> Listed:
     return newer._replace(modified_ms=max(newer.modified_ms, older.modified_ms + 1))
 
 
-def _page(bucket: Service, query: Pairs) -> Element | None:
+def _first_page(bucket: Service, query: Pairs) -> Element:
+    try:
+        page = _page(bucket, query)
+    except Rejected as error:
+        if VERSIONS in query and (error.lacks_subresource or error.answer in (400, 403)):
+            raise NoVersions(error.message, error.answer, error.remote_code) from None
+        raise
+    if VERSIONS in query and page.tag == "ListBucketResult":
+        raise NoVersions("it answers with a listing of objects")
+    return page
+
+
+def _page(bucket: Service, query: Pairs) -> Element:
     if bucket.is_minio:
         with suppress(ValueError):  # MinIO makes elements of the names of metadata, even if XML forbids them
             return parse(bucket.get(query=[*query, ("metadata", "true")]).body)
-    found = bucket.get_if_any(query)
-    return None if found is None else parse(found.body)
+    return parse(bucket.get(query=query).body)
 
 
 def _begun(fetch: Callable[[], Element | None]) -> Callable[[], Element | None]:
@@ -133,7 +141,8 @@ def _version(item: Item) -> Listed:
     if "UserMetadata" in texts:
         found = {each.tag.lower(): each.text or "" for each in next(element.iterchildren("UserMetadata"))}
         tags = texts.get("UserTags", "")
-        properties = Properties.of(found, tags and encoded_tags(parse_qsl(tags, keep_blank_values=True)))
+        if element.tag != "Contents":  # old releases list an object's metadata, but not its tags
+            properties = Properties.of(found, tags and encoded_tags(parse_qsl(tags, keep_blank_values=True)))
         has_customer_key = f"{headers.ENCRYPTION}-customer-algorithm" in found
         encryption = CUSTOMER_KEY if has_customer_key else found.get(headers.ENCRYPTION, "")
     return Listed(

@@ -17,7 +17,7 @@ from bleepstore.migration import update
 from bleepstore.migration.comparison import Action, Losses, Task, is_copy, own_write, side_by_side, tasks_for
 from bleepstore.migration.inventory import Inventory
 from bleepstore.migration.journal import SOURCE, Copied, Journal
-from bleepstore.migration.listing import histories, history, versions_of
+from bleepstore.migration.listing import histories, history
 from bleepstore.migration.report import ONLY_HERE, Report
 from bleepstore.migration.service import Service, patiently
 from bleepstore.migration.transfer import KMS_KEY, Transfer, abort_interrupted
@@ -357,7 +357,7 @@ class Mirror:
 
         The journal keeps the copy's record, because a restore can bring the copy back.
         """
-        if any(each.id == version.id for each in versions_of(self._source, version.key)):
+        if any(each.id == version.id for each in self._inventory.listed_versions(version.key)):
             return
         if self._inventory.still_has(version):
             current = self._inventory.served(version.key)

@@ -10,6 +10,7 @@ from typing import Final
 
 EXAMPLES_MAX: Final = 10  # for each note
 VERSION_BYTES: Final = 200_000  # for the time left: a version's requests take about as long as this many bytes
+NO_SUCH_KEY: Final = "Named in --keys, but the source has no such object"
 ONLY_HERE: Final = "Here, but not at the source; it stays, because the journal does not say that a run has copied it"
 
 
@@ -74,6 +75,7 @@ class Report:
         self.warnings: list[str] = []  # what the run cannot know
         self.failed_settings: set[tuple[str, str]] = set()  # with the subject first
         self.problems = self.listed = 0
+        self.identities = self.further_keys = 0  # how many the source has, and how many of --keys were looked for
         self.planned, self.done, self.is_planned = Amount(), Amount(), False
         self.notes: defaultdict[str, Note] = defaultdict(Note)  # by their text
 
@@ -102,6 +104,17 @@ class Report:
         if note.count <= EXAMPLES_MAX:
             note.examples.append(subject)
         self._operator.tell_difference(subject, text)
+
+    def require_findings(self, keys_file: str | None) -> None:
+        """Fail a finished run that has found nothing of what it was asked for."""
+        if not (self.problems or self.buckets or self.identities or self.changes):
+            self.fail("the source", "it lists no buckets; check its address and keys, or name them with --bucket")
+        absent = self.notes.get(NO_SUCH_KEY, Note())
+        if keys_file and not self.further_keys:
+            self.note("The file of --keys names no keys in the buckets whose objects were copied", keys_file)
+        elif keys_file and absent.count == self.further_keys:
+            reason = f"the source has none of the {absent.count} keys in {keys_file}, such as {absent.examples[0]!r}"
+            self.fail("--keys", reason)
 
     @contextmanager
     def transferring(self) -> Iterator[Callable[[int], None]]:

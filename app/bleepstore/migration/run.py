@@ -18,8 +18,8 @@ from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import Entry
 from bleepstore.migration import minio_iam
 from bleepstore.migration.admin_api import AdminApi
+from bleepstore.migration.further_keys import read_further_keys
 from bleepstore.migration.identity import identify, is_same_store, recognise
-from bleepstore.migration.inventory import read_further_keys
 from bleepstore.migration.journal import Journal
 from bleepstore.migration.objects import Mirror, Options
 from bleepstore.migration.report import ONLY_HERE, Counts, Report
@@ -68,6 +68,7 @@ def migrate(source: Service, here: Service, admin: AdminApi, plan: Plan, report:
     if source.is_minio:
         report.warnings.append(_HIDDEN_KEYS)
     state = {} if "identities" in plan.skipped else minio_iam.read(source, plan.iam_export_file, report)
+    report.identities = sum(map(len, state.values()))
     listed = state | ({} if plan.buckets else {"buckets": [{"name": name} for name in names]})
     knows_all_identities = not report.problems  # one that could not be translated still exists at the source
     state["buckets"] = [entry for name in names if (entry := read_bucket(source, name, plan.skipped, report))]

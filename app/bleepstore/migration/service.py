@@ -81,6 +81,11 @@ class Service:
         return bool(self._versioning.text("Status"))
 
     @property
+    def tells_versioning(self) -> bool:
+        """Whether `is_versioned` is the service's own answer."""
+        return b"<VersioningConfiguration" in self._versioning.body
+
+    @property
     def replaces_replicas(self) -> bool:
         """Whether the bucket replaces the version "null" in one commit. Source: specs/replicas.md."""
         return self._versioning.headers.get("x-bleepstore-replica-conditions") == "1"

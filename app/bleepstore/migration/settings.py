@@ -43,7 +43,9 @@ def read_bucket(source: Service, name: str, skipped: Collection[str], report: Re
 
     def get(query: Pairs) -> tuple[dict[str, str], bytes] | None:
         found = source.bucket(name).get_if_any(query)
-        if found is not None and found.body and ("versioning", "") in query:
+        if found is None and ("versioning", "") in query:  # that answer does not show that the bucket exists
+            source.bucket(name).get(query=[("max-keys", "1")])
+        elif found is not None and found.body and ("versioning", "") in query:
             _note_versioning_exceptions(found.body, name, report)
         return None if found is None else (found.headers, found.body)
 
@@ -83,7 +85,7 @@ def _quota(source: Service, name: str) -> Entry | None:
     try:
         found = json.loads(source.minio_admin("get-bucket-quota", [("bucket", name)]))
     except Rejected as error:
-        if error.answer != 404:
+        if error.answer not in (404, 501):
             raise
         return None
     return {"max_bytes": size} if (size := found.get("size") or found.get("quota")) else None

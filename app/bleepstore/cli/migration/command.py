@@ -48,12 +48,13 @@ def migrate(invocation: Invocation) -> int:
         try:
             source = open_source(options.source, trusting(options.source_cert_file, config.client))
             run.migrate(source, *_destination(config, options), plan, report)
+            report.require_findings(plan.keys_file)
         except (S3Error, AdminError, OSError, apsw.Error) as error:
             report.fail("stopped", f"{plan.journal_file}: {error}" if isinstance(error, apsw.Error) else str(error))
     if options.as_json:
         print_as_json(report)
     else:
-        print_as_text(report)
+        print_as_text(report, skips_objects="objects" in plan.skipped)
     return PROBLEMS if report.problems else OK
 
 
@@ -63,6 +64,8 @@ def _plan(config: Config, options: argparse.Namespace) -> run.Plan:
         raise ConfigError(f"--skip: {unknown.pop()} is not one of {', '.join(run.SKIPPABLE)}")
     if not 1 <= options.jobs <= JOBS_MAX:
         raise ConfigError(f"--jobs: expected a number from 1 to {JOBS_MAX}")
+    if wrong := [each for each in options.bucket if not each or "/" in each]:
+        raise ConfigError(f"--bucket: expected the name of a bucket, not {wrong[0]!r}; only whole buckets are copied")
     return run.Plan(
         buckets=options.bucket,
         skipped=skipped,

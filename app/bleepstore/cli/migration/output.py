@@ -57,7 +57,7 @@ def print_as_json(report: Report) -> None:
     )
 
 
-def print_as_text(report: Report) -> None:
+def print_as_text(report: Report, *, skips_objects: bool = False) -> None:
     if report.changes:
         print(tables.table(report.changes, ("kind", "name", "change")))
     if rows := [each | {"size_bytes": each["copied_bytes"]} for each in _buckets(report)]:
@@ -73,7 +73,10 @@ def print_as_text(report: Report) -> None:
     elif report.problems:
         print(f"The migration is incomplete. Problems, as printed above: {report.problems}.")
     else:
-        print("Everything that was asked for is here, and every copy was verified.")
+        if skips_objects or report.listed or any(each != Counts() for each in report.buckets.values()):
+            print("Everything that was asked for is here, and every copy was verified.")
+        else:
+            print("No objects were found to copy. If you expected some, check the source's address, keys and buckets.")
         if report.notes:
             print("Read the differences above before you switch.")
 
