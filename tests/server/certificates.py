@@ -22,6 +22,15 @@ def self_signed(directory: Path, host: x509.GeneralName = LOCALHOST, *aliases: x
     return signed(directory / "server.pem", host, None, aliases=aliases)
 
 
+def in_certs_dir(directory: Path, host: x509.GeneralName, authority: Path | None = None) -> Path:
+    """Write a new pair for `host` under the names that MinIO expects, and return the certificate's file."""
+    directory.mkdir(parents=True, exist_ok=True)
+    key, start, certificate = signed(directory / "private.key", host, authority).read_text().rpartition("-----BEGIN")
+    (directory / "private.key").write_text(key)
+    (directory / "public.crt").write_text(start + certificate)
+    return directory / "public.crt"
+
+
 def signed(
     pem: Path,
     host: x509.GeneralName,

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from botocore.exceptions import ClientError, ConnectionClosedError
 
@@ -110,6 +113,30 @@ class LikeMinio(RunningServer):
         keys = {"MINIO_ROOT_USER": self.access_key, "MINIO_ROOT_PASSWORD": self.secret_key}
         keys |= {"MINIO_IDENTITY_LDAP_LOOKUP_BIND_PASSWORD": "not-for-the-log"}
         return {name: value for name, value in ours.items() if not name.startswith("BLEEPSTORE_AUTH_")} | keys
+
+
+class InImage(RunningServer):
+    """The command line `args`, with the image's variables. `data_dir` is the configured directory, the image's /data."""
+
+    def command(self) -> list[str]:
+        return [sys.executable, "-m", "bleepstore", *self.args]
+
+    def environment(self) -> dict[str, str]:
+        image = {"BLEEPSTORE_DATA_DIR": str(self.data_dir), "BLEEPSTORE_SERVER_HOST": self.host}
+        return image | {"BLEEPSTORE_SERVER_WORKERS": str(self.workers)} | super().environment()
+
+    @contextmanager
+    def running(self) -> Iterator[Self]:
+        try:
+            self.start()
+            yield self
+        finally:
+            self.kill9()
+
+    def execute(self, *words: str, **variables: str) -> subprocess.CompletedProcess[str]:
+        """Run another command in the server's environment, as `docker exec` does."""
+        command, environ = [sys.executable, "-m", "bleepstore", *words], self.environment() | variables
+        return subprocess.run(command, env=environ, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
 
 
 def refusal_at_start(server: RunningServer) -> str:

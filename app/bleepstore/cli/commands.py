@@ -10,8 +10,9 @@ import argparse
 import gc
 import os
 import sys
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -19,14 +20,21 @@ from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command,
 from bleepstore.config import ConfigError, all_settings, load_with_sources
 from bleepstore.config.kinds import Setting
 from bleepstore.config.minio import data_dir as minio_data, options as minio
-from bleepstore.config.sources.readers import EXCLUDE_FLAGS, ORIGIN_FLAGS, data_dir
+from bleepstore.config.sources.readers import DATA_DIR, EXCLUDE_FLAGS, ORIGIN_FLAGS, data_dir
 from bleepstore.util.file_modes import with_user_advice
-from bleepstore.util.lazy_import import import_later
+from bleepstore.util.lazy_import import LazyModule, import_later
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:
+    from bleepstore.cli.privileges import Loaded
+    from bleepstore.cli.startup import bitnami, certs_dir, discovery, record
     from bleepstore.config import Config
     from bleepstore.config.loading import Implied
+else:
+    bitnami = LazyModule("bleepstore.cli.startup.bitnami")
+    certs_dir = LazyModule("bleepstore.cli.startup.certs_dir")
+    discovery = LazyModule("bleepstore.cli.startup.discovery")
+    record = LazyModule("bleepstore.cli.startup.record")
 
 VERSION_LINE = f"bleepstore {__version__}"
 # argparse imports shutil, which loads these two libraries only to learn that they exist.
@@ -66,24 +74,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print(options.prints(options))
         return OK
     try:
-        defaults = options.defaults if "defaults" in options else {}
-        overrides, uses_data = _overrides(options), "needs_no_data" not in options
-        read = partial(load_with_sources, overrides, path=options.config, defaults=defaults, reads_data=uses_data)
-        read = partial(read, implied=_node_settings(options, data_dir(overrides, os.environ), uses_data=uses_data))
-        if "certs_dir" in options and options.certs_dir is None and (warning := minio_data.certificate_warning()):
-            print(f"bleepstore: {warning}", file=sys.stderr)  # before dropping privileges: only root can read /root
-        if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
-            from bleepstore.cli.privileges import load_and_drop
-            from bleepstore.config.loading import is_in_origin
-
-            directory = data_dir(overrides, os.environ) or "data"
-            # Loading refuses a store inside an origin, but the directory may have to be prepared before that.
-            prepares = uses_data and not is_in_origin(directory, overrides, options.config)
-            config, sources = load_and_drop(run_as, read, directory, arguments, uses_data=prepares)
-        else:
-            config, sources = read()
-        command: Command = options.command
-        return command(Invocation(options, config, sources, lambda: read()[0]))
+        if options.command is serve and (theirs := _bitnami_dir(options)):
+            arguments = ["server", theirs, *arguments[1:]]
+            options = _parse(arguments)
+        return _run(options, arguments)
     except ConfigError as error:
         print(f"bleepstore: {with_user_advice(str(error))}", file=sys.stderr)
         return USAGE
@@ -93,6 +87,42 @@ def main(arguments: Sequence[str] | None = None) -> int:
         # The consumer closed the pipe, as `head` does. Closing stderr suppresses Python's own message about it.
         sys.stderr.close()
         return PROBLEMS
+
+
+def _run(options: argparse.Namespace, arguments: Sequence[str]) -> int:
+    """Load the configuration, drop root's privileges in the image, and run the command. Raises: ConfigError."""
+    defaults = options.defaults if "defaults" in options else {}
+    overrides, uses_data = _overrides(options), "needs_no_data" not in options
+    is_server, running, recorded = options.command in (serve, server), None, {}
+    if not is_server and data_dir(overrides, os.environ):
+        if running := discovery.find(overrides, options.config, uses_data=uses_data):
+            recorded = discovery.place(running)
+            overrides = recorded | overrides
+        elif theirs := _bitnami_dir(options):
+            overrides[DATA_DIR] = theirs
+    read = partial(load_with_sources, overrides, path=options.config, defaults=defaults, reads_data=uses_data)
+    read = partial(read, implied=_node_settings(options, data_dir(overrides, os.environ), uses_data=uses_data))
+    if options.command is server:
+        read = partial(_read_like_minio, read, _certs_dir(options))
+        if _certs_dir(options) is None and (warning := minio_data.certificate_warning()):
+            print(f"bleepstore: {warning}", file=sys.stderr)  # before dropping privileges: only root can read /root
+    if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
+        from bleepstore.cli.privileges import load_and_drop
+        from bleepstore.config.loading import is_in_origin
+
+        directory = data_dir(overrides, os.environ) or "data"
+        # Loading refuses a store inside an origin, but the directory may have to be prepared before that. Root never
+        # prepares a directory that a record names, because the server's user wrote the record.
+        prepares = uses_data and not recorded and not is_in_origin(directory, overrides, options.config)
+        config, sources = load_and_drop(run_as, read, directory, arguments, uses_data=prepares)
+    else:
+        config, sources = read()
+    if running:
+        config, sources = discovery.with_addresses(running, config, sources)
+    if is_server:
+        _prepare_server(config, overrides, options.config)
+    command: Command = options.command
+    return command(Invocation(options, config, sources, lambda: read()[0]))
 
 
 # -- The commands ------------------------------------------------------------------------------------------------
@@ -202,10 +232,10 @@ def _add_server(parser: _Parser) -> None:
         metavar="[HOST]:PORT",
         help="address of the web console; same as --server.console_bind",
     )
-    parser.add_argument(
-        "--certs-dir", "-S", metavar="DIR", help="directory with public.crt and private.key, for serving HTTPS"
-    )
-    for flag in ("--quiet", "--anonymous"):
+    text = "directory with public.crt and private.key for HTTPS, further pairs in subdirectories, and CAs/"
+    parser.add_argument("--certs-dir", "-S", metavar="DIR", help=text)
+    parser.add_argument("--config-dir", "-C", metavar="DIR", help="the default of --certs-dir")
+    for flag in ("--quiet", "--anonymous", "--compat", "--no-compat"):
         parser.add_argument(flag, action="store_true", help="accepted for compatibility; has no effect")
     parser.add_argument("--json", dest="server.log_format", action="store_const", const="json", help="log as JSON")
     parser.set_defaults(defaults=minio.DEFAULTS)
@@ -263,15 +293,57 @@ def _overrides(options: argparse.Namespace) -> dict[str, str]:
     given = {name: value for name in names if (value := getattr(options, name, None)) is not None}
     given |= {name: "\0".join(each) for name in (ORIGIN_FLAGS, EXCLUDE_FLAGS) if (each := getattr(options, name, None))}
     if "directories" in options:
-        given = (
-            minio.overrides(options.directories, options.address, options.console_address, options.certs_dir) | given
-        )
+        theirs = minio.overrides(options.directories, options.address, options.console_address, _certs_dir(options))
+        given = theirs | ({"server.dual_stack": "false"} if "server.host" in given else {}) | given
     # The server may get its credentials from flags that were not passed to this command. A command that needs no
     # credentials must therefore accept a configuration that has none.
     return given | ({"auth.enabled": "false"} if getattr(options, "is_anonymous", False) else {})
 
 
 # -- Helpers -----------------------------------------------------------------------------------------------------
+
+
+def _certs_dir(options: argparse.Namespace) -> str | None:
+    directory: str | None = options.certs_dir or options.config_dir
+    return directory
+
+
+def _read_like_minio(read: Callable[..., Loaded], directory: str | None) -> Loaded:
+    """Load the configuration of `server`, whose --certs-dir is `directory`."""
+    config, sources = read()
+    if directory:
+        config = certs_dir.with_certificates(config, directory)
+    return replace(config, is_like_minio=True), sources
+
+
+def _is_for_bitnami() -> bool:
+    """Return whether a container was set up for Bitnami's image. Ours sets BLEEPSTORE_DATA_DIR."""
+    if not data_dir({}, os.environ):
+        return False
+    return bool(minio.with_env_file(os.environ).get(minio.DATA_DIR)) or os.path.isdir(minio.BITNAMI_ROOT)
+
+
+def _bitnami_dir(options: argparse.Namespace) -> str | None:
+    """Return Bitnami's data directory if it replaces the configured one."""
+    if options.data_dir is not None or not _is_for_bitnami():
+        return None
+    return bitnami.directory(_overrides(options), options.config, warns=options.command is serve)
+
+
+def _prepare_server(config: Config, overrides: Mapping[str, str], path: str | None) -> None:
+    """Trust the CAs of --certs-dir, and leave what later commands need. `path` is that of --config."""
+    from bleepstore.server.run import open_standard_streams
+
+    open_standard_streams()  # first, because the files below stay open
+    if config.authorities:
+        certs_dir.trust(config.authorities)
+    if config.is_like_minio and DATA_DIR in overrides and _is_for_bitnami():
+        bitnami.mark(data_dir(overrides, os.environ))
+    if config.is_like_minio or (data_dir({}, os.environ) and (overrides or path)):
+        try:
+            record.write(config, overrides, path)
+        except OSError as error:
+            print(f"bleepstore: give other commands this server's flags; it has no record: {error}", file=sys.stderr)
 
 
 def _has_urls(options: argparse.Namespace) -> bool:

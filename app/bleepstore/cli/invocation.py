@@ -13,6 +13,9 @@ OK, PROBLEMS, USAGE = 0, 1, 2
 INTERRUPTED = 130
 # Further names that every command of a name has. The help does not show them.
 COMMAND_ALIASES = {"add": ("create",)}
+# MinIO's global flags, which may come before `server`.
+MINIO_SWITCHES = ("--quiet", "--anonymous", "--json", "--compat", "--no-compat")
+MINIO_OPTIONS = ("--certs-dir", "-S", "--config-dir", "-C")
 
 
 @frozen_dataclass
@@ -82,8 +85,17 @@ def with_command(arguments: list[str]) -> list[str]:
 
     In `--config F fsck`, `serve` rejects the extra word `fsck`, so a misplaced command never starts a server.
     """
-    if arguments[:1] == ["minio"]:
-        return arguments[1:]  # a container may be given `minio server /data`, whatever its entrypoint is
-    if arguments and arguments[0].startswith("--") and arguments[0] not in ("--", "--help", "--version"):
+    is_minio = arguments[:1] == ["minio"]  # a container may be given `minio server /data`, whatever its entrypoint is
+    arguments, at = arguments[is_minio:], 0
+    while at < len(arguments) and arguments[at].partition("=")[0] in (*MINIO_SWITCHES, *MINIO_OPTIONS):
+        at += 2 if arguments[at] in MINIO_OPTIONS else 1
+    if arguments[at : at + 1] in (["server"], ["gateway"]):
+        return [arguments[at], *arguments[:at], *arguments[at + 1 :]]
+    if (
+        not is_minio
+        and arguments
+        and arguments[0].startswith("--")
+        and arguments[0] not in ("--", "--help", "--version")
+    ):
         return ["serve", *arguments]
     return arguments

@@ -274,14 +274,14 @@ def _with_readable_certificate(config: Config) -> Config:
     Each TLS file that the new user cannot read is copied to an in-memory file, and the configuration points to the
     copy. The copies stay open for the life of the process, because workers open them later.
     """
-    copies: dict[str, object] = {}
-    for each in (*walk(config.server.tls, "server.tls."), *walk(config.client, "client.")):
-        path = str(each.default)
-        if path and not os.access(path, os.R_OK):
-            with syscalls.anonymous_file(each.path) as copy:
-                copy.write(read_bytes(path))
-                copies[each.path] = f"/proc/self/fd/{os.dup(copy.fileno())}"
+    files = (*walk(config.server.tls, "server.tls."), *walk(config.client, "client."))
+    copies: dict[str, object] = {each.path: _readable(str(each.default)) for each in files}
+    copies["further_pairs"] = tuple((_readable(cert), _readable(key)) for cert, key in config.further_pairs)
     return fill(config, copies)
+
+
+def _readable(path: str) -> str:
+    return syscalls.lasting_file("tls", read_bytes(path)) if path and not os.access(path, os.R_OK) else path
 
 
 def _was_served_by_root(directory: str) -> bool:

@@ -294,7 +294,13 @@ class Config:
     ignored_variables: tuple[str, ...] = field(default=(), compare=False)
     has_unused_cluster: bool = field(default=False, compare=False)  # not a setting; see checks/cluster.py
     client: ClientCertificate = NO_CERTIFICATE
-    backup: Backup = Backup()  # last, because the order of the fields is a public interface
+    backup: Backup = Backup()  # new fields go last, because the order of the fields is a public interface
+    is_like_minio: bool = field(default=False, compare=False)  # not a setting; true for `bleepstore server`
+    # Not settings. What --certs-dir holds: the certificate and key files for further host names, the CAs for outgoing
+    # connections as PEM, and each unused file with the reason.
+    further_pairs: tuple[tuple[str, str], ...] = field(default=(), compare=False)
+    authorities: str = field(default="", compare=False, repr=False)
+    unused_files: tuple[tuple[str, str], ...] = field(default=(), compare=False)
 
     @property
     def admin_address(self) -> str:

@@ -8,6 +8,8 @@ do not match.
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
+from functools import partial
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
@@ -16,7 +18,7 @@ from bleepstore.server.listeners import METRICS
 from bleepstore.util.text_files import plain_path, read_bytes
 
 if TYPE_CHECKING:
-    from ssl import SSLContext
+    from ssl import SSLContext, SSLObject, SSLSocket
 
     from bleepstore.config import Config
 
@@ -31,26 +33,52 @@ class Certificate:
 
     `context` requires a client certificate if there are CAs, and `open_context` never does. The two must not share
     sessions or ticket keys, because a resumed session skips the check.
+
+    `further` has more pairs of files. A client gets one of them if it asks for a host name (SNI) that this pair has and
+    the first pair lacks.
     """
 
-    def __init__(self, cert_file: str, key_file: str, ca_file: str = "") -> None:
+    def __init__(
+        self, cert_file: str, key_file: str, ca_file: str = "", further: Sequence[tuple[str, str]] = ()
+    ) -> None:
         """Raises: ConfigError."""
+        self._further = [Certificate(*pair, ca_file) for pair in further]
         key_file = key_file or cert_file
         self.files = (cert_file, key_file, ca_file) if ca_file else (cert_file, key_file)
         self._problem = ""
         self._has_renewed_cas = False
         self.contents = self._read()
         self.context, self.open_context = self._contexts(self.contents)
+        self._by_name = self._index()
 
     def context_for(self, listener: str) -> SSLContext:
         """Return a listener's context. Probes and scrapers have no certificate, and their listener serves no data."""
         return self.open_context if listener == METRICS else self.context
 
     def renew(self) -> bool:
-        """Switch to the files' pair if it is new and usable, and return whether it was.
+        """Switch to each pair that is new and usable, and return whether `context` has changed."""
+        renewed = [each._renew_pair() for each in (self, *self._further)]
+        if any(renewed):
+            self._by_name = self._index()
+        return renewed[0]
 
-        This compares contents, not times: renewal tools replace files, links or whole directories, and some keep dates.
-        """
+    def has_had_other_cas(self, successor: Certificate | None) -> bool:
+        """Return whether this object may have admitted a client that `successor` would refuse."""
+        return self._has_renewed_cas or (successor is not None and successor.contents[2:] != self.contents[2:])
+
+    def _index(self) -> dict[str, Certificate]:
+        """Return the first pair that has each host name or wildcard."""
+        pairs = (self, *self._further) if self._further else ()
+        return {name: each for each in reversed(pairs) for name in names_in(each.contents[0])}
+
+    def _choose(self, is_open: bool, connection: SSLSocket | SSLObject, name: str | None, _: object) -> None:
+        name = (name or "").lower().rstrip(".")
+        found = self._by_name.get(name) or self._by_name.get(f"*.{name.partition('.')[2]}")
+        if found is not None and found is not self:
+            connection.context = found.open_context if is_open else found.context
+
+    def _renew_pair(self) -> bool:
+        """This compares contents, not times: renewal tools replace files, links or directories, and some keep dates."""
         try:
             contents = self._read()
             contexts = None if contents == self.contents else self._contexts(contents)
@@ -67,10 +95,6 @@ class Certificate:
         _log.info("certificate.renewed", extra={"pid": os.getpid(), "path": self.files[0]})
         return True
 
-    def has_had_other_cas(self, successor: Certificate | None) -> bool:
-        """Return whether this object may have admitted a client that `successor` would refuse."""
-        return self._has_renewed_cas or (successor is not None and successor.contents[2:] != self.contents[2:])
-
     def _read(self) -> list[bytes]:
         try:
             return [read_bytes(path, FILE_MAX_BYTES) for path in self.files]
@@ -80,7 +104,7 @@ class Certificate:
     def _contexts(self, contents: list[bytes]) -> tuple[SSLContext, SSLContext]:
         import ssl
 
-        context = self._load()
+        context = self._load(is_open=False)
         if len(self.files) == 2:
             return context, context
         context.load_verify_locations(cadata=client_cas(contents[2], self.files[2]))
@@ -89,9 +113,9 @@ class Certificate:
         # A resumed session earns a new ticket, so tickets would admit a client long after its certificate has expired.
         context.options |= ssl.OP_NO_TICKET
         context.num_tickets = 0
-        return context, self._load()
+        return context, self._load(is_open=True)
 
-    def _load(self) -> SSLContext:
+    def _load(self, *, is_open: bool) -> SSLContext:
         import ssl
 
         cert_file, key_file = self.files[:2]
@@ -104,6 +128,8 @@ class Certificate:
         # A client that has shut down its sending side still gets its response. HTTP's framing reveals truncation.
         context.options |= getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
         context.num_tickets = 1
+        if self._further:
+            context.sni_callback = partial(self._choose, is_open)
         try:
             with plain_path(cert_file) as cert, plain_path(key_file) as key:
                 context.load_cert_chain(cert, key, no_password)
@@ -129,7 +155,21 @@ class Certificate:
 def check_certificate(config: Config) -> Certificate | None:
     """Load the configured pair, or return None without TLS. Raises: ConfigError."""
     tls = config.server.tls
-    return Certificate(tls.cert_file, tls.key_file, tls.client_ca_file) if tls.cert_file else None
+    return Certificate(tls.cert_file, tls.key_file, tls.client_ca_file, config.further_pairs) if tls.cert_file else None
+
+
+def names_in(content: bytes) -> list[str]:
+    """Return the DNS names of a file's first certificate, in lower case. An unreadable certificate has none."""
+    from cryptography import x509
+
+    from bleepstore.util import pem
+
+    try:
+        extensions = x509.load_pem_x509_certificate(pem.certificates(content).encode()).extensions
+        names = extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except (ValueError, x509.ExtensionNotFound, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
+        return []
+    return [each.lower() for each in names.get_values_for_type(x509.DNSName)]
 
 
 def client_cas(content: bytes, path: str = "the file") -> str:

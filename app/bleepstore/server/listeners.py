@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Sequence
+from functools import cache
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import host_and_port
+from bleepstore.config.values.addresses import AUTO
 from bleepstore.s3.routing.service_paths import ADMIN, CONSOLE, WEBSITE
 from bleepstore.util.frozen import frozen_dataclass
 
@@ -39,10 +42,15 @@ class Listener:
 def listeners(config: Config) -> tuple[Listener, ...]:
     """Return the configured listeners, with S3 first. A worker inherits its sockets in the same order."""
     server, observability = config.server, config.observability
-    found = [Listener(S3, _bind(server.host, server.port))]
+    host, console = server.host, config.console_address
+    if server.dual_stack and host == "0.0.0.0" and _has_dual_stack():  # noqa: S104
+        host = "::"
+        if console and (server.console_bind == AUTO or console.startswith(":")):
+            console = _bind(host, host_and_port(console)[1])
+    found = [Listener(S3, _bind(host, server.port))]
     binds = (
         (METRICS, observability.metrics_bind),
-        (CONSOLE, config.console_address),
+        (CONSOLE, console),
         (ADMIN, config.admin_address),
         (WEBSITE, server.website_bind),
     )
@@ -64,6 +72,17 @@ def names_of(binds: Sequence[str], *configs: Config) -> tuple[str, ...]:
     """
     names = {each.bind: each.name for config in reversed(configs) for each in listeners(config)}
     return tuple(names.get(bind, S3) for bind in binds)
+
+
+@cache
+def _has_dual_stack() -> bool:
+    """Return whether a socket on [::] also accepts IPv4. Gunicorn leaves that choice to the system."""
+    try:
+        with socket.socket(socket.AF_INET6) as probe:
+            probe.bind(("::", 0))
+            return not probe.getsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY)
+    except OSError:
+        return False
 
 
 def _with_host(bind: str, config: Config) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, Final
 
-from bleepstore.config.values.addresses import is_loopback
+from bleepstore.config.values.addresses import is_loopback, unmapped
 from bleepstore.s3.routing.service_paths import LISTENER
 from bleepstore.server.listeners import METRICS
 
@@ -26,7 +26,7 @@ def probed_path(sock: socket.socket) -> str | None:
     if path is None or sock.family == socket.AF_UNIX:
         return None
     peer = sock.getpeername()[0]
-    return path if peer == sock.getsockname()[0] or is_loopback(peer) else None
+    return path if peer == sock.getsockname()[0] or is_loopback(unmapped(peer)) else None
 
 
 def answer(sock: socket.socket, application: Callable[..., Iterable[bytes]], base_environ: dict[str, Any]) -> bool:

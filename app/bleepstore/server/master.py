@@ -85,7 +85,7 @@ class MasterHooks:
         server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), ConnectionBalancer(), self.config)
         try:
             front_of(server.app.wsgi())
-            _load_certificate(server)
+            _load_certificate(server, self.config)
         except ConfigError as error:
             sys.stderr.write(f"bleepstore: cannot start: {error}\n")
             sys.exit(1)
@@ -134,7 +134,7 @@ class MasterHooks:
         warn_after_reload(self.config)
         before = server.master_state.certificate
         try:
-            _load_certificate(server)
+            _load_certificate(server, self.config)
         except ConfigError as error:  # the files have changed since the reload checked them
             _log.warning("certificate.not_renewed", extra={"pid": os.getpid(), "reason": str(error)})
         if server.master_state.grpc is not None:
@@ -191,13 +191,13 @@ class MasterHooks:
         metrics.setup(self.config)
 
 
-def _load_certificate(server: Any) -> None:
+def _load_certificate(server: Any, config: Config) -> None:
     """Raises: ConfigError."""
     certificate = None
     if server.cfg.is_ssl:
         from bleepstore.server.certificate import Certificate
 
-        certificate = Certificate(server.cfg.certfile, server.cfg.keyfile, server.cfg.ca_certs)
+        certificate = Certificate(server.cfg.certfile, server.cfg.keyfile, server.cfg.ca_certs, config.further_pairs)
     server.master_state = replace(server.master_state, certificate=certificate)
 
 

@@ -28,7 +28,7 @@ def serve(config: Config, reread: Reread | None = None) -> NoReturn:
     """
     from bleepstore.server.permission_errors import write_problem
 
-    _open_standard_streams()
+    open_standard_streams()
     reason = _platform_problem(config) or write_problem(config)
     if reason is not None:
         sys.stderr.write(f"bleepstore: cannot start: {with_user_advice(reason)}\n")
@@ -40,7 +40,7 @@ def serve(config: Config, reread: Reread | None = None) -> NoReturn:
     _run_master(config, reread, None)
 
 
-def _open_standard_streams() -> None:
+def open_standard_streams() -> None:
     """Connect closed streams to /dev/null. Otherwise files and sockets would get their descriptors, and our output."""
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:

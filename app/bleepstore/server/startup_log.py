@@ -11,6 +11,7 @@ from bleepstore.config.checks.backends import config_of
 from bleepstore.config.checks.new_store import composed, decomposed
 from bleepstore.config.paths.description import describe_locations, origin_location
 from bleepstore.config.sources.variables import names_in
+from bleepstore.observe.logging import json_line, write_stderr
 from bleepstore.server import open_files
 from bleepstore.server.listeners import listeners, names_of
 from bleepstore.util import mounts
@@ -52,6 +53,8 @@ def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
             yield "audit.no_directory", {"path": folder, "reason": "audit records are lost until you create it"}
     if config.ignored_variables:
         yield "config.variables_ignored", {"variables": ",".join(config.ignored_variables)}
+    for path, reason in config.unused_files:
+        yield "config.file_unused", {"path": path, "reason": reason}
     for reason in config.notifications.ignored:
         yield "config.target_ignored", {"reason": reason}
     for user in decomposed(config):
@@ -113,21 +116,27 @@ def announce(config: Config, binds: Sequence[str]) -> None:
     urls: dict[str, str] = {}
     for bind, name in zip(binds, names_of(binds, config), strict=True):
         urls.setdefault(f"{name}_url" if name else "url", f"{scheme}://{bind}")
-    opened = _for_browser(urls.get("url", ""))
+    opened = _for_browser(urls.get("url", ""), config)
     who = {"access_key": config.auth.access_key} if config.auth.enabled else {}
     _log.info(
         "server.listening",
         extra={"pid": os.getpid(), **urls, "docs": f"{opened}/docs", **who, **describe_locations(config)},
     )
     if "console_url" in urls and config.server.console_enabled:
-        _log.info("console.ready", extra={"open": config.server.console_url or _for_browser(urls["console_url"])})
+        console = config.server.console_url or _for_browser(urls["console_url"], config)
+        _log.info("console.ready", extra={"open": console})
     for origin in config.storage.origins:
         bucket = {"bucket": origin.attach_as} if origin.attach_as else {}
         _log.info("origin.configured", extra={"origin": origin.name, "location": origin_location(origin), **bucket})
     if targets := config.notifications.targets:
         _log.info("notifications.targets", extra={"arns": ",".join(each.arn(config.server.region) for each in targets)})
+    if config.is_like_minio:
+        # Test libraries wait for MinIO's line, so it does not depend on the log level.
+        text, is_json = f"API: {opened}", config.server.log_format == "json"
+        write_stderr(json_line("info", "server.api", [("message", text)]) if is_json else f"{text}\n".encode())
 
 
-def _for_browser(url: str) -> str:
+def _for_browser(url: str, config: Config) -> str:
     """A browser cannot open a wildcard address, so links use the loopback address."""
-    return url.replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:")
+    is_mapped = config.server.dual_stack and ":" not in config.server.host  # then ::1 may not exist
+    return url.replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//127.0.0.1:" if is_mapped else "//[::1]:")

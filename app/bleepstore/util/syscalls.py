@@ -177,6 +177,28 @@ def reopenable_file(label: str) -> Iterator[tuple[IO[bytes], str]]:
             yield file, os.path.realpath(file.name)
 
 
+def lasting_file(label: str, content: bytes) -> str:
+    """Return the path of a private file with this content, which this process and its children can open until it ends.
+
+    Without HAS_PROC, it is an ordinary temporary file, which stays behind.
+    """
+    if HAS_PROC:
+        with anonymous_file(label) as file:
+            file.write(content)
+            return path_for_others(f"/proc/self/fd/{os.dup(file.fileno())}")
+    from tempfile import NamedTemporaryFile
+
+    with NamedTemporaryFile(prefix=f"bleepstore-{label}-", delete=False) as named:
+        named.write(content)
+        return named.name
+
+
+def path_for_others(path: str) -> str:
+    """Return a path as other processes must write it. It differs only for one of this process's descriptors."""
+    own = "/proc/self"
+    return os.path.realpath(own) + path.removeprefix(own) if path.startswith(f"{own}/") else path
+
+
 def memory_directory() -> str:
     """Return a directory for temporary files: one in memory if there is one, and otherwise the usual one."""
     from tempfile import gettempdir

@@ -19,9 +19,10 @@ from botocore.httpsession import URLLib3Session
 
 from tests import ROOT
 from tests.server.wire import ask, get
-from tests.support.launchers import LikeMinio
+from tests.support.launchers import InImage, LikeMinio
+from tests.support.namespaces import own_network
 from tests.support.servers import RunningServer, boto_client
-from tests.support.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S, eventually
 
 
 @pytest.fixture(scope="module")
@@ -34,8 +35,10 @@ def like_minio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LikeMinio]:
         server.kill9()
 
 
-def status(server: RunningServer, path: str, method: str = "GET", port: int | None = None) -> int:
-    connection = http.client.HTTPConnection("127.0.0.1", port or server.port, timeout=PATIENCE_S)
+def status(
+    server: RunningServer, path: str, method: str = "GET", port: int | None = None, host: str = "127.0.0.1"
+) -> int:
+    connection = http.client.HTTPConnection(host, port or server.port, timeout=PATIENCE_S)
     try:
         connection.request(method, path)
         answer = connection.getresponse()
@@ -48,7 +51,46 @@ def status(server: RunningServer, path: str, method: str = "GET", port: int | No
 def test_server_listens_on_all_interfaces_and_accepts_any_region(like_minio: LikeMinio) -> None:
     for region in ("us-east-1", "eu-west-3", "mars"):
         like_minio.client(region=region).list_buckets()
-    assert "0.0.0.0" in like_minio.log()
+    assert f"//0.0.0.0:{like_minio.port}" in like_minio.log() or f"//[::]:{like_minio.port}" in like_minio.log()
+
+
+def test_the_line_that_test_libraries_wait_for_is_printed(like_minio: LikeMinio) -> None:
+    assert f"API: {like_minio.endpoint}" in like_minio.log().splitlines()
+
+
+@pytest.mark.full
+def test_a_json_log_has_that_line_as_an_event(tmp_path: Path) -> None:
+    server = InImage(tmp_path / "data")
+    server.args = ["--json", "server", str(server.data_dir), "--port", str(server.port), "--log-level", "error"]
+    with server.running():
+        assert [json.loads(line)["message"] for line in server.log().splitlines()] == [f"API: {server.endpoint}"]
+
+
+@pytest.mark.full
+def test_ipv6_is_served_and_ipv4_callers_keep_their_address(tmp_path: Path) -> None:
+    with own_network():
+        server = LikeMinio(tmp_path / "data").start()
+        try:
+            s3 = server.client()
+            s3.create_bucket(Bucket="local")
+            only = {"IpAddress": {"aws:SourceIp": "127.0.0.1/32"}}
+            rule = {"Effect": "Allow", "Principal": "*", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::local"}
+            s3.put_bucket_policy(Bucket="local", Policy=json.dumps({"Statement": [rule | {"Condition": only}]}))
+            assert (status(server, "/local"), status(server, "/local", host="::1")) == (200, 403)
+            assert status(server, "/docs", port=server.console_port, host="::1") == 200
+            assert eventually(lambda: "remote_address=::1" in server.log())
+            assert "remote_address=127.0.0.1" in server.log()
+            assert "::ffff:" not in server.log()
+        finally:
+            server.kill9()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("switch", ["bindv6only", "conf/all/disable_ipv6"])
+def test_ipv4_is_served_however_ipv6_is_set_up(tmp_path: Path, switch: str) -> None:
+    with own_network():
+        Path("/proc/sys/net/ipv6", switch).write_text("1")  # of this namespace only
+        LikeMinio(tmp_path / "data").start().kill9()
 
 
 def test_cors_allows_any_origin_without_credentials(like_minio: LikeMinio) -> None:
@@ -119,3 +161,4 @@ def test_server_refuses_to_start_without_a_root_password(tmp_path: Path) -> None
     )  # fmt: skip
     assert done.returncode == 2
     assert "default secret key" in done.stderr
+    assert "MINIO_ROOT_PASSWORD" in done.stderr

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from bleepstore.cli.invocation import with_command
 from bleepstore.config import load_config, load_with_sources
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.minio import options as minio
@@ -57,7 +58,22 @@ def test_the_first_non_empty_alias_of_a_variable_wins(tmp_path: Path) -> None:
 )
 def test_the_address_flag_sets_host_and_port(address: str, host: str, port: str) -> None:
     found = minio.overrides(["/data"], address, None, None)
+    assert found.pop("server.dual_stack", None) == (None if address.startswith(":") else "false")
     assert found == {"data_dir": "/data", "server.host": host, "server.port": port}
+
+
+@pytest.mark.parametrize(
+    ("given", "meant"),
+    [
+        ("--compat server data", "server --compat data"),
+        ("minio -S server --quiet --config-dir=c server data", "server -S server --quiet --config-dir=c data"),
+        ("--json gateway s3", "gateway --json s3"),
+        ("--port 1 server", "serve --port 1 server"),
+        ("--certs-dir", "serve --certs-dir"),
+    ],
+)
+def test_minios_global_flags_may_come_before_the_command(given: str, meant: str) -> None:
+    assert with_command(given.split()) == meant.split()
 
 
 @pytest.mark.parametrize("address", ["9000", "host", ":http", "host:"])

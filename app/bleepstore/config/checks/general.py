@@ -255,6 +255,7 @@ def _check_default_credentials(config: Config) -> None:
             raise ConfigError(
                 "choose a secret key: BLEEPSTORE_AUTH_SECRET_KEY=… (for a container, docker run -e "
                 "BLEEPSTORE_AUTH_SECRET_KEY=…), or auth.secret_key in the configuration file, or "
-                "BLEEPSTORE_AUTH_SECRET_KEY_FILE for a file that holds it. The default secret key is public, so it "
-                f"is accepted on a loopback address only, and {setting} is {host}"
+                "BLEEPSTORE_AUTH_SECRET_KEY_FILE for a file that holds it. MINIO_ROOT_PASSWORD works too, with "
+                "MINIO_ROOT_USER for the access key. The default secret key is public, so it is accepted on a loopback "
+                f"address only, and {setting} is {host}"
             )

@@ -50,6 +50,10 @@ VARIABLES = {
 }
 ENV_FILE = "MINIO_CONFIG_ENV_FILE"
 SECRETS_DIR = "/run/secrets"  # the base directory of relative secret file names
+CERT_FILE, KEY_FILE = "public.crt", "private.key"  # in --certs-dir
+
+# For Bitnami's image; see cli/startup/bitnami.py. Our image has no /bitnami, so that directory comes from a mount.
+DATA_DIR, BITNAMI_ROOT, BITNAMI_DATA_DIR = "MINIO_DATA_DIR", "/bitnami", "/bitnami/minio/data"
 
 # For `server URL…`; see cli/distributed.
 NODE_DIRECTORY = ".bleepstore"  # on each drive; the first drive's is `cluster.data_dir`
@@ -163,10 +167,12 @@ def overrides(
         flags = {"storage.erasure.disks": ",".join(directories)}
     if address is not None:
         flags |= {"server.host": "0.0.0.0"} | _address("--address", address)  # noqa: S104  # as MinIO does
+        if not address.startswith(":"):
+            flags["server.dual_stack"] = "false"
     if console_address is not None:
         flags["server.console_bind"] = console_address
     if certs_dir is not None:
-        files = {"server.tls.cert_file": "public.crt", "server.tls.key_file": "private.key"}
+        files = {"server.tls.cert_file": CERT_FILE, "server.tls.key_file": KEY_FILE}
         if all(os.path.exists(os.path.join(certs_dir, name)) for name in files.values()):
             flags |= {path: os.path.join(certs_dir, name) for path, name in files.items()}
     return flags
@@ -176,6 +182,7 @@ def overrides(
 # and allow cross-origin requests from any origin.
 DEFAULTS = {
     "server.host": "0.0.0.0",  # noqa: S104
+    "server.dual_stack": "true",
     "server.region": "",
     "server.cors_origins": "*",
     "auth.allow_v2": "true",
@@ -200,8 +207,9 @@ def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, 
         used.add("MINIO_BROWSER")
     if os.path.exists(environ.get(ENV_FILE, "")):
         used.add(ENV_FILE)
-    if config.data_dir and os.path.abspath(environ.get(VOLUMES, "")) == os.path.abspath(config.data_dir):
-        used.add(VOLUMES)
+    if config.data_dir:
+        directory = os.path.abspath(config.data_dir).removesuffix(f"/{NODE_DIRECTORY}")
+        used |= {name for name in (VOLUMES, DATA_DIR) if os.path.abspath(environ.get(name, "")) == directory}
     names = {name for name, value in environ.items() if name.startswith("MINIO_") and value}
     return replace(config, ignored_variables=tuple(sorted(names - used)))
 

@@ -161,3 +161,6 @@ class Server:
     extension: str = setting(
         "", FilePath(), "Python file whose init_app(app) adds hooks and routes to the Flask application; empty: none"
     )
+    dual_stack: bool = setting(
+        False, Flag(), "if host is 0.0.0.0, serve S3 and the console on IPv6 too, where the machine supports that"
+    )

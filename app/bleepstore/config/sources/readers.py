@@ -20,7 +20,7 @@ DEFAULT, FILE, MINIO, ENVIRONMENT, FLAG = range(5)
 
 # --data-dir and BLEEPSTORE_DATA_DIR supply these settings, unless they are set explicitly.
 DATA_DIR = "data_dir"
-_IN_DATA_DIR = {
+IN_DATA_DIR = {
     "metadata.sqlite.path": "metadata.db",
     "metadata.rocksdb.path": "metadata.rocksdb",
     "metadata.local.root_dir": "metadata",
@@ -243,5 +243,5 @@ def _apply_data_dir(given: dict[str, Given], overrides: Mapping[str, str], envir
     if not directory:
         return
     source = "--data-dir" if by_flag else "BLEEPSTORE_DATA_DIR"
-    for name, leaf in _IN_DATA_DIR.items():
+    for name, leaf in IN_DATA_DIR.items():
         given.setdefault(name, Given(os.path.join(directory, leaf), source, FLAG if by_flag else ENVIRONMENT))

@@ -78,6 +78,11 @@ def is_loopback(host: str) -> bool:
     return host == "localhost"
 
 
+def unmapped(host: str) -> str:
+    """Return a peer's address in its own family. An IPv6 socket shows the IPv4 peer 10.0.0.1 as ::ffff:10.0.0.1."""
+    return host.removeprefix("::ffff:") if "." in host else host
+
+
 def _is_address(text: str) -> bool:
     try:
         ipaddress.ip_address(text)

@@ -17,6 +17,7 @@ from functools import partial
 from time import monotonic
 from typing import Any
 
+from bleepstore.config.values.addresses import unmapped
 from bleepstore.domain.errors import InternalError, RequestTimeout, S3Error
 from bleepstore.domain.types import Lookup
 from bleepstore.s3.fast_path import HOT_OPERATIONS
@@ -80,7 +81,7 @@ class Connection:
     ) -> None:
         sock.setblocking(False)
         self._sock = sock
-        self._peer = (str(address[0]), str(address[1])) if isinstance(address, tuple) else ("", "")
+        self._peer = (unmapped(address[0]), str(address[1])) if isinstance(address, tuple) else ("", "")
         self._protocols = protocols  # indexed by the HTTP minor version
         self._base_environ = base_environ
         self._service = service
