@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from bleepstore.admin.minio import groups, keys, policies, quotas, replication, server, targets, users
+from bleepstore.admin.minio import groups, keys, policies, quotas, replication, server, space, targets, users
 from bleepstore.admin.minio.call import NO_GROUP, NO_KEY, NO_POLICY, NO_USER, Call
 from bleepstore.s3.request import S3Response
 
@@ -81,6 +81,7 @@ OPERATIONS: Final[Mapping[str, Operation]] = _all(
     ("list-remote-targets", "GET", replication.list_all, NO_USER, ("GetBucketTarget",)),
     ("remove-remote-target", "DELETE", replication.remove, NO_USER, ("SetBucketTarget",)),
     ("info", "GET", server.info, NO_USER, ("ServerInfo",)),
+    ("datausageinfo", "GET", space.usage, NO_USER, ("DataUsageInfo",)),
     ("set-config-kv", "PUT", targets.put, NO_USER, ("ConfigUpdate",)),
     ("get-config-kv", "GET", targets.info, NO_USER, ("ConfigUpdate",)),
     ("del-config-kv", "DELETE", targets.reset, NO_USER, ("ConfigUpdate",)),

@@ -5,15 +5,19 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from bleepstore import runtime
+from bleepstore.admin.minio import space
 from bleepstore.admin.minio.call import Call, NoSuchOperation, json_response
 from bleepstore.domain.names import shown
 from bleepstore.events.notifications import targets
 from bleepstore.observe.metrics.process_collector import server_start_s
 from bleepstore.s3.request import S3Response
+from bleepstore.storage.erasure.code import COPY, Code
 from bleepstore.version import __version__
+
+_IN_POOL: Final[dict[str, Any]] = {"poolNumber": 1, "poolNumbers": [1]}
 
 _log = logging.getLogger("bleepstore.admin")
 
@@ -36,6 +40,9 @@ def info(call: Call) -> S3Response:
     }
     if status is not None:
         document |= _of_pool(status, server)
+    elif disks := runtime.offload_scan(store.features[space.OnlyDisk].as_pool):
+        document["backend"] = space.backend(disks, COPY)
+        document["servers"] = [server | _IN_POOL | {"drives": space.drives(disks, COPY)}]
     if status is None or status["storage"]["survey_sets_left"] is not None:  # otherwise the metadata does not answer
         usage = runtime.offload_scan(store.metadata.usage, 0)
         document |= {
@@ -71,12 +78,13 @@ def service(call: Call) -> S3Response:
 
 
 def _of_pool(status: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:
-    """Describe the nodes and disks as one pool with one erasure set. `own` describes the server that answers."""
+    """Describe the nodes and disks as one pool. `own` describes the server that answers."""
     disks, nodes = status["storage"]["disks"], status["nodes"]
+    code = Code(*map(int, status["storage"]["code"].split("+")))
     network = {node["address"]: "online" if node["state"] == "serving" else "offline" for node in nodes}
 
     def drives(node_id: str) -> list[dict[str, Any]]:
-        return [_drive(index, disk) for index, disk in enumerate(disks) if disk["node"] == node_id]
+        return [drive for drive, disk in zip(space.drives(disks, code), disks, strict=True) if disk["node"] == node_id]
 
     servers = [
         {
@@ -89,34 +97,9 @@ def _of_pool(status: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any
         }
         for node in nodes
     ] or [{**own, "drives": drives("")}]
-    online = sum(disk["size_bytes"] is not None for disk in disks)
     return {
         "mode": "offline" if status["health"] == "unavailable" else "online",
         "deploymentID": status["storage"]["pool"],
-        "backend": {
-            "backendType": "Erasure",
-            "onlineDisks": online,
-            "offlineDisks": len(disks) - online,
-            "standardSCParity": int(status["storage"]["code"].partition("+")[2]),
-            "totalSets": [1],
-            "totalDrivesPerSet": [len(disks)],
-        },
-        "servers": [{**each, "poolNumber": 1, "poolNumbers": [1]} for each in servers],
-    }
-
-
-def _drive(index: int, disk: Mapping[str, Any]) -> dict[str, Any]:
-    size_bytes, free_bytes = disk["size_bytes"] or 0, disk["free_bytes"] or 0
-    return {
-        "endpoint": f"{disk['node']}:{disk['path']}".removeprefix(":"),
-        "path": disk["path"],
-        "uuid": disk["id"],
-        "state": "offline" if disk["size_bytes"] is None else "ok",
-        "healing": disk["state"] == "rebuilding",
-        "totalspace": size_bytes,
-        "usedspace": size_bytes - free_bytes,
-        "availspace": free_bytes,
-        "pool_index": 0,
-        "set_index": 0,
-        "disk_index": index,
+        "backend": space.backend(disks, code),
+        "servers": [each | _IN_POOL for each in servers],
     }
