@@ -143,6 +143,7 @@ def test_every_report_follows_the_loss_of_one_node_and_of_the_quorum(
     assert (ours["bleepstore_cluster_spare_voters"], ours['bleepstore_cluster_nodes{state="down"}']) == (0, 1)
     assert (minios["minio_cluster_nodes_online_total"], minios["minio_cluster_nodes_offline_total"]) == (2, 1)
     assert (minios["minio_cluster_drive_online_total"], minios["minio_cluster_drive_offline_total"]) == (2, 1)
+    assert minios["minio_cluster_health_status"] == 1
     assert "node3: " in fails(first, "cluster", "snapshot")
     assert "would lose its quorum" in fails(first, "cluster", "leave", "node2", "--reduce-redundancy")
 
@@ -152,6 +153,7 @@ def test_every_report_follows_the_loss_of_one_node_and_of_the_quorum(
     )
     wait_until(lambda: admin.ask("GET", "/admin/cluster/status").body["health"] == "unavailable", "the API to agree")
     assert samples(first)["bleepstore_cluster_spare_voters"] < 0
+    assert samples(first, "/minio/v2/metrics/cluster")["minio_cluster_health_status"] == 0
     assert json.loads(mc("--json", "admin", "info", "b"))["info"]["mode"] == "offline"
     wait_until(lambda: first.probe("/minio/health/cluster") == 503, "the probe to fail")
     assert "no quorum" in gives_up(first, "cluster", "replace", "node3")

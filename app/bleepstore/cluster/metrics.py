@@ -7,7 +7,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from bleepstore.healing.metrics import pool_metrics
-from bleepstore.observe.metrics.store_collector import Samples, ScrapeCollector, gauge
+from bleepstore.observe.metrics.store_collector import Samples, ScrapeCollector, collect_or_skip, gauge
 from bleepstore.storage.erasure.pool import Pool
 
 if TYPE_CHECKING:
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
     from bleepstore.cluster.nodes import Nodes
     from bleepstore.config import Config
+    from bleepstore.healing.status import PoolStatus
     from bleepstore.metadata.base import MetadataStore
 
 
@@ -27,6 +28,7 @@ def cluster_collector(config: Config, metadata: MetadataStore) -> ScrapeCollecto
 
         status = cluster_status(config, pool(), metadata)
         yield from pool_metrics(status.pool)
+        yield _available(status.is_available and _accepts_blobs(status.pool))
         if status.spare is not None:
             text = "Further disks, or nodes in a cluster, whose loss leaves every object readable"
             yield gauge("tolerated_failures", text, {(): status.spare})
@@ -43,7 +45,22 @@ def cluster_collector(config: Config, metadata: MetadataStore) -> ScrapeCollecto
         if status.nodes.has_raft:
             yield from _of_quorum(status.nodes)
 
-    return ScrapeCollector(erasure=lambda: list(read()))
+    # The status cannot be read if no disk answers, and that is when an alert needs a value most.
+    return ScrapeCollector(erasure=lambda: collect_or_skip("erasure", lambda: list(read())) or [_available(False)])
+
+
+def _available(is_available: bool) -> Metric:
+    text = "1 if the metadata and enough disks answer to read every blob and to write new ones"
+    return gauge("cluster_available", text, {(): int(is_available)})
+
+
+def _accepts_blobs(pool: PoolStatus) -> bool:
+    """Return whether enough disks answer for a write. Full disks count, because they have their own metrics."""
+    from bleepstore.storage.erasure.writer import plan_for
+
+    usable = {each.member.id for each in pool.disks if each.state is not None and each.condition != "draining"}
+    members = {each for each in pool.layout.disks if each.id in usable}
+    return any(plan_for(pool.layout, number, members) for number in range(len(pool.layout.sets)))
 
 
 def _of_nodes(nodes: Nodes) -> Iterator[Metric]:

@@ -30,6 +30,7 @@ _APIS: Final = {
     "UploadPart": "putobjectpart",
     "UploadPartCopy": "copyobjectpart",
 }
+_ONLY_SET: Final = {"pool": "0", "set": "0"}  # our sets share their disks, so the whole pool counts as one
 
 
 class MinioCollector:
@@ -96,6 +97,13 @@ def _cluster(ours: _Samples) -> Iterator[Metric]:
         yield from _gauge("cluster_drive_total", "Drives", drives)
         yield from _gauge("cluster_drive_online_total", "Online drives", answering)
         yield from _gauge("cluster_drive_offline_total", "Offline drives", drives - answering)
+    if (available := ours.total("cluster_available")) is not None:
+        yield from _gauge("cluster_health_status", "1 if reads and writes have their quorum", available)
+        for name, text, value in (
+            ("status", "1 if reads and writes have their quorum", available),
+            ("online_drives", "Online drives", len(ours.all("erasure_disk_size_bytes"))),
+        ):
+            yield from _labelled(f"cluster_health_erasure_set_{name}", text, [(_ONLY_SET, value)], ("pool", "set"))
 
 
 def _node(ours: _Samples) -> Iterator[Metric]:
