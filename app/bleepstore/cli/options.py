@@ -68,7 +68,7 @@ def add_store_commands(commands: Commands, groups: Collection[str]) -> None:
     text = "Let the server start without the secret that encrypted the users' keys. Those keys stop working."
     parser = commands.add("reset-identity-key", lambda call: identity_key.reset(call), text)
     add_dry_run(parser, "only show what would stop working")
-    text = "Copy a running MinIO or another S3 service into a running BleepStore."
+    text = "Copy MinIO, its drives or another S3 service into a running BleepStore."
     migration_options.add_options(commands.add("migrate", lambda call: migration.migrate(call), text, "SOURCE"))
 
 

@@ -1,4 +1,4 @@
-"""Copies a running S3 service into a running BleepStore, for `bleepstore migrate` (docs/migration.md).
+"""Copies a running S3 service, or MinIO's drives, into a running BleepStore, for `bleepstore migrate` (docs/migration.md).
 
 Versions travel as replicas (specs/replicas.md), and everything else as a declared state. See specs/decisions/0065.
 In this package, *here* means the destination, and a *run* is one execution of the command.
@@ -8,5 +8,6 @@ In this package, *here* means the destination, and a *run* is one execution of t
 * `listing` and `inventory` find the `versions`, and `comparison` decides what to do with each.
   `further_keys` reads the keys that the operator adds to the listings.
 * `scheduler` and `objects` do that, with `transfer` for new versions and `update` for changed ones.
+* `volume` makes the drives of a stopped MinIO look like a service.
 * `settings` merges the buckets' settings, and the identities that `minio_iam` reads, through `admin_api`.
 """

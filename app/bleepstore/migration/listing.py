@@ -14,6 +14,7 @@ from bleepstore import runtime
 from bleepstore.config.state_file.bucket_settings import Element
 from bleepstore.migration.service import Service
 from bleepstore.migration.versions import CUSTOMER_KEY, Listed, Properties, encoded_tags
+from bleepstore.migration.volume.client import VolumeClient
 from bleepstore.replication import headers
 from bleepstore.s3_client.client import Pairs
 from bleepstore.s3_client.errors import Rejected
@@ -58,6 +59,9 @@ def in_order(as_listed: Iterable[Listed]) -> list[Listed]:
 
 
 def listed(bucket: Service, *query: tuple[str, str]) -> Iterator[Listed]:
+    if isinstance(bucket.client, VolumeClient):
+        yield from bucket.client.listed(dict(query).get("prefix"))
+        return
     for page in pages(bucket, *query):
         yield from page.versions
 

@@ -14,6 +14,7 @@ from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.identities import ROOT
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service
+from bleepstore.migration.volume.client import VolumeClient
 from bleepstore.s3_client.errors import Rejected
 from bleepstore.util.text_files import TEXT_MAX_BYTES, read_bytes
 
@@ -21,6 +22,8 @@ _FILES: Final = ("policies", "users", "groups", "svcaccts", "user_mappings", "gr
 # MinIO's own version of this built-in policy has actions that do not exist here.
 _DIAGNOSED: Final = "BandwidthMonitor ConsoleLog OBDInfo Profiling Prometheus ServerInfo ServerTrace TopLocksInfo"
 _DIAGNOSTICS: Final = {"Statement": [{"Effect": "Allow", "Action": [f"admin:{each}" for each in _DIAGNOSED.split()]}]}
+_UNSTORED: Final = ("consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly")  # unless they were edited
+_DISABLED: Final = ("off", "disabled")
 _UNREADABLE: Final = (zipfile.BadZipFile, ValueError, LookupError, TypeError, AttributeError)
 
 
@@ -30,12 +33,17 @@ def read(source: Service, path: str | None, report: Report) -> State:
         report.note("Not MinIO, so users and the ACLs of objects are not copied", source.url)
         return {}
     try:
+        if path is None and isinstance(source.client, VolumeClient):
+            return _translated(source.client.identities(), source.client.access_key, report)
         export = source.minio_admin("export-iam") if path is None else read_bytes(path)
         return _translated(_unpacked(export), source.client.access_key, report)
     except (Rejected, OSError, *_UNREADABLE) as error:
         if path is not None:
             raise ConfigError(f"--iam-export: cannot read {path}: {error}") from None
-        report.fail("identities", f"MinIO does not export them ({error}); use its root keys, or --skip identities")
+        if isinstance(source.client, VolumeClient):
+            report.fail("identities", f"they cannot be copied: {error}; --skip identities leaves them all out")
+        else:
+            report.fail("identities", f"MinIO does not export them ({error}); use its root keys, or --skip identities")
         return {}
 
 
@@ -57,14 +65,14 @@ def _unpacked(export: bytes) -> dict[str, Entry]:
 
 def _translated(files: dict[str, Entry], own_key: str, report: Report) -> State:
     documents, users, groups, accounts = (files[name] for name in _FILES[:4])
-    names = {name: _policy_name(name, document) for name, document in documents.items()}
+    names = {name: name for name in _UNSTORED} | {name: _policy_name(name, each) for name, each in documents.items()}
     for name in (name for name, new in names.items() if new != name):
         report.note("Renamed, because a different policy with its name is built in", f"{name} is now {names[name]}")
 
     def holder(name: str, found: Entry, mappings: Entry) -> Entry:
         attached = (each.strip() for each in mappings.get(name, {}).get("policy", "").split(","))
         policies = sorted({names[each] for each in attached if each in names})
-        return {"name": name, "enabled": found.get("status") != "disabled", "policies": policies}
+        return {"name": name, "enabled": found.get("status") not in _DISABLED, "policies": policies}
 
     members = {name: set(group.get("members") or ()) for name, group in sorted(groups.items())}
     # The export does not name MinIO's root user, but the caller is root if it is neither a user nor a service account.
@@ -104,7 +112,7 @@ def _service_account(name: str, account: Entry, user: str) -> Entry:
         "access_key": name,
         "user": user,
         "secret_key": account["secretKey"],
-        "enabled": account.get("status") not in ("off", "disabled"),
+        "enabled": account.get("status") not in _DISABLED,
         "policy": tidied(policy) if policy.get("Statement") or policy.get("Version") else None,
         "expires": iso_date(expires_s * 1_000) if expires_s > 0 else None,
         "label": account.get("name") or None,

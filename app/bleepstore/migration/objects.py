@@ -18,7 +18,7 @@ from bleepstore.migration.comparison import Action, Losses, Task, is_copy, own_w
 from bleepstore.migration.inventory import Inventory
 from bleepstore.migration.journal import SOURCE, Copied, Journal
 from bleepstore.migration.listing import histories, history
-from bleepstore.migration.report import ONLY_HERE, Report
+from bleepstore.migration.report import ONLY_HERE, UNVERIFIED, Report
 from bleepstore.migration.service import Service, patiently
 from bleepstore.migration.transfer import KMS_KEY, Transfer, abort_interrupted
 from bleepstore.migration.versions import (
@@ -30,6 +30,7 @@ from bleepstore.migration.versions import (
     read_stored,
     require_readable,
 )
+from bleepstore.migration.volume.client import VolumeClient
 from bleepstore.replication.headers import ENCRYPTION
 from bleepstore.replication.remote import REPLICA, send_marker
 from bleepstore.s3_client.errors import Rejected, Unavailable
@@ -37,6 +38,7 @@ from bleepstore.s3_client.errors import Rejected, Unavailable
 RELISTS_MAX: Final = 5  # of a key that changes while it is copied
 
 _STILL_HERE: Final = "Deleted at the source, but still here; --delete removes it"
+_MISMATCH: Final = "its bytes do not match its ETag or checksum; --skip etags copies it anyway"
 _CANNOT_REPLACE: Final = (
     "it has changed, and this server cannot replace its copy in one step; upgrade the server, or delete the copy here"
 )
@@ -258,6 +260,8 @@ class Mirror:
 
         def before_commit(expected: str) -> None:
             nonlocal announced
+            if not version.is_marker and transfer.reads_twice:
+                self._verify_on_volume(version)
             if task.here is None:
                 self._record(version, announced := Copied(version.content, expected, properties))
 
@@ -282,6 +286,13 @@ class Mirror:
         elif (copied := Copied(version.content, etag, properties)) != announced:
             self._record(version, copied)
 
+    def _verify_on_volume(self, version: Listed) -> None:
+        """A service checks its own disks, but a damaged file gives the same bytes twice."""
+        if isinstance(self._source.client, VolumeClient) and not self._source.client.is_intact(version):
+            if not self._options.accepts_etags:
+                raise Rejected(_MISMATCH)
+            self._note(UNVERIFIED, version)
+
     def _require_replaced(self, version: Listed, sent: Mapping[str, str]) -> None:
         """Check that the copy was replaced. Older releases confirm identical bytes but change nothing (I14)."""
         found = read_stored(self._here, version._replace(source_id=version.id)).headers
@@ -305,7 +316,7 @@ class Mirror:
             elif self._options.accepts_etags or version.encryption:  # MinIO encrypts the ETags of parts
                 transfer.reads_twice = True
             else:
-                raise Rejected("its bytes do not match its ETag or checksum; --skip etags copies it anyway") from None
+                raise Rejected(_MISMATCH) from None
         return self._store(transfer, version, store)
 
     def _update(self, task: Task) -> None:

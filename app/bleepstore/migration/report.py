@@ -11,6 +11,7 @@ from typing import Final
 EXAMPLES_MAX: Final = 10  # for each note
 VERSION_BYTES: Final = 200_000  # for the time left: a version's requests take about as long as this many bytes
 NO_SUCH_KEY: Final = "Named in --keys, but the source has no such object"
+UNVERIFIED: Final = "Copied unverified, because its bytes do not match its ETag"
 ONLY_HERE: Final = "Here, but not at the source; it stays, because the journal does not say that a run has copied it"
 
 

@@ -26,6 +26,7 @@ from bleepstore.migration.report import ONLY_HERE, Counts, Report
 from bleepstore.migration.scheduler import copy_all
 from bleepstore.migration.service import Service
 from bleepstore.migration.settings import SettingsMerge, read_bucket
+from bleepstore.migration.volume.client import VolumeClient
 
 SKIPPABLE: Final = sorted(
     {"etags", "identities", "objects", "quota", "recheck", *SETTINGS} - {"versioning", "object_lock"}
@@ -51,6 +52,7 @@ class Plan:
     keys_file: str | None
     iam_export_file: str | None
     state_file: str  # the destination's, or ""
+    copies_settings: bool = True  # and identities; otherwise only the buckets and their versions
 
 
 def migrate(source: Service, here: Service, admin: AdminApi, plan: Plan, report: Report) -> None:
@@ -65,7 +67,7 @@ def migrate(source: Service, here: Service, admin: AdminApi, plan: Plan, report:
         raise ConfigError(f"{source.url} is BleepStore itself, or a copy of its store")
     names = list(dict.fromkeys(plan.buckets or theirs.buckets))
     further_keys = read_further_keys(plan.keys_file, {*names, *theirs.buckets}) if plan.keys_file else {}
-    if source.is_minio:
+    if source.is_minio and not isinstance(source.client, VolumeClient):
         report.warnings.append(_HIDDEN_KEYS)
     state = {} if "identities" in plan.skipped else minio_iam.read(source, plan.iam_export_file, report)
     report.identities = sum(map(len, state.values()))
@@ -100,6 +102,8 @@ def migrate(source: Service, here: Service, admin: AdminApi, plan: Plan, report:
                 for name in (each["name"] for each in state["buckets"])
             ]
             copy_all(mirrors, report, plan.jobs, wanted.directory)
+            if not plan.copies_settings:
+                return
             for mirror, entry in zip(mirrors, state["buckets"], strict=True):
                 _hold_back(entry, mirror, merge, report)
         merge.merge(state)

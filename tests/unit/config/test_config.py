@@ -202,7 +202,7 @@ def pages() -> str:
 
 # The first lines of YAML examples that are not server configuration. They are for Prometheus, Compose and
 # `bleepstore admin apply`.
-OTHERS = ("scrape_configs:", "services:", "buckets:", "storage:\n  s3:", "dbs:")
+OTHERS = ("scrape_configs:", "services:", "buckets:", "storage:\n  s3:", "dbs:", "- alert:")
 
 
 def test_yaml_in_the_documentation_is_a_valid_configuration(tmp_path: Path) -> None:

@@ -6,6 +6,7 @@ import argparse
 import os
 import signal
 import sys
+from itertools import islice
 from typing import Final, NoReturn
 
 import apsw
@@ -21,13 +22,17 @@ from bleepstore.cli.progress import Display
 from bleepstore.cli.spellings import ENDPOINT_URL
 from bleepstore.cli.trust import trusting
 from bleepstore.config import Config, ConfigError
+from bleepstore.config.checks.cluster import expand_ranges
 from bleepstore.domain.errors import S3Error
 from bleepstore.migration import run
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service, checked_url, open_source
+from bleepstore.migration.volume.client import VolumeClient, open_volume
+from bleepstore.migration.volume.obstacles import OBJECT_KINDS
 from bleepstore.s3_client.client import Client
 
 ADMIN_WAIT_MAX_S: Final = 3_600
+DRIVES_MAX: Final = 4_096
 
 
 def migrate(invocation: Invocation) -> int:
@@ -46,8 +51,10 @@ def migrate(invocation: Invocation) -> int:
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, _stop)
         try:
-            source = open_source(options.source, trusting(options.source_cert_file, config.client))
+            source = _source(config, options, plan, report)
             run.migrate(source, *_destination(config, options), plan, report)
+            if isinstance(source.client, VolumeClient):
+                source.client.finish()
             report.require_findings(plan.keys_file)
         except (S3Error, AdminError, OSError, apsw.Error) as error:
             report.fail("stopped", f"{plan.journal_file}: {error}" if isinstance(error, apsw.Error) else str(error))
@@ -60,8 +67,9 @@ def migrate(invocation: Invocation) -> int:
 
 def _plan(config: Config, options: argparse.Namespace) -> run.Plan:
     skipped = [name for each in options.skip for name in each.split(",")]
-    if unknown := set(skipped) - set(run.SKIPPABLE):
-        raise ConfigError(f"--skip: {unknown.pop()} is not one of {', '.join(run.SKIPPABLE)}")
+    known = sorted([*run.SKIPPABLE, *(OBJECT_KINDS if _names_drives(options) else ())])
+    if unknown := set(skipped) - set(known):
+        raise ConfigError(f"--skip: {unknown.pop()} is not one of {', '.join(known)}")
     if not 1 <= options.jobs <= JOBS_MAX:
         raise ConfigError(f"--jobs: expected a number from 1 to {JOBS_MAX}")
     if wrong := [each for each in options.bucket if not each or "/" in each]:
@@ -77,6 +85,23 @@ def _plan(config: Config, options: argparse.Namespace) -> run.Plan:
         iam_export_file=options.iam_export,
         state_file=config.server.state_file,
     )
+
+
+def _names_drives(options: argparse.Namespace) -> bool:
+    """Anything that has no scheme but looks like HOST:PORT is a mistyped URL."""
+    return not any("://" in each or (":" in each and not os.path.exists(each)) for each in options.source)
+
+
+def _source(config: Config, options: argparse.Namespace, plan: run.Plan, report: Report) -> Service:
+    if not _names_drives(options):
+        if len(options.source) > 1:
+            raise ConfigError("SOURCE: expected one URL, or the directories of MinIO's drives")
+        return open_source(options.source[0], trusting(options.source_cert_file, config.client))
+    drives = list(islice((path for each in options.source for path in expand_ranges(each, "SOURCE")), DRIVES_MAX))
+    if absent := [each for each in drives if not os.path.isdir(each)]:
+        raise ConfigError(f"SOURCE: expected http://HOST:PORT, https://HOST:PORT or directories, not {absent[0]}")
+    root_user = os.environ.get("AWS_ACCESS_KEY_ID", "").strip() or config.auth.access_key
+    return open_volume(drives, root_user, config.encryption.keys, plan.skipped, report)
 
 
 def _destination(config: Config, options: argparse.Namespace) -> tuple[Service, AdminClient]:

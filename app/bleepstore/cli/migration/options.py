@@ -17,7 +17,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add(
         "source",
         metavar="SOURCE",
-        help="URL of the service, such as http://minio:9000; its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+        nargs="+",
+        help="URL of the service, such as http://minio:9000, whose keys are AWS_ACCESS_KEY_ID and "
+        "AWS_SECRET_ACCESS_KEY; or the drives of a stopped MinIO, such as /data{1...4}",
     )
     add_dry_run(parser, "say what would be copied and what cannot be, and change nothing")
     add("--bucket", action="append", default=[], metavar="NAME", help="copy only this bucket; can be repeated")

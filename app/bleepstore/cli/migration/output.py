@@ -12,7 +12,7 @@ from typing import Any
 from bleepstore.cli import tables
 from bleepstore.cli.progress import Display
 from bleepstore.cli.terminal import print_json, printable
-from bleepstore.migration.report import Counts, Operator, Report
+from bleepstore.migration.report import UNVERIFIED, Counts, Operator, Report
 from bleepstore.util.sizes import decimal_size
 
 
@@ -73,7 +73,9 @@ def print_as_text(report: Report, *, skips_objects: bool = False) -> None:
     elif report.problems:
         print(f"The migration is incomplete. Problems, as printed above: {report.problems}.")
     else:
-        if skips_objects or report.listed or any(each != Counts() for each in report.buckets.values()):
+        if unverified := report.notes.get(UNVERIFIED):
+            print(f"Everything that was asked for is here, but {unverified.count} of the copies are unverified.")
+        elif skips_objects or report.listed or any(each != Counts() for each in report.buckets.values()):
             print("Everything that was asked for is here, and every copy was verified.")
         else:
             print("No objects were found to copy. If you expected some, check the source's address, keys and buckets.")

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import ConfigError
+from bleepstore.config.minio.options import NODE_DIRECTORY
 from bleepstore.config.paths.relative import DATA_PATHS
 from bleepstore.config.values.buckets import DefaultBucket
 from bleepstore.domain.errors import InvalidBucketName
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from bleepstore.config.model import Config
 
 MINIO_DIRECTORY: Final = ".minio.sys"
+TAKE_OVER_RECORD: Final = "minio.json"  # in the directory of a store that has come from MinIO's files
 NAMED_MAX: Final = 20  # the most directories that warnings list by name
 ENTRIES_EXAMINED_MAX: Final = 1_000  # directories, and entries of each, to recognise MinIO's erasure format
 FORMAT_MAX_BYTES: Final = 4_096
@@ -29,20 +31,49 @@ _RESERVED_NAMES: Final = ("access_logs", "safety-copies", "lost+found")  # creat
 _PLACEHOLDERS: Final = frozenset({".DS_Store", ".empty", ".gitignore", ".gitkeep", ".keep"})
 
 
+def has_store(directory: str) -> bool:
+    return any(os.path.isfile(os.path.join(directory, name)) for name in _STORE_FILES)
+
+
 def has_only_minio_data(directory: str) -> bool:
     """Return whether the directory contains MinIO's data but no BleepStore store."""
-    has_store = any(os.path.isfile(os.path.join(directory, name)) for name in _STORE_FILES)
-    return not has_store and os.path.isdir(os.path.join(directory, MINIO_DIRECTORY))
+    return not has_store(directory) and os.path.isdir(os.path.join(directory, MINIO_DIRECTORY))
+
+
+def is_to_be_taken_over(directory: str) -> bool:
+    """Return whether the directory is MinIO's only drive, and has no store yet."""
+    is_new = has_only_minio_data(directory) and not has_store(os.path.join(directory, NODE_DIRECTORY))
+    return is_new and _has_format(directory, "xl-single")
 
 
 def check_minio_data(directory: str | None) -> None:
-    """Refuse to create an empty store in a directory that holds MinIO's data. Raises: ConfigError."""
-    if directory is not None and has_only_minio_data(directory):
+    """Refuse to create an empty store beside MinIO's data, or beside its copy. Raises: ConfigError."""
+    if directory is None or has_store(directory):
+        return
+    path = os.path.abspath(directory)
+    if os.path.isfile(os.path.join(own := os.path.join(path, NODE_DIRECTORY), "metadata.db")):
         raise ConfigError(
-            f"{_minio_data(directory)} Nothing there was changed. Give BleepStore an empty directory or a new volume. "
-            "To copy the objects and users, start both servers and run: bleepstore migrate http://MINIO:9000"
-            + (f". {_plain_files_advice(directory)}" if _is_fs_mode(directory) else "")
+            f"{own} has a store, but no {TAKE_OVER_RECORD} that says whether its copy of MinIO's data is complete. To "
+            f"serve it as it is, use the data directory {own}. To copy again, rename it"
         )
+    if not has_only_minio_data(path):
+        return
+    if not os.access(format_file := os.path.join(path, MINIO_DIRECTORY, "format.json"), os.R_OK) and (
+        os.path.exists(format_file) or not os.access(os.path.dirname(format_file), os.X_OK)
+    ):
+        advice = f"Permission denied: user {os.getuid()} cannot read {format_file}"
+    elif _has_format(path, "xl-single"):
+        advice = f"To take it over, start with `bleepstore server {path}`. `bleepstore migrate` copies it elsewhere"
+    elif _has_format(path, "xl"):
+        advice = (
+            "It is one of several drives. Give BleepStore new ones, and name all of MinIO's: bleepstore migrate DIR…"
+        )
+    else:
+        advice = (
+            "BleepStore cannot read its format. Give BleepStore an empty directory or a new volume. To copy the objects "
+            "and users, start both servers and run: bleepstore migrate http://MINIO:9000"
+        ) + (f". {_plain_files_advice(path)}" if _is_fs_mode(path) else "")
+    raise ConfigError(f"{path} contains MinIO data ({MINIO_DIRECTORY}). Nothing there was changed. {advice}")
 
 
 def why_no_origin(directory: str) -> str | None:
@@ -51,15 +82,20 @@ def why_no_origin(directory: str) -> str | None:
         return f"{directory} has MinIO's settings and keys, in {MINIO_DIRECTORY}. {_plain_files_advice(directory)}"
     if os.path.isdir(os.path.join(directory, MINIO_DIRECTORY)) or _is_erasure_format(directory):
         return (
-            f"{directory} is in MinIO's erasure format (xl.meta), which only MinIO reads. Start MinIO and run "
-            "`bleepstore migrate http://MINIO:9000`, or name its bucket as an origin with the backend aws"
+            f"{directory} is in MinIO's erasure format (xl.meta), which cannot be served in place. Copy MinIO's drives "
+            "with `bleepstore migrate DIR…`, or name the running MinIO's bucket as an origin with the backend aws"
         )
     return None
 
 
 def _is_fs_mode(directory: str) -> bool:
-    with suppress(OSError), open(os.path.join(directory, MINIO_DIRECTORY, "format.json"), "rb") as file:
-        return b'"fs"' in file.read(FORMAT_MAX_BYTES)
+    return _has_format(directory, "fs")
+
+
+def _has_format(directory: str, name: str) -> bool:
+    path = os.path.join(directory, MINIO_DIRECTORY, "format.json")
+    with suppress(OSError), open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
+        return f'"{name}"'.encode() in (file.read(FORMAT_MAX_BYTES) or b"")
     return False
 
 
@@ -87,14 +123,12 @@ def minio_data_warning(directory: str | None) -> str | None:
     """Return a warning if the directory contains MinIO's data, otherwise None."""
     if directory is None or not os.path.isdir(os.path.join(directory, MINIO_DIRECTORY)):
         return None
+    path = os.path.abspath(directory)
     return (
-        f"{_minio_data(directory)} To migrate the objects, start MinIO on a copy of that directory and copy each "
-        f"bucket: bleepstore migrate http://MINIO:9000. To silence this warning, move {MINIO_DIRECTORY} elsewhere"
+        f"{path} contains MinIO data ({MINIO_DIRECTORY}), which is not served, because the directory already has a "
+        f"store. To copy it into that store, run: bleepstore migrate {path}. To silence this warning, move "
+        f"{MINIO_DIRECTORY} elsewhere"
     )
-
-
-def _minio_data(directory: str) -> str:
-    return f"{os.path.abspath(directory)} contains MinIO data ({MINIO_DIRECTORY}), which BleepStore does not read."
 
 
 def certificate_warning() -> str | None:
@@ -105,36 +139,39 @@ def certificate_warning() -> str | None:
     return f"the certificate in {directory} is not used. To serve HTTPS with it, add --certs-dir {directory}"
 
 
-def with_directory_buckets(config: Config) -> Config:
+def with_directory_buckets(config: Config, taken: Collection[str] = ()) -> Config:
     """Add each empty subdirectory of the data directory to `server.default_buckets`, and return the configuration.
 
     MinIO treats such a directory as a bucket, so some Compose files run `mkdir -p /data/photos && minio server /data`.
+    `taken` names the directories that were MinIO's. Their buckets have been copied, and may have been deleted since.
     """
-    found = tuple(DefaultBucket(entry.name) for entry in _subdirectories(config) if _obstacle(entry, config) is None)
+    found = tuple(
+        DefaultBucket(entry.name) for entry in _subdirectories(config, taken) if _obstacle(entry, config) is None
+    )
     return replace(config, server=replace(config.server, default_buckets=config.server.default_buckets + found))
 
 
-def skipped_directory_warnings(config: Config) -> list[str]:
+def skipped_directory_warnings(config: Config, taken: Collection[str] = ()) -> list[str]:
     """Return warnings that explain why subdirectories of the data directory were not turned into buckets."""
     lines = [
         f"no bucket is created for the directory {entry.path}: {obstacle}"
-        for entry in _subdirectories(config)
+        for entry in _subdirectories(config, taken)
         if (obstacle := _obstacle(entry, config))
     ]
     more = len(lines) - NAMED_MAX
     return lines if more <= 0 else [*lines[:NAMED_MAX], f"no bucket is created for {more} more directories"]
 
 
-def _subdirectories(config: Config) -> list[os.DirEntry[str]]:
+def _subdirectories(config: Config, taken: Collection[str]) -> list[os.DirEntry[str]]:
     """Return the data directory's subdirectories that are candidates to become buckets, sorted by name.
 
     Names that are already in `server.default_buckets` are excluded.
     """
     if config.data_dir is None or config.storage.uses_pool:
         return []
-    known = {*_RESERVED_NAMES, *(bucket.name for bucket in config.server.default_buckets)}
+    known = {*_RESERVED_NAMES, *taken, *(bucket.name for bucket in config.server.default_buckets)}
     try:
-        with os.scandir(os.path.abspath(config.data_dir)) as entries:
+        with os.scandir(config.minio_volume or os.path.abspath(config.data_dir)) as entries:
             found = [each for each in entries if os.path.isdir(each) and not each.name.startswith(".")]
     except OSError:
         return []  # the server later creates the directory or reports why it cannot be used

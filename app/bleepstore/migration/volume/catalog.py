@@ -1,0 +1,153 @@
+"""Lists the buckets and versions on MinIO's drives, and names whatever has to be left out (I18)."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from typing import Final
+
+from bleepstore import runtime
+from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
+from bleepstore.config.values.keys import MasterKey
+from bleepstore.domain.errors import InvalidBucketName
+from bleepstore.domain.names import check_bucket_name
+from bleepstore.migration.report import Report
+from bleepstore.migration.versions import Listed
+from bleepstore.migration.volume import decryption, xl_meta
+from bleepstore.migration.volume.drives import Drives, Stored
+from bleepstore.migration.volume.objects import Object, key_of, path_of
+from bleepstore.migration.volume.obstacles import DAMAGED, Obstacle
+
+CACHED_KEYS_MAX: Final = 128  # without a cache, each of a key's versions would parse all the others
+DOCUMENT_MAX_BYTES: Final = 16 << 20
+
+
+class Catalog:
+    """`skipped` has the kinds of obstacle that the operator accepts. The methods raise Obstacle."""
+
+    def __init__(self, drives: Drives, masters: Sequence[MasterKey], skipped: Collection[str], report: Report) -> None:
+        self.drives, self.skipped, self.report, self._masters = drives, skipped, report, masters
+        self._cached = lru_cache(CACHED_KEYS_MAX)(self._by_id)
+
+    def buckets(self) -> list[str]:
+        """Return the folders, except those that have neither a valid name nor objects."""
+        return [each for each in self.drives.folders() if _is_bucket_name(each) or self._may_have_objects(each)]
+
+    def walk(self, bucket: str, *, verifies: bool = False) -> Iterator[Listed]:
+        """Yield the versions that can be copied, each key's newest first, and report the others.
+
+        If a key's current version is left out, so are the others, because an outdated one would take its place.
+        """
+
+        def complain(path: str, obstacle: Obstacle) -> None:
+            self._leave_out(bucket, path, obstacle)
+
+        def visit(file: os.DirEntry[str]) -> None:
+            if not file.name.startswith(("part.", xl_meta.NAME)):
+                self.report.note("Not an object, so MinIO does not serve it either", _readable(file.path))
+
+        for path in runtime.paced(self.drives.walk(bucket, complain, visit)):
+            key = key_of(bucket, path)
+            try:
+                if _readable(key) != key:
+                    raise Obstacle("its name is not UTF-8", DAMAGED)
+                versions = list(self._by_id(bucket, key).values())
+            except Obstacle as error:
+                complain(f"{bucket}/{key}", error)
+                continue
+            for index, stored in enumerate(versions):
+                try:
+                    yield self._listed(bucket, key, stored, is_latest=not index, verifies=verifies)
+                except Obstacle as error:
+                    older = f" and {len(versions) - 1} older ones" if not index and len(versions) > 1 else ""
+                    complain(f"{bucket}/{key} (version {stored.version.id}{older})", error)
+                    if not index:
+                        break
+
+    def history(self, bucket: str, key: str) -> Iterator[Listed]:
+        """Yield all versions of a key, including those that cannot be read, so that their copies are not deleted."""
+        self._cached.cache_clear()
+        for index, stored in enumerate(self._by_id(bucket, key).values()):
+            listed = _as_marker(key, stored, is_latest=not index)._replace(is_marker=False)
+            with suppress(Obstacle):
+                listed = self._listed(bucket, key, stored, is_latest=not index)
+            yield listed
+
+    def stored(self, bucket: str, key: str, version_id: str = "") -> Stored | None:
+        """Return a version, by default the current one."""
+        versions = self._cached(bucket, key)
+        return versions.get(version_id) if version_id else next(iter(versions.values()), None)
+
+    def object(self, bucket: str, key: str, stored: Stored) -> Object:
+        return Object(self.drives, bucket, key, stored, self._masters)
+
+    def system_keys(self, folder: str) -> list[str]:
+        """Return the keys of MinIO's own objects below a folder of .minio.sys."""
+
+        def complain(_: str, obstacle: Obstacle) -> None:
+            raise obstacle
+
+        paths = self.drives.walk(f"{MINIO_DIRECTORY}/{folder}", complain)
+        return sorted(key_of(MINIO_DIRECTORY, each) for each in paths)
+
+    def system_object(self, key: str) -> bytes | None:
+        """Return the verified bytes of one of MinIO's own objects, or None."""
+        stored = self.stored(MINIO_DIRECTORY, key)
+        if stored is None or stored.version.is_marker:
+            return None
+        found = self.object(MINIO_DIRECTORY, key, stored)
+        if found.size_bytes > DOCUMENT_MAX_BYTES:
+            raise Obstacle(f"it is larger than {DOCUMENT_MAX_BYTES >> 20} MiB")
+        if not _may_be_random(found.etag) and not found.matches_etag():
+            raise Obstacle("its bytes do not match its ETag", DAMAGED)
+        return b"".join(found.read(0, found.size_bytes))
+
+    def system_document(self, key: str) -> bytes | None:
+        stored = self.system_object(key)
+        return stored and decryption.system_document(stored, MINIO_DIRECTORY, key, self._masters)
+
+    def _by_id(self, bucket: str, key: str) -> dict[str, Stored]:
+        found = self.drives.versions(path_of(bucket, key))
+        return {each.version.id: each for each in found if not each.version.is_deleted}
+
+    def _listed(self, bucket: str, key: str, stored: Stored, *, is_latest: bool, verifies: bool = False) -> Listed:
+        if stored.version.is_marker:
+            return _as_marker(key, stored, is_latest=is_latest)
+        found = self.object(bucket, key, stored)
+        if verifies and not found.matches_etag() and not ("etags" in self.skipped and _may_be_random(found.etag)):
+            raise Obstacle("its bytes do not match its ETag", DAMAGED)
+        return found.listed(is_latest=is_latest)
+
+    def _leave_out(self, bucket: str, subject: str, obstacle: Obstacle) -> None:
+        if obstacle.kind in self.skipped:
+            self.report.note(f"Left out as {obstacle.kind}", f"{_readable(subject)}: {obstacle.message}")
+        else:
+            self.report.buckets[bucket].missing += 1
+            self.report.fail(_readable(subject), _readable(obstacle.advice))
+
+    def _may_have_objects(self, folder: str) -> bool:
+        obstacles: list[Obstacle] = []
+        return any(self.drives.walk(folder, lambda _, obstacle: obstacles.append(obstacle))) or bool(obstacles)
+
+
+def _as_marker(key: str, stored: Stored, *, is_latest: bool) -> Listed:
+    return Listed(key, stored.version.id, stored.version.modified_ns // 1_000_000, "", 0, True, is_latest)
+
+
+def _may_be_random(etag: str) -> bool:
+    """With `--no-compat`, MinIO computes no MD5, and makes up an ETag that looks like that of one part."""
+    return etag.endswith("-1")
+
+
+def _is_bucket_name(name: str) -> bool:
+    try:
+        check_bucket_name(name)
+    except InvalidBucketName:
+        return False
+    return True
+
+
+def _readable(name: str) -> str:
+    return name.encode(errors="surrogateescape").decode(errors="backslashreplace")

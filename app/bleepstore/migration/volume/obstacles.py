@@ -1,0 +1,47 @@
+"""The reasons why something on MinIO's drives cannot be copied."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from msgpack import UnpackException
+
+from bleepstore.s3_client.errors import Rejected
+
+DAMAGED: Final = "damaged"
+UNDECRYPTABLE: Final = "undecryptable"
+SSE_C: Final = "sse-c"
+TIERED: Final = "tiered"
+OBJECT_KINDS: Final = (DAMAGED, SSE_C, TIERED, UNDECRYPTABLE)
+
+
+class Obstacle(Rejected):
+    """`kind` is the name with which the operator can accept the loss, or "" if there is none."""
+
+    def __init__(self, reason: str, kind: str = "") -> None:
+        super().__init__(reason)
+        self.kind = kind
+
+    @property
+    def advice(self) -> str:
+        return f"{self.message}; --skip {self.kind} leaves it out" if self.kind else self.message
+
+
+@contextmanager
+def parsing(what: str, kind: str = DAMAGED) -> Iterator[None]:
+    """Turn the errors that unexpected bytes cause in a parser into an Obstacle."""
+    try:
+        yield
+    except (
+        ValueError,
+        LookupError,
+        TypeError,
+        AttributeError,
+        OverflowError,
+        RecursionError,
+        UnpackException,
+    ) as error:
+        detail = f"{error} is missing" if isinstance(error, KeyError) else str(error) or type(error).__name__
+        raise Obstacle(f"{what} is damaged: {detail}", kind) from None

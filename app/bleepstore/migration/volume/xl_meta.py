@@ -1,0 +1,171 @@
+"""Parses xl.meta, the file that describes all versions of one key on one drive.
+
+    | "XL2 " | 1, LE16 | 3, LE16 | bin: versions | uint: checksum | 1, one byte | map: version id to inline data |
+    versions: | format | format | count | bin: summary | bin: map | bin: summary | bin: map | …
+
+Everything after the first eight bytes is MessagePack, and the last two fields are optional. The checksum is the low 32
+bits of the XXH64 of `versions`, which are in order from the newest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import IO, Any, Final, NamedTuple
+from uuid import UUID
+
+import msgpack
+
+from bleepstore.domain.digests import new_digest
+from bleepstore.domain.types import NULL_VERSION
+from bleepstore.migration.volume.obstacles import Obstacle, parsing
+
+NAME: Final = "xl.meta"
+ITEM_MAX_BYTES: Final = 64 << 20  # the description of all versions, or the inline data of one
+BLOCK_MAX_BYTES: Final = 16 << 20
+READ_BYTES: Final = 64 << 10
+
+_MAGIC: Final = b"XL2 "
+_FILE_FORMAT: Final = b"\1\0\3\0"
+_FORMATS: Final = (2, 3)
+_OBJECT, _MARKER = 1, 2
+_INTERNAL: Final = "x-minio-internal-"
+_TIME_MAX_NS: Final = 1 << 63
+
+Span = tuple[int, int]  # an offset in the file, and a length
+
+
+class Part(NamedTuple):
+    number: int
+    stored_bytes: int  # after compression and encryption, before erasure coding
+    plain_bytes: int  # negative if MinIO did not record it
+
+
+class Version(NamedTuple):
+    """The names in `user` and `system` are in lower case. `user` has headers, with their bytes as Latin-1."""
+
+    id: str
+    modified_ns: int
+    is_marker: bool
+    user: Mapping[str, str]
+    system: Mapping[str, bytes]  # without "x-minio-internal-"
+    directory: str = ""  # of the parts' files
+    parts: tuple[Part, ...] = ()
+    data_shards: int = 1
+    block_bytes: int = 1
+    distribution: tuple[int, ...] = ()  # the shard of each drive of the set, from 1
+
+    @property
+    def is_deleted(self) -> bool:
+        """Whether MinIO keeps the version only until a replica or a tier has deleted it too."""
+        return "free-version" in self.system or bool(self.system.get("purgestatus"))
+
+
+class Meta(NamedTuple):
+    versions: list[Version]
+    inline: dict[str, Span]  # by version id; pass the bytes to `inline_data`
+
+
+def parse(file: IO[bytes]) -> Meta:
+    """Read a whole xl.meta, without keeping its inline data. Raises: Obstacle, OSError."""
+    with parsing(NAME):
+        items = _items_of(file)
+        versions, inline = _versions(_checked(items)), {}
+        for _ in range(items.read_map_header() if items.read_bytes(1) else 0):
+            version_id, start = items.unpack().decode(), items.tell()
+            items.skip()
+            inline[version_id] = len(_MAGIC + _FILE_FORMAT) + start, items.tell() - start
+        return Meta(versions, inline)
+
+
+def description(file: IO[bytes]) -> bytes:
+    """Return the bytes that describe the versions, which change with every change of the key. Raises as `parse`."""
+    with parsing(NAME):
+        return _checked(_items_of(file))
+
+
+def inline_data(item: bytes) -> bytes:
+    with parsing(NAME):
+        return _bytes(msgpack.unpackb(item) or b"")
+
+
+def _items_of(file: IO[bytes]) -> msgpack.Unpacker:
+    if file.read(len(_MAGIC)) != _MAGIC:
+        raise ValueError("it does not begin as such a file does")
+    if (found := file.read(len(_FILE_FORMAT))) != _FILE_FORMAT:
+        raise Obstacle(f"{NAME} has the unknown format {found.hex()}")
+    return _unpacker(file)
+
+
+def _unpacker(file: IO[bytes] | None) -> msgpack.Unpacker:
+    """Accept no containers, because the parser would allocate whatever length a damaged one declares."""
+    return msgpack.Unpacker(
+        file, read_size=READ_BYTES, raw=True, max_buffer_size=ITEM_MAX_BYTES, max_array_len=0, max_map_len=0
+    )
+
+
+def _checked(items: msgpack.Unpacker) -> bytes:
+    described, digest = _bytes(items.unpack()), new_digest("XXHASH64")
+    digest.update(described)
+    if items.unpack() != int.from_bytes(digest.digest()[-4:]):
+        raise ValueError("its checksum is wrong")
+    return described
+
+
+def _versions(described: bytes) -> list[Version]:
+    items = _unpacker(None)
+    items.feed(described)
+    if any(each not in _FORMATS for each in (items.unpack(), items.unpack())):
+        raise Obstacle(f"{NAME} describes its versions in an unknown format")
+    versions = []
+    for _ in range(items.unpack()):
+        items.skip()
+        versions.append(_version(msgpack.unpackb(items.unpack(), raw=True)))
+    return versions
+
+
+def _version(entry: dict[bytes, Any]) -> Version:
+    if entry[b"Type"] not in (_OBJECT, _MARKER):
+        raise Obstacle(f"a version has the unknown type {entry[b'Type']!r}, as after an upgrade from xl.json")
+    is_marker = entry[b"Type"] == _MARKER
+    fields = entry[b"DelObj" if is_marker else b"V2Obj"]
+    user = {_name(name): text.decode("latin-1") for name, text in (fields.get(b"MetaUsr") or {}).items()}
+    system = {
+        _name(name).removeprefix(_INTERNAL): _bytes(value or b"")
+        for name, value in (fields.get(b"MetaSys") or {}).items()
+    }
+    version_id = NULL_VERSION if fields[b"ID"] == bytes(16) else _uuid(fields[b"ID"])
+    version = Version(version_id, _number(fields[b"MTime"], 0, _TIME_MAX_NS), is_marker, user, system)
+    if is_marker:
+        return version
+    numbers = fields[b"PartNums"] or ()
+    sizes = zip(numbers, fields[b"PartSizes"] or (), fields.get(b"PartASizes") or [-1] * len(numbers), strict=True)
+    distribution = tuple(fields[b"EcDist"])
+    if sorted(distribution) != list(range(1, len(distribution) + 1)) or len(distribution) > 255:
+        raise ValueError("its shards are not numbered from 1")
+    return version._replace(
+        directory=_uuid(fields[b"DDir"]),
+        parts=tuple(Part(_number(n, 0, 1 << 31), _number(stored), _number(plain, -1)) for n, stored, plain in sizes),
+        data_shards=_number(fields[b"EcM"], 1, len(distribution)),
+        block_bytes=_number(fields[b"EcBSize"], 1, BLOCK_MAX_BYTES),
+        distribution=tuple(map(_number, distribution)),
+    )
+
+
+def _name(name: bytes) -> str:
+    return name.lower().decode("latin-1")
+
+
+def _uuid(value: object) -> str:
+    return str(UUID(bytes=_bytes(value)))
+
+
+def _number(value: object, least: int = 0, most: int = 1 << 50) -> int:
+    if not isinstance(value, int) or not least <= value <= most:
+        raise ValueError(f"expected a number from {least} to {most}")
+    return value
+
+
+def _bytes(value: object) -> bytes:
+    if not isinstance(value, bytes):
+        raise TypeError("expected bytes")
+    return value
