@@ -34,6 +34,7 @@ server:
   website_domain: ""       # with web.example.com, BUCKET.web.example.com serves the bucket's website on the S3 port
   website_bind: ""         # separate listener for websites, such as ":8080"; on it, the host www.example.com selects
                            # the bucket of that name
+  minio_skip: []           # what a take-over of MinIO's volume may leave out, such as sse-c
   dual_stack: false        # if host is 0.0.0.0, serve S3 and the console on IPv6 too; true for `bleepstore server`
   grpc_bind: ""            # listener for the gRPC API, such as "127.0.0.1:9003"; other addresses need TLS
   extension: ""            # Python file whose init_app(app) adds hooks and routes to the Flask application

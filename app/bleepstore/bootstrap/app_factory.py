@@ -112,6 +112,7 @@ def assemble_app(
     tasks = _tasks(config, store, metrics, record) | configured
     lifecycle = Lifecycle(store, fast_path, prepare, metrics, traces, start_healing, tasks)
     lifecycle.scrub_schedule = Schedule(config.storage.scrub_every_days, config.storage.scrub_bytes_per_s)
+    lifecycle.runs_lifecycle, lifecycle.minio_volume = config.runs_lifecycle, config.minio_volume
     lifecycle.first_tasks = (*configured, "origins") if config.storage.origins else tuple(configured)
     if config.server.state_file:
         from bleepstore.bootstrap.state_file import Provisioner

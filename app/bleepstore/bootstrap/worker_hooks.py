@@ -63,6 +63,8 @@ class Lifecycle:
         self.provisioner: Provisioner | None = None  # applies `server.state_file`
         self.scrub_schedule: Schedule | None = None
         self.has_console = False
+        self.runs_lifecycle = True
+        self.minio_volume = ""  # watched, because MinIO may be started on it again
         self._opened_by_pid: int | None = None
         self.first_tasks: tuple[str, ...] = ()  # these run without being announced
         self.is_reload = False  # if so, clients are waiting, and the worker serves while that file is applied
@@ -106,12 +108,13 @@ class Lifecycle:
         counters = self.counters
         if counters is not None:
             _start_metrics(self.store, counters, with_history=self.has_console)
-        for name, worker in (("sweep", Sweeper), ("lifecycle", LifecycleRunner)):
+        for name, worker in (("sweep", Sweeper), ("lifecycle", LifecycleRunner))[: 1 + self.runs_lifecycle]:
             watch = None if counters is None else counters.background(name)
             runtime.spawn(worker(self.store, holder, watch=watch).run_forever)
         runtime.spawn(renew_holds_forever, self.store)
         if self.scrub_schedule is not None and self.store.metadata.keeps_notes:
             runtime.spawn(_scrub, self.store, self.scrub_schedule, holder, counters)
+        _watch_minio(self.minio_volume)
         if self.store.converted is not None:
             runtime.spawn(self.store.converted.watch)
         if self.store.tiered is not None:
@@ -165,6 +168,14 @@ def _open_storage(store: Store) -> bool:
         getLogger("bleepstore.server").warning("worker.started_without_metadata", extra=fields)
         return False
     return True
+
+
+def _watch_minio(volume: str) -> None:
+    if volume:
+        from bleepstore import runtime
+        from bleepstore.bootstrap.minio_watch import watch_forever
+
+        runtime.spawn(watch_forever, volume)
 
 
 def _read_clock(store: Store) -> None:

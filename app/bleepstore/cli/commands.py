@@ -20,6 +20,7 @@ from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command,
 from bleepstore.config import ConfigError, all_settings, load_with_sources
 from bleepstore.config.kinds import Setting
 from bleepstore.config.minio import data_dir as minio_data, options as minio
+from bleepstore.config.minio.taken_over import store_of
 from bleepstore.config.sources.readers import DATA_DIR, EXCLUDE_FLAGS, ORIGIN_FLAGS, data_dir
 from bleepstore.util.file_modes import with_user_advice
 from bleepstore.util.lazy_import import LazyModule, import_later
@@ -103,14 +104,15 @@ def _run(options: argparse.Namespace, arguments: Sequence[str]) -> int:
     read = partial(load_with_sources, overrides, path=options.config, defaults=defaults, reads_data=uses_data)
     read = partial(read, implied=_node_settings(options, data_dir(overrides, os.environ), uses_data=uses_data))
     if options.command is server:
-        read = partial(_read_like_minio, read, _certs_dir(options))
+        read = partial(_read_like_minio, partial(read, takes_over=DATA_DIR in overrides), _certs_dir(options))
         if _certs_dir(options) is None and (warning := minio_data.certificate_warning()):
             print(f"bleepstore: {warning}", file=sys.stderr)  # before dropping privileges: only root can read /root
     if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
         from bleepstore.cli.privileges import load_and_drop
         from bleepstore.config.loading import is_in_origin
 
-        directory = data_dir(overrides, os.environ) or "data"
+        takes_over = options.command is server and DATA_DIR in overrides
+        directory = store_of(data_dir(overrides, os.environ) or "data", takes_over=takes_over)
         # Loading refuses a store inside an origin, but the directory may have to be prepared before that. Root never
         # prepares a directory that a record names, because the server's user wrote the record.
         prepares = uses_data and not recorded and not is_in_origin(directory, overrides, options.config)
@@ -131,7 +133,7 @@ def _run(options: argparse.Namespace, arguments: Sequence[str]) -> int:
 def serve(invocation: Invocation) -> int:
     from bleepstore.server.run import serve as run
 
-    _check_for_minio_data(invocation.config)
+    _prepare_store(invocation.config)
     _record_node(invocation)
     return run(invocation.config, invocation.reread)
 
@@ -139,10 +141,9 @@ def serve(invocation: Invocation) -> int:
 def server(invocation: Invocation) -> int:
     from bleepstore.server.run import serve as run
 
-    with_directory_buckets, reread = minio_data.with_directory_buckets, invocation.reread
-    # Check this first, so that MinIO's buckets are not reported as skipped directories.
-    _check_for_minio_data(invocation.config)
-    for line in minio_data.skipped_directory_warnings(invocation.config):
+    taken, reread = _prepare_store(invocation.config), invocation.reread
+    with_directory_buckets = partial(minio_data.with_directory_buckets, taken=taken)
+    for line in minio_data.skipped_directory_warnings(invocation.config, taken):
         print(f"bleepstore: {line}", file=sys.stderr)
     _record_node(invocation)
     return run(with_directory_buckets(invocation.config), lambda: with_directory_buckets(reread()))
@@ -377,6 +378,16 @@ def _record_node(invocation: Invocation) -> None:
     elif directory and os.path.exists(path := os.path.join(directory, minio.NODE_RECORD)):
         with suppress(OSError):
             os.unlink(path)
+
+
+def _prepare_store(config: Config) -> Collection[str]:
+    """Take over MinIO's data if necessary, and return the names of MinIO's folders. Raises: ConfigError."""
+    if not config.minio_volume:
+        _check_for_minio_data(config)
+        return ()
+    from bleepstore.cli.take_over.start import prepare
+
+    return prepare(config).buckets
 
 
 def _check_for_minio_data(config: Config) -> None:

@@ -9,7 +9,7 @@ from dataclasses import replace
 from bleepstore.config.checks.general import check
 from bleepstore.config.checks.new_store import check_new
 from bleepstore.config.kinds import ConfigError, Given, errors_in, fill
-from bleepstore.config.minio import options as minio
+from bleepstore.config.minio import options as minio, taken_over
 from bleepstore.config.model import Config, all_settings
 from bleepstore.config.paths.data import default_path_sources, with_data_paths
 from bleepstore.config.paths.files import read_pipes, with_file_paths
@@ -47,6 +47,7 @@ def load_with_sources(
     reads_data: bool = True,
     current: str | None = None,
     implied: Implied | None = None,
+    takes_over: bool = False,
 ) -> tuple[Config, dict[str, str]]:
     """Load the configuration as `load_config` does, and also return the source of each setting.
 
@@ -58,7 +59,7 @@ def load_with_sources(
 
     A relative data path is looked up in several directories. If more than one of them contains data at that path,
     loading fails because the path is ambiguous. A command that does not read the data can pass `reads_data=False` to
-    skip this check.
+    skip this check. With `takes_over`, a drive of MinIO gets a store in a folder of its own.
     """
     environ = minio.with_env_file(os.environ if environ is None else environ)
     file, directory = config_file(path, environ), data_dir(overrides or {}, environ)
@@ -73,6 +74,7 @@ def load_with_sources(
     if config.auth.users_file:
         config = _with_listed_users(config, given, environ)
     config = with_data_paths(config, given, search_dirs, directory, reads_data=reads_data)
+    config = taken_over.redirected(config, directory, takes_over=takes_over, reads_data=reads_data)
     if implied is not None:
         more = implied(config, given)
         config, given = fill(config, resolve(all_settings(), more)), given | more

@@ -301,6 +301,9 @@ class Config:
     further_pairs: tuple[tuple[str, str], ...] = field(default=(), compare=False)
     authorities: str = field(default="", compare=False, repr=False)
     unused_files: tuple[tuple[str, str], ...] = field(default=(), compare=False)
+    # Not a setting. The directory with MinIO's files, if the store is in its folder .bleepstore.
+    minio_volume: str = field(default="", compare=False)
+    runs_lifecycle: bool = field(default=True, compare=False)  # not a setting; false while a take-over fills the store
 
     @property
     def admin_address(self) -> str:

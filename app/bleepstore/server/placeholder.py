@@ -1,4 +1,4 @@
-"""Answers on the server's ports while a supervised server is waiting: alive, but not ready."""
+"""Answers on the server's ports while a supervised server is waiting, or a take-over runs: alive, but not ready."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SILENCE_MAX_S: Final = 5.0
 REQUEST_MAX_BYTES: Final = 16_384
 
 # The caller is not authenticated, so the responses do not say what the node is waiting for.
-_NOT_READY: Final = b'{"status": "error", "failed": ["cluster"]}'
+_NOT_READY: Final = b'{"status": "error", "failed": ["%b"]}'
 _UNAVAILABLE: Final = (
     b'<?xml version="1.0" encoding="UTF-8"?>\n<Error><Code>ServiceUnavailable</Code>'
     b"<Message>This node is not ready. Its log says why.</Message></Error>"
@@ -33,7 +33,8 @@ _UNAVAILABLE: Final = (
 class Placeholder:
     """Listens between `open` and `close`, both of which may be repeated. Each connection gets one response."""
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: Config, check: str = "cluster") -> None:
+        self._not_ready = _NOT_READY % check.encode()
         self._addresses = {each.name: host_and_port(each.bind) for each in listeners(config) if each.name != ADMIN}
         self._listeners: dict[socket.socket, str] = {}  # with their names
         self._thread: threading.Thread | None = None
@@ -90,7 +91,7 @@ class Placeholder:
                     if not (received := connection.recv(REQUEST_MAX_BYTES)):
                         break
                     request += received
-                connection.sendall(_response(request))
+                connection.sendall(_response(request, self._not_ready))
         with self._lock:
             self._connections.pop(accepted, None)
             accepted.close()
@@ -110,13 +111,13 @@ def _listen(host: str, port: int) -> socket.socket:
     return listener
 
 
-def _response(request: bytes) -> bytes:
+def _response(request: bytes, not_ready: bytes) -> bytes:
     method, _, rest = request.partition(b" ")
     probe = PROBES.get(rest.partition(b" ")[0].partition(b"?")[0].decode("latin-1"))
     if probe is HealthChecks.liveness:
         status, kind, body = "200 OK", "json", ALIVE
     else:
-        status, kind, body = "503 Service Unavailable", *(("json", _NOT_READY) if probe else ("xml", _UNAVAILABLE))
+        status, kind, body = "503 Service Unavailable", *(("json", not_ready) if probe else ("xml", _UNAVAILABLE))
     head = (
         f"HTTP/1.1 {status}\r\nContent-Type: application/{kind}\r\nContent-Length: {len(body)}\r\n"
         "Cache-Control: no-store\r\nConnection: close\r\n\r\n"

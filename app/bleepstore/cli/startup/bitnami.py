@@ -14,6 +14,7 @@ from typing import Final
 from bleepstore.config import ConfigError, all_settings
 from bleepstore.config.minio import options as minio
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
+from bleepstore.config.minio.taken_over import store_of
 from bleepstore.config.paths.relative import DATA_PATHS
 from bleepstore.config.sources.readers import IN_DATA_DIR, ORIGIN_FLAGS, config_file, data_dir, gather
 from bleepstore.server.locks import LOCK_NAME
@@ -45,6 +46,8 @@ def directory(overrides: Mapping[str, str], path: str | None, *, warns: bool) ->
     if _has_chosen_place(overrides, path, environ):
         return None
     if _is_same(theirs, configured):
+        if store_of(theirs, takes_over=True) != theirs:  # MinIO's buckets can have the names of a store's files
+            return theirs
         return None if _has_own_store(theirs) and not os.path.exists(os.path.join(theirs, MARKER)) else theirs
     if not holds_data(configured):
         return theirs

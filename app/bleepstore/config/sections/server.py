@@ -164,3 +164,6 @@ class Server:
     dual_stack: bool = setting(
         False, Flag(), "if host is 0.0.0.0, serve S3 and the console on IPv6 too, where the machine supports that"
     )
+    minio_skip: tuple[str, ...] = setting(
+        (), TextList(), "what a take-over of MinIO's volume may leave out, such as sse-c; a refusal names the value"
+    )

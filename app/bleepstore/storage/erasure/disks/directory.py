@@ -162,7 +162,7 @@ def _renewal_advice(root: str) -> str:
 def _objection(root: str, adopts_blobs: bool) -> str | None:
     names = {name for name in files.names(root) if not _HARMLESS.fullmatch(name)}
     if ".minio.sys" in names:
-        return "holds MinIO's data, which BleepStore cannot read: use an empty directory, and copy the objects over S3"
+        return "holds MinIO's data: use an empty directory, and copy MinIO's drives with `bleepstore migrate DIR…`"
     if FRAGMENTS in names and is_used(root):
         return f"has the files of a disk but no {IDENTITY}: {_renewal_advice(root)}"
     if adopts_blobs:

@@ -1,0 +1,114 @@
+"""What a server does before it serves the store in DIR/.bleepstore. Long work runs in a child, and frees its memory."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from bleepstore.cli.invocation import OK, USAGE
+from bleepstore.config import Config, ConfigError
+from bleepstore.config.minio import take_over_record as records
+from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
+from bleepstore.config.minio.options import NODE_DIRECTORY
+from bleepstore.config.minio.take_over_record import CHANGES, DONE, Record
+from bleepstore.runtime.fork import fork, wait_for_exit
+from bleepstore.util.file_modes import with_user_advice
+from bleepstore.util.sizes import decimal_size
+from bleepstore.util.syscalls import IS_LINUX
+
+TOKEN_DIGITS: Final = 8
+
+
+def prepare(config: Config) -> Record:
+    """Return once the store may be served, or else exit. Call this while the process has only one thread.
+
+    Raises: ConfigError.
+    """
+    volume, store = config.minio_volume, os.path.join(config.minio_volume, NODE_DIRECTORY)
+    record = records.read(store)
+    if record is None or record.state != DONE:
+        _in_child(partial(_take_over, config))
+    elif records.has_minio_run(volume):
+        _in_child(partial(_require_unchanged, config, record))
+    record = records.read(store)
+    assert record is not None
+    if any(os.path.isdir(os.path.join(volume, each)) for each in (MINIO_DIRECTORY, *record.buckets)):
+        _print(
+            f"MinIO's files in {volume} took {decimal_size(record.stored_bytes)}, and are no longer used. Objects that "
+            f"you delete remain in them. Once you will not go back, remove all but {NODE_DIRECTORY}"
+        )
+    return record
+
+
+def _take_over(config: Config) -> None:
+    from bleepstore.cli.take_over.attempt import take_over
+
+    take_over(config)
+
+
+def _require_unchanged(config: Config, record: Record) -> None:
+    """Refuse to hide what MinIO has stored since the take-over."""
+    from bleepstore.cli.take_over.private_server import holding_ports
+    from bleepstore.migration.volume.drives import Drives
+    from bleepstore.migration.volume.obstacles import Obstacle
+    from bleepstore.migration.volume.survey import fingerprint
+
+    volume, store = config.minio_volume, os.path.join(config.minio_volume, NODE_DIRECTORY)
+    activity_ns = records.activity_ns(volume)
+    with holding_ports(config):
+        try:
+            digest = fingerprint(Drives([volume])).digest
+        except (ConfigError, Obstacle):  # an operator may have removed some of MinIO's files
+            digest = f"{activity_ns:x}"[::-1]
+    if digest != record.digest and (token := CHANGES + digest[:TOKEN_DIGITS]) not in config.server.minio_skip:
+        raise ConfigError(
+            f"MinIO's files in {volume} have changed since BleepStore took them over, so each side may have objects "
+            "that the other lacks. Nothing was changed.\n"
+            f"  To keep BleepStore's side, stop MinIO, and start with BLEEPSTORE_SERVER_MINIO_SKIP={token}. "
+            f"`bleepstore migrate {volume}` can then add MinIO's changes.\n"
+            f"  To keep MinIO's side, rename {store} to {store}-old. The next start copies everything again."
+        )
+    records.write(store, record._replace(digest=digest, activity_ns=activity_ns))
+
+
+def _in_child(work: Callable[[], None]) -> None:
+    """Exit unless `work` succeeds. A signal that stops the server ends the child, which must survive a kill anyway."""
+    child = fork(partial(_reporting, work), ends_with_parent=IS_LINUX)
+    stops: list[int] = []
+
+    def stop(number: int, _: object) -> None:
+        stops.append(number)
+        with suppress(ProcessLookupError):
+            os.kill(child, signal.SIGTERM)
+
+    handlers = {signal.SIGTERM: stop, signal.SIGINT: stop, signal.SIGQUIT: stop}
+    former = {number: signal.signal(number, handler) for number, handler in handlers.items()}
+    former[signal.SIGHUP] = signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    status = wait_for_exit(child)
+    for number, handler in former.items():
+        signal.signal(number, handler)
+    if stops:
+        _print("stopped; the next start continues")
+        raise SystemExit(OK)
+    if status < 0:
+        _print(f"cannot start: the work on MinIO's files was killed by signal {-status}")
+    if status:
+        raise SystemExit(max(status, 1))
+
+
+def _reporting(work: Callable[[], None]) -> int:
+    try:
+        work()
+    except (ConfigError, OSError) as error:
+        _print(f"cannot start: {with_user_advice(str(error))}")
+        return USAGE
+    return OK
+
+
+def _print(text: str) -> None:
+    print(f"bleepstore: {text}", file=sys.stderr)
