@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from itertools import groupby
+from typing import Any, NamedTuple
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets import crud as buckets
@@ -23,6 +25,14 @@ _CANNED = {
     "upload": (_UPLOADS, _WRITES),
     "public": ((*_LISTINGS, "s3:ListBucketMultipartUploads"), (*_WRITES, "s3:GetObject")),
 }
+
+
+class _Grant(NamedTuple):
+    """One anonymous right."""
+
+    resource: str
+    prefixes: tuple[str, ...]  # empty, or the one value of s3:prefix that a listing must have
+    action: str
 
 
 def put_policy(store: Store, bucket: Bucket, document: bytes) -> None:
@@ -71,14 +81,73 @@ def is_public(bucket: Bucket) -> bool:
 
 def canned(name: str, bucket: str) -> str:
     """Return a canned policy that grants anonymous access. `name` is "download", "upload" or "public" (both)."""
+    return _document(_canned_grants(name, bucket, ""))
+
+
+def with_canned(policy: str | None, name: str | None, bucket: str, prefix: str) -> str | None:
+    """Return the policy in which the keys that begin with `prefix` have the canned access `name`, or none.
+
+    Other prefixes keep exactly their rights. The result is None if no right remains.
+
+    Raises: ValueError if the policy has a kind of statement that canned policies lack.
+    """
+    statements = json.loads(policy)["Statement"] if policy else []
+    before = {grant for each in _as_list(statements) for grant in _grants_in(each, bucket)}
+    # All prefixes share the bucket's other actions. Each goes with the last prefix that needs it.
+    own = _canned_grants("public", bucket, prefix)
+    shared = {each for each in own if each.action in _UPLOADS}
+    kept = before - own
+    needed = _UPLOADS if any(each.action in _WRITES for each in kept) else _LISTINGS if kept else ()
+    kept |= {each for each in before & shared if each.action in needed}
+    after = kept | (_canned_grants(name, bucket, prefix) if name else set())
+    return _document(after) if after else None
+
+
+def _canned_grants(name: str, bucket: str, prefix: str) -> set[_Grant]:
     from bleepstore.domain.policy.parser import ARN_PREFIX
 
-    on_bucket, on_objects = _CANNED[name]
-    statements = [
-        {"Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": sorted(actions), "Resource": [resource]}
-        for actions, resource in (
-            (on_bucket, f"{ARN_PREFIX}{bucket}"),
-            (on_objects, f"{ARN_PREFIX}{bucket}/*"),
+    arn, (on_bucket, on_objects) = ARN_PREFIX + bucket, _CANNED[name]
+    grants = {_Grant(arn, (prefix,) if prefix and each == "s3:ListBucket" else (), each) for each in on_bucket}
+    return grants | {_Grant(f"{arn}/{prefix}*", (), each) for each in on_objects}
+
+
+def _grants_in(statement: dict[str, Any], bucket: str) -> set[_Grant]:
+    """Split a statement into single rights, because MinIO's client merges those of several prefixes."""
+    condition = statement.get("Condition") or {}
+    listed = condition.get("StringEquals", {}).get("s3:prefix")
+    grants = {
+        _Grant(resource, prefixes, action)
+        for resource in _as_list(statement.get("Resource", []))
+        for prefixes in ([(each,) for each in _as_list(listed)] if listed else [()])
+        for action in _as_list(statement.get("Action", []))
+    }
+
+    def is_canned(grant: _Grant) -> bool:
+        prefix = str(grant.prefixes[0]) if grant.prefixes else grant.resource.partition("/")[2].removesuffix("*")
+        return grant in _canned_grants("public", bucket, prefix)
+
+    if not (
+        statement.get("Effect") == "Allow"
+        and statement.get("Principal") in ("*", {"AWS": "*"}, {"AWS": ["*"]})
+        and condition in ({}, {"StringEquals": {"s3:prefix": listed or None}})
+        and grants
+        and all(map(is_canned, grants))
+    ):
+        raise ValueError(
+            f"the policy of the bucket {bucket} has statements other than anonymous downloads and uploads, so it is "
+            "left as it is. Replace the whole policy with PutBucketPolicy, the console or a state file"
         )
+    return grants
+
+
+def _as_list(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else [value]
+
+
+def _document(grants: set[_Grant]) -> str:
+    statements = [
+        {"Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": [each.action for each in same], "Resource": [arn]}
+        | ({"Condition": {"StringEquals": {"s3:prefix": prefixes}}} if prefixes else {})
+        for (arn, prefixes), same in groupby(sorted(grants), lambda each: (each.resource, each.prefixes))
     ]
     return json.dumps({"Version": "2012-10-17", "Statement": statements}, separators=(",", ":"))
