@@ -70,10 +70,11 @@ COPY --from=packages /opt/bleepstore /opt/bleepstore
 LABEL org.opencontainers.image.title="BleepStore" \
       org.opencontainers.image.description="An S3-compatible object store that starts with one command and loses nothing" \
       org.opencontainers.image.licenses="MIT AND 0BSD AND Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause AND ISC AND LGPL-3.0-only AND MIT-0 AND MPL-2.0 AND OFL-1.1 AND PSF-2.0 AND ZPL-2.1"
-# Stand-ins for the programs that entrypoints and health checks written for MinIO's image call. They are last on PATH.
+# Stand-ins for the programs that scripts and health checks written for MinIO's images call. They are last on PATH.
 COPY app/bleepstore/container /opt/bleepstore/container
 # /data is writable by any uid, because a new volume inherits these permissions.
-RUN mkdir -m 0777 /data && ln -s /opt/bleepstore/container/minio /usr/bin/minio && ln -s minio /usr/bin/docker-entrypoint.sh
+RUN mkdir -m 0777 /data && ln -s /opt/bleepstore/container/minio /opt/bleepstore/container/mc /usr/bin/ \
+ && ln -s minio /usr/bin/docker-entrypoint.sh
 # With --cap-drop ALL, root can become user 10001 only through a set-user-ID program. No other user can reach it.
 RUN mkdir -m 0700 /opt/bleepstore/root-only && install -o 10001 -m 4555 /usr/bin/setpriv /opt/bleepstore/root-only/
 ENV PATH=/opt/bleepstore/bin:$PATH:/opt/bleepstore/container \

@@ -20,7 +20,7 @@ AFFECTED = {
     "app/bleepstore/migration": "moving-in origins",
     "app/bleepstore/cluster": "*cluster* power tiering released image kubernetes",
     "app/bleepstore/console": "console security",
-    "app/bleepstore/container": "image",
+    "app/bleepstore/container": "image clients server",
     "app/bleepstore/events": "contract s3 server security released reliability clients",
     "app/bleepstore/grpc_api": "server security clients",
     "app/bleepstore/healing": "server released reliability mutants *cluster* power tiering on-erasure",

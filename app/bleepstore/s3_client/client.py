@@ -5,6 +5,7 @@ boto3 would spend over a millisecond of CPU on each request, several times the c
 
 from __future__ import annotations
 
+import json
 import re
 import socket
 import ssl
@@ -282,8 +283,12 @@ class _Contexts:
 
 
 def _error_in(response: Response) -> Unavailable | Rejected:
-    status, code = response.status if response.status >= 300 else 500, response.text("Code")
-    reason = f"{status} {code} {response.text('Message')}".strip()[:REASON_MAX_CHARS]
+    status = response.status if response.status >= 300 else 500
+    code, message = response.text("Code"), response.text("Message")
+    with suppress(ValueError, TypeError, KeyError, RecursionError):
+        document = json.loads(response.body)  # MinIO's admin API reports its errors in JSON
+        code, message = str(document["Code"]), str(document["Message"])
+    reason = f"{status} {code} {message}".strip()[:REASON_MAX_CHARS]
     if status in _PASSING or code in _PASSING_CODES:
         return Unavailable(reason)
     region = response.headers.get("x-amz-bucket-region") or response.text("Region")
