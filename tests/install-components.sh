@@ -6,7 +6,7 @@ set -eu
 cd "$(dirname "$0")/.."
 umask 022
 
-ALL="strace openssl curl postgres rqlite rqlite-stock redis aws mc minio rclone helm opentofu vault node azurite fake-gcs-server
+ALL="strace openssl curl postgres rqlite rqlite-stock redis aws mc minio minio-2023 rclone helm opentofu vault node azurite fake-gcs-server
      chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl axe
      garage seaweedfs pythons ext4 xfs bun clickhouse hadoop java-sdk litestream minio-java mountpoint pgbackrest
      registry s5cmd"
@@ -31,6 +31,7 @@ install() {
     litestream) conda litestream litestream=0.5.10 ;;
     mc) conda mc minio-client=2025.08.13.08.35.41 ;;
     minio) conda minio minio-server=2025.01.20.14.49.07 ;;
+    minio-2023) conda minio-2023 minio-server=2023.08.23.10.07.06 ;; # the oldest release whose drives are tested
     mountpoint) python_packages mountpoint s3torchconnectorclient==1.5.0 ;;
     nats) unpacked nats-server usr/sbin/nats-server ;;
     nginx) unpacked nginx usr/sbin/nginx ;;

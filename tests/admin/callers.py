@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import urlencode
 
-from bleepstore.admin.minio import encryption as minio_sealing
+from bleepstore.auth import minio_messages as minio_sealing
 from tests.server.wire import Answer, ask
 from tests.support.signing import Draft, Keys, sign
 

@@ -20,10 +20,10 @@ from bleepstore.admin.call import PAGE_MAX, Paging
 from bleepstore.admin.fields import Fields
 from bleepstore.admin.minio import (
     call as minio_call,
-    encryption as minio_sealing,
     policies as minio_policies,
     tokens as minio_tokens,
 )
+from bleepstore.auth import minio_messages as minio_sealing
 from bleepstore.core.archives.tar_reader import TarEntry, TarReader
 from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import Identities
@@ -38,7 +38,7 @@ from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.iam import openid
 from bleepstore.iam.call import read_parameters
 from bleepstore.metadata.engines.memory import MemoryStore
-from tests.fuzz import console, erasure, jobs, peer_routes, queries, states
+from tests.fuzz import console, erasure, jobs, minio_volume, peer_routes, queries, states
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.s3.tars import tar
 
@@ -249,6 +249,12 @@ TARGETS: Final = {
             b"000000100",
         ],
         _JSON_WORDS,
+    ),
+    "xl-meta": Target(minio_volume.read_object, minio_volume.SEEDS["xl-meta"], minio_volume.WORDS),
+    "s2": Target(minio_volume.read_s2, minio_volume.SEEDS["s2"], minio_volume.WORDS),
+    "dare": Target(minio_volume.read_encrypted, minio_volume.SEEDS["dare"], (*_JSON_WORDS, *minio_volume.WORDS)),
+    "minio-settings": Target(
+        minio_volume.read_settings, minio_volume.SEEDS["minio-settings"], (*_JSON_WORDS, *minio_volume.WORDS)
     ),
     "peer": Target(peer_routes.read_requests, peer_routes.SEEDS, (*_JSON_WORDS, *peer_routes.WORDS)),
     "policy": Target(

@@ -19,8 +19,9 @@ NEVER_S = 3_600  # duplicates tests/support/waiting.py, which not every server c
 
 # The keys are modules below `bleepstore`. Retry deadlines are not listed, because they matter only after a failure.
 TIMEOUTS = {
-    "admin.minio.encryption": ("KEY_WAIT_MAX_S",),
+    "auth.minio_messages": ("KEY_WAIT_MAX_S",),
     "cli.health": ("TIMEOUT_S",),
+    "cli.take_over.attempt": ("LOCK_WAIT_MS",),
     "cluster.voters.hung_disk": ("HUNG_S",),
     "cluster.hello": ("HELLO_MAX_S", "PREPARE_MAX_S"),
     "cluster.links": ("TEST_MAX_S",),

@@ -14,10 +14,10 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from botocore.httpsession import URLLib3Session
 
-from bleepstore.admin.minio import encryption as minio_sealing
 from bleepstore.admin.minio.call import BODY_MAX_BYTES
 from bleepstore.admin.minio.operations import OPERATIONS
 from bleepstore.admin.minio.targets import LINE_MAX_CHARS
+from bleepstore.auth import minio_messages as minio_sealing
 from bleepstore.domain.identities import new_secret
 from tests.support.servers import RunningServer
 

@@ -31,6 +31,7 @@ from bleepstore.migration.versions import (
     require_readable,
 )
 from bleepstore.migration.volume.client import VolumeClient
+from bleepstore.migration.volume.obstacles import DAMAGED, Obstacle
 from bleepstore.replication.headers import ENCRYPTION
 from bleepstore.replication.remote import REPLICA, send_marker
 from bleepstore.s3_client.errors import Rejected, Unavailable
@@ -100,7 +101,7 @@ class Mirror:
                 if (again := self._attempt(task, may_relist=relists_left > 0)) is not None:
                     return self.run(again, relists_left - 1)
             except Rejected as error:
-                self._fail(task.version, error.message)
+                self._fail(task.version, error.advice if isinstance(error, Obstacle) else error.message)
             except Unavailable as error:
                 self._fail(task.version, error.message)
                 self._require_both_sides()
@@ -290,8 +291,11 @@ class Mirror:
         """A service checks its own disks, but a damaged file gives the same bytes twice."""
         if isinstance(self._source.client, VolumeClient) and not self._source.client.is_intact(version):
             if not self._options.accepts_etags:
-                raise Rejected(_MISMATCH)
+                raise self._mismatch()
             self._note(UNVERIFIED, version)
+
+    def _mismatch(self) -> Rejected:
+        return Obstacle(_MISMATCH, DAMAGED) if isinstance(self._source.client, VolumeClient) else Rejected(_MISMATCH)
 
     def _require_replaced(self, version: Listed, sent: Mapping[str, str]) -> None:
         """Check that the copy was replaced. Older releases confirm identical bytes but change nothing (I14)."""
@@ -316,7 +320,7 @@ class Mirror:
             elif self._options.accepts_etags or version.encryption:  # MinIO encrypts the ETags of parts
                 transfer.reads_twice = True
             else:
-                raise Rejected(_MISMATCH) from None
+                raise self._mismatch() from None
         return self._store(transfer, version, store)
 
     def _update(self, task: Task) -> None:

@@ -59,6 +59,8 @@ class Transfer:
         self.headers = {name: value for name, value in found.items() if name.startswith(_COPIED)}
         self.properties = read_properties(source, version, found)
         self.differences: set[str] = set()
+        if not self._count and any("-" in value for _, value in self._checksums):
+            self._checksums = []  # MinIO's copy of an object with parts keeps a checksum that describes those parts
         if "x-amz-missing-meta" in found:
             self.differences.add("Lacks metadata that the source cannot send in headers")
         if any(name.startswith("x-minio-meta-") for name in found):

@@ -76,6 +76,12 @@ def test_inputs_that_once_crashed_a_parser_are_rejected(name: str, data: bytes) 
     assert not TARGETS[name].read(data)
 
 
+def test_a_line_break_in_a_stored_etag_does_not_reach_a_header() -> None:
+    seed = TARGETS["xl-meta"].seeds[2]
+    end = seed.index(b"\xa4etag") + len(b"\xa4etag") + 2 + 96
+    assert TARGETS["xl-meta"].read(seed[: end - 2] + b"\r" + seed[end - 1 :])
+
+
 def test_a_claim_may_be_nested_deeply() -> None:
     """Fails with RecursionError if claims are flattened by recursion."""
     assert TARGETS["jwt"].read(b'{"alg": "EdDSA"}\n' + CLAIMS + b', "groups": ' + b"[" * 700 + b"]" * 700 + b"}")

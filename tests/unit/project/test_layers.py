@@ -41,8 +41,6 @@ EXCEPTIONS = {
     ("cli", "server"): "commands start the server and take its locks; imported when they run",
     ("cli", "bootstrap"): "commands build a store from the configuration",
 }
-# The same for single modules, by the importing file.
-FILE_EXCEPTIONS = {"cli/mc/users.py": "bleepstore.admin.minio.encryption"}  # client and server share the format
 
 CLI_USERS = ("cli/", "__main__.py")
 FLASK_USERS = {"observe/endpoints.py", "bootstrap/app_factory.py"}
@@ -124,11 +122,7 @@ def test_every_module_has_a_layer() -> None:
 
 def test_modules_import_only_from_lower_layers() -> None:
     assert_no_import(
-        lambda file, name: (
-            package_of(name) == "bleepstore"
-            and not may_import(layer_of_file(file), layer_of(name))
-            and name != FILE_EXCEPTIONS.get(file)
-        )
+        lambda file, name: package_of(name) == "bleepstore" and not may_import(layer_of_file(file), layer_of(name))
     )
 
 

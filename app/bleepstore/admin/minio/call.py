@@ -9,8 +9,8 @@ from typing import Any, Final
 from urllib.parse import parse_qs
 
 from bleepstore.admin.fields import read_json
-from bleepstore.admin.minio import encryption
 from bleepstore.admin.permissions import Permissions
+from bleepstore.auth import minio_messages
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.errors import InvalidAccessKeyId, S3Error
@@ -127,8 +127,8 @@ class Call:
         body = read_all(self.request.payload, BODY_MAX_BYTES)
         credential = self._credential()
         try:
-            text = encryption.unseal(body, credential.secret_key)
-        except encryption.Unreadable:
+            text = minio_messages.unseal(body, credential.secret_key)
+        except minio_messages.Unreadable:
             raise BadRequest(
                 f"The body is not encrypted with the secret key of {credential.access_key}, or it is damaged."
             ) from None
@@ -149,7 +149,7 @@ class Call:
         return self.sealed_text(json.dumps(value))
 
     def sealed_text(self, text: str) -> S3Response:
-        body = encryption.seal(text.encode(), self._credential().secret_key)
+        body = minio_messages.seal(text.encode(), self._credential().secret_key)
         return S3Response(200, [("Content-Type", "application/octet-stream")], body)
 
 

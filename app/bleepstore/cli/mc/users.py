@@ -61,17 +61,17 @@ def _request(
     call: Call, method: str, operation: str, query: Pairs = (), body: bytes | dict[str, object] = b""
 ) -> dict[str, Any]:
     """Return the document that a GET yields. Fields in `body`, and the list of users, travel encrypted."""
-    from bleepstore.admin.minio import encryption  # imported here to keep health checks fast
+    from bleepstore.auth import minio_messages  # imported here to keep health checks fast
 
     target = resolve(call, call.words[0], needs_bucket=False)
     secret_key = target.alias.secret_key
     if isinstance(body, dict):
-        body = encryption.seal(json.dumps(body).encode(), secret_key)
+        body = minio_messages.seal(json.dumps(body).encode(), secret_key)
     target = replace(target, client=connect_admin(call, target.alias))
     text = target.send(method, f"admin/v3/{operation}", query, body=body).body
     if operation == "list-users":
         try:
-            text = encryption.unseal(text, secret_key)
-        except encryption.Unreadable:
+            text = minio_messages.unseal(text, secret_key)
+        except minio_messages.Unreadable:
             raise Failed("the server's response is not encrypted with the alias's secret key") from None
     return dict(json.loads(text)) if method == "GET" else {}

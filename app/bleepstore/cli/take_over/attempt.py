@@ -39,6 +39,7 @@ from bleepstore.util.sizes import decimal_size
 
 JOBS: Final = 32
 ADMIN_WAIT_MAX_S: Final = 3_600
+LOCK_WAIT_MS: Final = 5_000  # the processes of a killed start may still have the lock
 LOCK_NAME: Final = ".take-over.lock"
 JOURNAL_NAME: Final = "minio-journal.db"
 REPORT_NAME: Final = "minio-differences.txt"
@@ -139,7 +140,7 @@ class _Attempt:
         """Lock the folder, and make it hold this attempt. Yield False if another process has just finished one."""
         file_modes.make_directories(self._store)
         durable_files.sync_directory(self._volume)
-        with DataLock(self._store, name=LOCK_NAME).exclusive():
+        with DataLock(self._store, name=LOCK_NAME).exclusive(LOCK_WAIT_MS):
             earlier = records.read(self._store)
             if (
                 earlier is not None

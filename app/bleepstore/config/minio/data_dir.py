@@ -95,7 +95,7 @@ def _is_fs_mode(directory: str) -> bool:
 def _has_format(directory: str, name: str) -> bool:
     path = os.path.join(directory, MINIO_DIRECTORY, "format.json")
     with suppress(OSError), open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
-        return f'"{name}"'.encode() in (file.read(FORMAT_MAX_BYTES) or b"")
+        return f'"format":"{name}"'.encode() in b"".join((file.read(FORMAT_MAX_BYTES) or b"").split())
     return False
 
 

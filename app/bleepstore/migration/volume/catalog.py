@@ -23,6 +23,8 @@ from bleepstore.migration.volume.obstacles import DAMAGED, Obstacle
 CACHED_KEYS_MAX: Final = 128  # without a cache, each of a key's versions would parse all the others
 DOCUMENT_MAX_BYTES: Final = 16 << 20
 
+_MISMATCH: Final = "its bytes do not match its ETag"
+
 
 class Catalog:
     """`skipped` has the kinds of obstacle that the operator accepts. The methods raise Obstacle."""
@@ -100,8 +102,8 @@ class Catalog:
         found = self.object(MINIO_DIRECTORY, key, stored)
         if found.size_bytes > DOCUMENT_MAX_BYTES:
             raise Obstacle(f"it is larger than {DOCUMENT_MAX_BYTES >> 20} MiB")
-        if not _may_be_random(found.etag) and not found.matches_etag():
-            raise Obstacle("its bytes do not match its ETag", DAMAGED)
+        if not found.matches_etag():
+            raise Obstacle(_MISMATCH, DAMAGED)
         return b"".join(found.read(0, found.size_bytes))
 
     def system_document(self, key: str) -> bytes | None:
@@ -116,8 +118,9 @@ class Catalog:
         if stored.version.is_marker:
             return _as_marker(key, stored, is_latest=is_latest)
         found = self.object(bucket, key, stored)
-        if verifies and not found.matches_etag() and not ("etags" in self.skipped and _may_be_random(found.etag)):
-            raise Obstacle("its bytes do not match its ETag", DAMAGED)
+        # With `--no-compat`, MinIO makes up ETags, which only the operator can tell from damage.
+        if verifies and not found.matches_etag() and "etags" not in self.skipped:
+            raise Obstacle(_MISMATCH, DAMAGED)
         return found.listed(is_latest=is_latest)
 
     def _leave_out(self, bucket: str, subject: str, obstacle: Obstacle) -> None:
@@ -134,11 +137,6 @@ class Catalog:
 
 def _as_marker(key: str, stored: Stored, *, is_latest: bool) -> Listed:
     return Listed(key, stored.version.id, stored.version.modified_ns // 1_000_000, "", 0, True, is_latest)
-
-
-def _may_be_random(etag: str) -> bool:
-    """With `--no-compat`, MinIO computes no MD5, and makes up an ETag that looks like that of one part."""
-    return etag.endswith("-1")
 
 
 def _is_bucket_name(name: str) -> bool:

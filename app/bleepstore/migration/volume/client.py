@@ -32,9 +32,11 @@ def open_volume(
     """Return the source for these drives. `root_user` owns some service accounts. Raises: ConfigError."""
     catalog = Catalog(Drives(directories), masters, skipped, report)
     try:
-        server_settings.require_one_pool(catalog)
+        if server_settings.has_several_pools(catalog):
+            raise ConfigError(f"the MinIO of {directories[0]} had several pools; copy from the running MinIO")
     except Obstacle as error:
-        raise ConfigError(f"{directories[0]}: {error}") from None
+        if not catalog.drives.is_single:
+            report.fail(server_settings.POOLS, f"{error}, so there may be objects in further pools")
     return Service("MinIO's volume", VolumeClient(catalog, root_user))
 
 

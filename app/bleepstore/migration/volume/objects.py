@@ -127,9 +127,9 @@ class Object:
         return size_bytes
 
     def _etag(self) -> str:
-        etag = self._version.user["etag"].strip('"').lower()
+        etag = self._version.user["etag"].strip('"').lower().translate(_LINE_BREAKS)
         if len(etag) != _SEALED_ETAG_DIGITS:
-            return etag.translate(_LINE_BREAKS)
+            return etag
         if self.scheme == "SSE-S3":
             return decryption.opened(bytes.fromhex(etag), derived(self._secret, b"SSE-etag")).hex()
         return etag[-32:]

@@ -10,9 +10,10 @@ from typing import Final, NamedTuple
 import msgpack
 
 from bleepstore.migration.volume.catalog import Catalog
-from bleepstore.migration.volume.obstacles import Obstacle, parsing
+from bleepstore.migration.volume.obstacles import parsing
 
 CONFIG: Final = "config/config.json"
+POOLS: Final = "pool.bin"
 ROOT_ACCESS: Final = "root-access"
 CORS: Final = "cors"
 OPENID: Final = "openid"
@@ -83,12 +84,11 @@ def in_variables(ignored: Iterable[tuple[str, str]]) -> Iterator[Unsupported]:
             yield Unsupported(name, OPENID_ROLES if _ROLES.search(setting) else kind)
 
 
-def require_one_pool(catalog: Catalog) -> None:
+def has_several_pools(catalog: Catalog) -> bool:
     """Raises: Obstacle."""
-    if (pools := catalog.system_object("pool.bin")) is not None:
-        with parsing("the list of pools", ""):
-            if len(msgpack.unpackb(pools[4:])["pls"] or ()) > 1:
-                raise Obstacle("it has several pools; copy from the running MinIO")
+    stored = catalog.system_object(POOLS)
+    with parsing("it"):
+        return stored is not None and len(msgpack.unpackb(stored[4:])["pls"] or ()) > 1
 
 
 def _kind(subsystem: str) -> str:

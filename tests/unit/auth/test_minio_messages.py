@@ -6,8 +6,9 @@ import io
 
 import pytest
 
-from bleepstore.admin.minio import encryption as minio_sealing
-from bleepstore.admin.minio.encryption import CHUNK_BYTES, HEADER_BYTES, TAG_BYTES, Unreadable
+from bleepstore.auth import minio_messages as minio_sealing
+from bleepstore.auth.minio_messages import CHUNK_BYTES, HEADER_BYTES, TAG_BYTES, Unreadable
+from bleepstore.util import sealed_chunks
 from tests.support.components import require_python
 
 SECRET = "sécret-key-1"
@@ -36,7 +37,7 @@ def test_chacha20_body_is_decrypted() -> None:
     """Clients use ChaCha20 on machines without AES instructions."""
     body = bytearray(minio_sealing.seal(b"text", SECRET))
     header = bytes(body[: HEADER_BYTES - 9]) + b"\1" + bytes(body[HEADER_BYTES - 8 : HEADER_BYTES])
-    sealed = minio_sealing._seal(header, b"text", SECRET)
+    sealed = header + sealed_chunks.seal(*minio_sealing._derive_cipher(header, SECRET), b"text")
     crypto = require_python("minio.crypto")
     assert crypto.decrypt(Answer(sealed), SECRET) == minio_sealing.unseal(sealed, SECRET) == b"text"
 
