@@ -52,6 +52,7 @@ class Plan:
     keys_file: str | None
     iam_export_file: str | None
     state_file: str  # the destination's, or ""
+    large_jobs: int | None = None  # a lower limit for large objects, whose buffers take memory on both sides
     copies_settings: bool = True  # and identities; otherwise only the buckets and their versions
 
 
@@ -101,7 +102,7 @@ def migrate(source: Service, here: Service, admin: AdminApi, plan: Plan, report:
                 Mirror(source.bucket(name), here.bucket(name), journal, report, wanted)
                 for name in (each["name"] for each in state["buckets"])
             ]
-            copy_all(mirrors, report, plan.jobs, wanted.directory)
+            copy_all(mirrors, report, plan.jobs, wanted.directory, plan.large_jobs or plan.jobs)
             if not plan.copies_settings:
                 return
             for mirror, entry in zip(mirrors, state["buckets"], strict=True):

@@ -16,14 +16,19 @@ from bleepstore.migration.report import Report
 
 POLL_S: Final = 0.2
 BATCH_KEYS: Final = 100
+LARGE_BYTES: Final = 256 << 10
+LARGE_POLL_S: Final = 0.05
 
 Item = tuple[int, list[Task]]  # the index of a mirror, and the tasks of one key
 
 
-def copy_all(mirrors: Sequence[Mirror], report: Report, jobs: int, directory: str | None) -> None:
-    """Plan and run all tasks, and last those that follow deletions (I17). Raises: S3Error, OSError."""
+def copy_all(mirrors: Sequence[Mirror], report: Report, jobs: int, directory: str | None, large_jobs: int) -> None:
+    """Plan and run all tasks, and last those that follow deletions (I17). Raises: S3Error, OSError.
+
+    At most `large_jobs` of the `jobs` copy more than LARGE_BYTES at a time.
+    """
     with TemporaryFile(dir=directory) as first, TemporaryFile(dir=directory) as last:
-        run = _Run(mirrors, report, _Backlog(first), _Backlog(last))
+        run = _Run(mirrors, report, _Backlog(first), _Backlog(last), large_jobs)
         runtime.gather([partial(run.guarded, job) for job in (run.plan, *[run.work] * jobs)], jobs + 1)
         for mirror in mirrors:
             mirror.confirm_removals()
@@ -55,9 +60,11 @@ class _Backlog:
 
 
 class _Run:
-    def __init__(self, mirrors: Sequence[Mirror], report: Report, backlog: _Backlog, removals: _Backlog) -> None:
+    def __init__(
+        self, mirrors: Sequence[Mirror], report: Report, backlog: _Backlog, removals: _Backlog, large_jobs: int
+    ) -> None:
         self._mirrors, self._report, self._backlog, self._removals = mirrors, report, backlog, removals
-        self._has_failed = False
+        self._has_failed, self._free_large_jobs = False, large_jobs
 
     def guarded(self, job: Callable[[], None]) -> None:
         try:
@@ -79,7 +86,7 @@ class _Run:
         while not self._has_failed:
             if item := self._backlog.take():
                 index, tasks = item
-                if removals := self._mirrors[index].run(tasks):
+                if removals := self._run_in_turn(self._mirrors[index], tasks):
                     self._removals.put((index, removals))
                 self._report.done.add(len(tasks) - len(removals), _size_of(tasks))
             elif self._report.is_planned:
@@ -87,6 +94,16 @@ class _Run:
             else:
                 runtime.sleep(POLL_S)
             self._report.show_progress()
+
+    def _run_in_turn(self, mirror: Mirror, tasks: list[Task]) -> list[Task]:
+        needed = int(_size_of(tasks) > LARGE_BYTES)
+        while self._free_large_jobs < needed:
+            runtime.sleep(LARGE_POLL_S)
+        self._free_large_jobs -= needed
+        try:
+            return [] if self._has_failed else mirror.run(tasks)
+        finally:
+            self._free_large_jobs += needed
 
     def remove(self) -> None:
         while not self._has_failed and (item := self._removals.take()):

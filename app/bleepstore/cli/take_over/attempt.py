@@ -38,6 +38,7 @@ from bleepstore.util import durable_files, file_modes
 from bleepstore.util.sizes import decimal_size
 
 JOBS: Final = 32
+LARGE_JOBS: Final = 3
 ADMIN_WAIT_MAX_S: Final = 3_600
 LOCK_WAIT_MS: Final = 5_000  # the processes of a killed start may still have the lock
 LOCK_NAME: Final = ".take-over.lock"
@@ -164,7 +165,9 @@ class _Attempt:
         """Try the settings before the long work, and apply them only after it, so that they never act on a copy."""
         skipped = [each for each in self._skipped if each in migration.SKIPPABLE]
         journal = os.path.join(self._store, JOURNAL_NAME)
-        objects = migration.Plan((), skipped, False, False, JOBS, journal, None, None, "", copies_settings=False)
+        objects = migration.Plan(
+            (), skipped, False, False, JOBS, journal, None, None, "", LARGE_JOBS, copies_settings=False
+        )
         settings = replace(objects, skipped=[*skipped, "objects"], copies_settings=True)
         with ExitStack() as stack:
             private = stack.enter_context(private_server.serving(self._config))

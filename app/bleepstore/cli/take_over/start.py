@@ -69,8 +69,7 @@ def _require_unchanged(config: Config, record: Record) -> None:
         raise ConfigError(
             f"MinIO's files in {volume} have changed since BleepStore took them over, so each side may have objects "
             "that the other lacks. Nothing was changed.\n"
-            f"  To keep BleepStore's side, stop MinIO, and start with BLEEPSTORE_SERVER_MINIO_SKIP={token}. "
-            f"`bleepstore migrate {volume}` can then add MinIO's changes.\n"
+            f"  To keep BleepStore's side, stop MinIO, and start once with BLEEPSTORE_SERVER_MINIO_SKIP={token}.\n"
             f"  To keep MinIO's side, rename {store} to {store}-old. The next start copies everything again."
         )
     records.write(store, record._replace(digest=digest, activity_ns=activity_ns))
