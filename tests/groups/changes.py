@@ -17,7 +17,7 @@ from tests.groups import FULL
 AFFECTED = {
     "app/bleepstore/admin": "security server s3 clients console moving-in origins history cluster",
     "app/bleepstore/backup": "s3 server released reliability mutants tiering cluster power",
-    "app/bleepstore/migration": "moving-in origins",
+    "app/bleepstore/migration": "moving-in origins image",
     "app/bleepstore/cluster": "*cluster* power tiering released image kubernetes",
     "app/bleepstore/console": "console security",
     "app/bleepstore/container": "image clients server",

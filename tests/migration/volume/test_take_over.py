@@ -16,6 +16,7 @@ from botocore.exceptions import ClientError
 from tests.migration.volume import sample
 from tests.migration.volume.lab import MIB, RELEASES, SSE_KMS, Minio, OnVolume, files, view
 from tests.support.comparer import assert_holds, snapshot
+from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, eventually
 
@@ -132,7 +133,8 @@ def test_default_buckets_the_state_file_and_hooks_wait_for_the_copy(ours, tmp_pa
 
 def test_after_minio_has_written_again_the_operator_chooses_a_side(filled):
     minio, _ = filled()
-    with OnVolume(minio.data_dir, environ={}).running() as ours:
+    admin = {"BLEEPSTORE_SERVER_ADMIN_BIND": f"127.0.0.1:{free_port()}"}
+    with OnVolume(minio.data_dir, environ=admin).running() as ours:
         ours.client().put_object(Bucket="objects", Key="ours", Body=b"1")
     with minio.running():
         minio.client().put_object(Bucket="objects", Key="theirs", Body=b"2")
@@ -142,6 +144,8 @@ def test_after_minio_has_written_again_the_operator_chooses_a_side(filled):
     ours.environ["BLEEPSTORE_SERVER_MINIO_SKIP"] = token
     with ours.running():
         assert {"ours", "theirs"} & set(keys(ours)) == {"ours"}
+        command(ours, "migrate", str(ours.data_dir), "--journal", str(ours.data_dir / ".bleepstore/minio-journal.db"))
+        assert {"ours", "theirs"} <= set(keys(ours))
     with minio.running():
         minio.mc("admin user disable m ann")
     assert token not in ours.refusal()
