@@ -25,7 +25,7 @@ from bleepstore.migration.objects import Mirror, Options
 from bleepstore.migration.report import ONLY_HERE, Counts, Report
 from bleepstore.migration.scheduler import copy_all
 from bleepstore.migration.service import Service
-from bleepstore.migration.settings import SettingsMerge, read_bucket
+from bleepstore.migration.settings import BARE_LOCK, SettingsMerge, read_bucket
 from bleepstore.migration.volume.client import VolumeClient
 
 SKIPPABLE: Final = sorted(
@@ -124,7 +124,7 @@ def _seeds(state_file: str) -> dict[str, dict[str, Path]]:
 def _hold_back(entry: Entry, mirror: Mirror, merge: SettingsMerge, report: Report) -> None:
     """Remove the settings from a bucket's entry that must not take effect yet."""
     for name in _HELD_BACK if report.buckets[mirror.name].missing else ():
-        if entry.pop(name, None) not in (None, {"ObjectLockEnabled": "Enabled"}):
+        if entry.pop(name, None) not in (None, BARE_LOCK):
             reason = "waits until all objects are copied; a run with --skip objects sets it regardless"
             report.fail(f"bucket {mirror.name}: {name}", reason)
     # An expiry rule is a common way to empty the old bucket after a switch.

@@ -24,6 +24,8 @@ from bleepstore.s3_client.client import Pairs
 from bleepstore.s3_client.errors import Rejected
 from bleepstore.util import xml_reader
 
+BARE_LOCK: Final = {"ObjectLockEnabled": "Enabled"}  # without a default retention
+
 _NOUNS: Final = {"keys": "key", "users": "user", "groups": "group", "policies": "policy", "buckets": "bucket"}
 _CREATED: Final = "(created)"  # journalled before an identity is created
 _NOT_LISTED: Final = "Here with its objects, but the source does not list it"
@@ -229,7 +231,9 @@ class SettingsMerge:
     def _changed_fields(self, key: tuple[str, str], entry: Entry, here: Entry) -> Entry:
         recorded, changed = self._journal.parts(f"state/{key[0]}", key[1]), {}
         for field, value in entry.items():
-            source_before, here_before = recorded.get(field, _UNSET)
+            # A run that was killed after it had created the bucket has not recorded its bare Object Lock.
+            is_bare = field == "object_lock" and value and here.get(field) == BARE_LOCK
+            source_before, here_before = recorded.get(field, ("", _hash(BARE_LOCK)) if is_bare else _UNSET)
             if _hash(value) == source_before:
                 if _hash(here.get(field)) != here_before:
                     self._report.note("Differs from the source, and is left as it is", f"{_subject(key)}: {field}")

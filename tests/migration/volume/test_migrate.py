@@ -132,6 +132,12 @@ def test_reading_a_file_twice_is_never_called_verified(here, tmp_path, etag):
     assert "but 1 of the copies are unverified" in command(here, "migrate", volume, "--skip", "etags,quota")[0]
 
 
+def test_a_bucket_that_a_killed_run_has_created_gets_its_default_retention(here, tmp_path):
+    here.client().create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    migrate(here, sample.unpack(tmp_path / "volume"))
+    assert view(here) == sample.served()
+
+
 def test_a_live_migration_can_be_finished_from_the_drive(filled, here):
     minio, served = filled()
     with minio.running():

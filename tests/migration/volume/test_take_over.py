@@ -186,6 +186,7 @@ def test_an_unfinished_store_is_opened_only_by_the_take_over(ours, tmp_path):
     for words in (["serve"], ["fsck"], ["backup", str(tmp_path / "backups")]):
         assert "is unfinished" in command(ours, *words, status=2)
     assert "is unfinished" in command(OnVolume(record.parent), "serve", status=2)
+    record.with_name("minio-journal.db").unlink()  # a power cut can lose its latest records
     with ours.running():
         assert view(ours) == sample.served()
 

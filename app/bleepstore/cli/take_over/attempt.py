@@ -89,6 +89,7 @@ class _Attempt:
                     or fingerprint(catalog.drives).digest != before.digest
                 ):
                     raise ConfigError(f"MinIO's files in {self._volume} have changed during the copy. Stop MinIO first")
+            durable_files.sync(os.path.join(self._store, REPORT_NAME))
             records.write(self._store, record._replace(state=DONE, activity_ns=activity_ns))
         for report in reports:
             log_notes(report)
@@ -119,7 +120,7 @@ class _Attempt:
                 f"this engine or backend, use another directory, and run: bleepstore migrate {self._volume}"
             )
         if os.path.islink(self._store):
-            raise ConfigError(f"{self._store} is a symbolic link. Mount another disk there instead")
+            raise ConfigError(f"{self._store} is a symbolic link, which is not followed")
         if problem := write_problem(config):
             raise ConfigError(problem)
 
