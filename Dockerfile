@@ -20,8 +20,9 @@ ENV PYTHONDONTWRITEBYTECODE=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1
     PIP="python -m pip --python /opt/bleepstore/bin/python" \
     COMPILE="python -m compileall -q -j 0 --invalidation-mode unchecked-hash"
 COPY requirements/slim.lock requirements/
+# The lock files are complete. Without --no-deps, an old pip takes `pyjwt[crypto]` for another, unpinned package.
 RUN python -m venv --without-pip /opt/bleepstore \
- && $PIP install --require-hashes --no-compile -r requirements/slim.lock
+ && $PIP install --require-hashes --no-deps --no-compile -r requirements/slim.lock
 # Remove unused files: botocore's models for all but a few AWS services, alternative async and event loop
 # implementations, build-only packages, symbols, C sources and tests. Bundled libraries may not load once stripped.
 # The bytecode omits column numbers, and some large modules that only a plug-in might use.
@@ -100,7 +101,7 @@ LABEL org.opencontainers.image.version="${VERSION}" org.opencontainers.image.rev
 
 FROM packages AS large-packages
 COPY requirements/image.lock requirements/
-RUN $PIP install --require-hashes --no-compile --root /out -r requirements/image.lock \
+RUN $PIP install --require-hashes --no-deps --no-compile --root /out -r requirements/image.lock \
  && $COMPILE /out
 
 FROM base AS server
