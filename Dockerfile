@@ -75,7 +75,7 @@ LABEL org.opencontainers.image.title="BleepStore" \
 COPY app/bleepstore/container /opt/bleepstore/container
 # /data is writable by any uid, because a new volume inherits these permissions.
 RUN mkdir -m 0777 /data && ln -s /opt/bleepstore/container/minio /opt/bleepstore/container/mc /usr/bin/ \
- && ln -s minio /usr/bin/docker-entrypoint.sh
+ && ln -s minio /usr/bin/docker-entrypoint.sh && mkdir -p /opt/bin && ln -s /usr/bin/minio /opt/bin/
 # With --cap-drop ALL, root can become user 10001 only through a set-user-ID program. No other user can reach it.
 RUN mkdir -m 0700 /opt/bleepstore/root-only && install -o 10001 -m 4555 /usr/bin/setpriv /opt/bleepstore/root-only/
 ENV PATH=/opt/bleepstore/bin:$PATH:/opt/bleepstore/container \
