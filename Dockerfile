@@ -89,7 +89,7 @@ WORKDIR /data
 VOLUME ["/data"]
 EXPOSE 9000 9001
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["bleepstore", "healthcheck"]
+HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["bleepstore", "healthcheck", "--or-set-up"]
 ENTRYPOINT ["bleepstore"]
 CMD ["serve"]
 
@@ -129,7 +129,8 @@ COPY --from=rqlite /out /usr/local
 EXPOSE 9300 9301 9302
 # A node is not ready while it waits for the other nodes or for an operator, and a restart would not help. Some
 # orchestrators restart unhealthy containers, or keep them out of DNS, so this check only asks whether the node runs.
-HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["bleepstore", "healthcheck", "--live"]
+HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 \
+    CMD ["bleepstore", "healthcheck", "--or-set-up", "--live"]
 
 # The last stage is the default target.
 FROM server

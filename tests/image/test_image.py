@@ -44,7 +44,7 @@ def test_image_declares_labels_port_stop_signal_and_health_check(image: str) -> 
     assert "BLEEPSTORE_RUN_AS=10001:0" in config["Env"]
     assert config["StopSignal"] == "SIGTERM"
     assert "9000/tcp" in config["ExposedPorts"]
-    assert config["Healthcheck"]["Test"] == ["CMD", "bleepstore", "healthcheck"]
+    assert config["Healthcheck"]["Test"] == ["CMD", "bleepstore", "healthcheck", "--or-set-up"]
 
 
 def test_the_licence_label_and_the_bill_of_materials_cover_the_installed_packages(image: str) -> None:

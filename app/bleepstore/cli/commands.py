@@ -28,7 +28,7 @@ from bleepstore.version import __version__
 
 if TYPE_CHECKING:
     from bleepstore.cli.privileges import Loaded
-    from bleepstore.cli.startup import bitnami, certs_dir, discovery, record
+    from bleepstore.cli.startup import bitnami, certs_dir, discovery, record, roles
     from bleepstore.config import Config
     from bleepstore.config.loading import Implied
 else:
@@ -36,6 +36,7 @@ else:
     certs_dir = LazyModule("bleepstore.cli.startup.certs_dir")
     discovery = LazyModule("bleepstore.cli.startup.discovery")
     record = LazyModule("bleepstore.cli.startup.record")
+    roles = LazyModule("bleepstore.cli.startup.roles")
 
 VERSION_LINE = f"bleepstore {__version__}"
 # argparse imports shutil, which loads these two libraries only to learn that they exist.
@@ -336,6 +337,7 @@ def _prepare_server(config: Config, overrides: Mapping[str, str], path: str | No
     from bleepstore.server.run import open_standard_streams
 
     open_standard_streams()  # first, because the files below stay open
+    roles.mark(roles.SERVER)
     if config.authorities:
         certs_dir.trust(config.authorities)
     if config.is_like_minio and DATA_DIR in overrides and _is_for_bitnami():

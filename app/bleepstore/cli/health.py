@@ -9,15 +9,23 @@ from contextlib import closing
 from typing import TYPE_CHECKING
 
 from bleepstore.cli.endpoint import LOOPBACK_FOR_WILDCARD
+from bleepstore.cli.startup import roles
 from bleepstore.server.local_probe import QUERY
 from bleepstore.util.tls_client import tls_context
 
 if TYPE_CHECKING:
+    from bleepstore.cli.invocation import Invocation
     from bleepstore.config import Config
     from bleepstore.config.sections.client import ClientCertificate
 
 TIMEOUT_S = 4.0  # shorter than the usual timeout of a health check
 _SPEAKS_HTTPS = "This port speaks HTTPS"
+
+
+def run(call: Invocation) -> int:
+    if call.options.or_set_up and roles.is_set_up_container():
+        return 0
+    return healthcheck(call.config, is_live=call.options.live)
 
 
 def healthcheck(config: Config, *, is_live: bool) -> int:

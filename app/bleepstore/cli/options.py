@@ -74,8 +74,10 @@ def add_store_commands(commands: Commands, groups: Collection[str]) -> None:
 
 def add_healthcheck(commands: Commands) -> None:
     text = "Check whether the configured server is ready. The exit code is 0 if it is."
-    parser = commands.add("healthcheck", lambda call: health.healthcheck(call.config, is_live=call.options.live), text)
+    parser = commands.add("healthcheck", lambda call: health.run(call), text)
     parser.add_argument("--live", action="store_true", help="only check whether the server is running")
+    text = "also pass in a container that has run `mc alias set`, and no server"
+    parser.add_argument("--or-set-up", action="store_true", help=text)
     parser.set_defaults(is_anonymous=True, needs_no_data=True)
 
 

@@ -17,6 +17,7 @@ from bleepstore.cli.invocation import OK
 from bleepstore.cli.mc import aliases, remote
 from bleepstore.cli.mc.aliases import Alias
 from bleepstore.cli.mc.call import FAILURES, Call, Failed, Unsupported, reason, warn
+from bleepstore.cli.startup import roles
 from bleepstore.runtime.back_off import every, retry
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.s3_client.errors import Rejected, Unavailable
@@ -43,6 +44,7 @@ def set_alias(call: Call) -> int:
         pauses_s = every(remote.RETRY_EVERY_S, for_s=remote.RETRY_MAX_S)
         retry(partial(_check_keys, call, alias), Unavailable, pauses_s)
     aliases.store(call, name, alias)
+    roles.mark(roles.CLIENT)
     call.say(f"Added `{name}` successfully.", alias=name, URL=url, accessKey=alias.access_key)
     return OK
 

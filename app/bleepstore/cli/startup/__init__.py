@@ -4,4 +4,5 @@
 * `certs_dir` reads the further certificates and the CAs in `--certs-dir`.
 * `record` tells other commands where a running server listens and keeps its data.
 * `discovery` chooses the record that applies to a command.
+* `roles` tells the image's health check that a container has only run `mc`.
 """
