@@ -1,11 +1,13 @@
 """Fixtures that build the image from this tree with the available container engine, and run containers per test.
 
-Containers use the host's network, because every engine supports that, including nested ones.
+Containers use the host's network, because every engine supports that, including nested ones. Those that need
+MinIO's usual ports use the fixture `network`.
 """
 
 from __future__ import annotations
 
 import contextlib
+import shutil
 import subprocess
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -16,7 +18,8 @@ from typing import Any
 import pytest
 
 from tests import ROOT
-from tests.support.components import require_engine
+from tests.support.components import require, require_engine, require_mc
+from tests.support.namespaces import network_of
 from tests.support.ports import free_port
 from tests.support.servers import ServerDied, boto_client
 from tests.support.waiting import LONG_PATIENCE_S, PATIENCE_S, attempts
@@ -80,6 +83,28 @@ def cluster_image() -> str:
     return build("cluster", f"{TAG}-cluster")
 
 
+@pytest.fixture(scope="session")
+def minio_image(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """Build a substitute for MinIO's withdrawn images, with the real server and client, and return its tag."""
+    context = tmp_path_factory.mktemp("minio")
+    for program in (require("minio"), require_mc(), Path(__file__).parent / "minio/Dockerfile"):
+        shutil.copy(program, context)
+    docker("build", "--network=host", "-t", "bleepstore-tested-minio", str(context), timeout_s=BUILD_TIMEOUT_S)
+    return "bleepstore-tested-minio"
+
+
+@pytest.fixture
+def network(image: str) -> Iterator[str]:
+    """Move the test into a network that has only loopback, also named `minio`. Yield its name for `--network`."""
+    options = ("--network=none", "--add-host=minio:127.0.0.1", "--no-healthcheck", "--entrypoint=sleep")
+    holder = docker("run", "-d", *options, image, "infinity")
+    try:
+        with network_of(int(docker("inspect", "--format", "{{.State.Pid}}", holder))):
+            yield f"container:{holder}"
+    finally:
+        docker("rm", "-f", "-v", holder)
+
+
 def build(target: str, tag: str, *more: str) -> str:
     options = ("--network=host", "--target", target, "-t", tag, "--build-arg", "VERSION=1.2.3")
     docker("build", *options, *more, str(ROOT), timeout_s=BUILD_TIMEOUT_S)
@@ -125,6 +150,17 @@ def wait_until_answered(container: Container) -> None:
         with contextlib.suppress(OSError):
             urllib.request.urlopen(f"{container.endpoint}/healthz", timeout=PATIENCE_S).close()
             return
+    raise ServerDied(container.logs()[-4000:])
+
+
+def wait_until_ready(container: Container) -> None:
+    """Wait for MinIO or BleepStore. Unlike the check for life, this one fails while a server reads its drive."""
+    for _ in attempts(LONG_PATIENCE_S, pause_s=0.1):
+        with contextlib.suppress(OSError):
+            urllib.request.urlopen(f"{container.endpoint}/minio/health/cluster", timeout=PATIENCE_S).close()
+            return
+        if container.inspect("{{.State.Running}}") != "true":
+            break
     raise ServerDied(container.logs()[-4000:])
 
 

@@ -2,7 +2,6 @@
 
 import re
 import shlex
-import shutil
 import urllib.request
 from contextlib import suppress
 
@@ -11,7 +10,7 @@ import yaml
 
 from tests import ROOT
 from tests.image.compose import Compose
-from tests.image.conftest import ACCESS_KEY, BODY, SECRET_KEY, docker
+from tests.image.conftest import ACCESS_KEY, BODY, SECRET_KEY
 from tests.support.comparer import assert_holds, snapshot
 from tests.support.components import require
 from tests.support.ports import free_port
@@ -35,15 +34,6 @@ def client_when_ready(port):
     endpoint = f"http://127.0.0.1:{port}"
     wait_until(is_ready, "the container to answer")
     return boto_client(endpoint, ACCESS_KEY, SECRET_KEY)
-
-
-@pytest.fixture
-def minio_image(tmp_path_factory):
-    context = tmp_path_factory.mktemp("minio")
-    shutil.copy(require("minio"), context / "minio")
-    (context / "Dockerfile").write_text('FROM python:3.12-slim\nCOPY minio /usr/bin/minio\nENTRYPOINT ["minio"]\n')
-    docker("build", "--network=host", "-t", "bleepstore-tested-minio", str(context))
-    return "bleepstore-tested-minio"
 
 
 def test_applications_find_all_versions_at_the_old_address_after_the_switch(image, minio_image, tmp_path, monkeypatch):

@@ -105,6 +105,14 @@ def own_network(*addresses: str) -> Iterator[None]:
 
 
 @contextmanager
+def network_of(pid: int) -> Iterator[None]:
+    """Move the calling thread into the namespace of a process."""
+    require_root()
+    with _inside(Path(f"/proc/{pid}/ns/net")):
+        yield
+
+
+@contextmanager
 def _namespace(name: str) -> Iterator[str]:
     subprocess.run([require("ip"), "netns", "add", name], check=True)
     try:
@@ -120,9 +128,9 @@ def _ip(namespace: str, *commands: str) -> None:
 
 
 @contextmanager
-def _inside(namespace: str) -> Iterator[None]:
+def _inside(namespace: str | Path) -> Iterator[None]:
     """Move the calling thread into a namespace. New threads, processes and sockets stay there after the block."""
-    with open("/proc/thread-self/ns/net", "rb") as before, open(f"/run/netns/{namespace}", "rb") as wanted:
+    with open("/proc/thread-self/ns/net", "rb") as before, Path("/run/netns", namespace).open("rb") as wanted:
         _enter(wanted.fileno())
         try:
             yield
