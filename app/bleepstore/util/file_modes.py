@@ -112,6 +112,16 @@ def with_user_advice(reason: str) -> str:
     return f"{reason}{root_advice()}" if is_permission_denied(reason) else reason
 
 
+def owner_advice(path: str) -> str:
+    """Return a hint on who may use a path that this user may not, for appending to an error message."""
+    with suppress(OSError):
+        if (owner := os.stat(path).st_uid) != os.geteuid():
+            return f". It belongs to user {owner}" + (
+                f", as whom a container runs with --user {owner}" if owner else ""
+            )
+    return ""
+
+
 def root_advice() -> str:
     """Return a hint on how to run the command as root in the container, for appending to an error message.
 

@@ -99,13 +99,14 @@ def test_a_store_outside_the_volume_is_refused(ours):
     refused(ours, "only into a store on the same volume", f"bleepstore migrate {ours.data_dir}")
 
 
-def test_an_unreadable_directory_is_named(ours, tmp_path):
+@pytest.mark.parametrize(("folder", "words"), [("objects/public", "public cannot be read: "), ("", "volume: ")])
+def test_an_unreadable_directory_is_named(ours, tmp_path, folder, words):
     require_root()
     for path in (tmp_path, *tmp_path.parents[:-2]):
         path.chmod(0o755)
-    (ours.data_dir / "objects/public").chmod(0o700)
+    (ours.data_dir / folder).chmod(0o700)
     ours.environ |= {"BLEEPSTORE_RUN_AS": "10001:10001"}
-    refused(ours, "objects/public cannot be read: Permission denied for user 10001", writes=True)
+    refused(ours, f"{words}Permission denied for user 10001", "BLEEPSTORE_RUN_AS=0", writes=True)
 
 
 OBJECTS = {

@@ -11,6 +11,7 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY, TAKE_OVER_RECORD
 from bleepstore.config.minio.options import NODE_DIRECTORY
 from bleepstore.util import durable_files
+from bleepstore.util.file_modes import nearest_existing, owner_advice
 from bleepstore.util.text_files import read_bytes
 
 COPYING: Final = "copying"
@@ -36,6 +37,9 @@ def read(store: str) -> Record | None:
         record = Record(*(fields[name] for name in Record._fields))
     except (FileNotFoundError, NotADirectoryError):
         return None
+    except PermissionError as error:
+        closed = nearest_existing(path)
+        raise ConfigError(f"{closed}: {error.strerror} for user {os.geteuid()}{owner_advice(closed)}") from None
     except (OSError, ValueError, LookupError, TypeError) as error:
         raise ConfigError(f"{path} cannot be read, so the store beside it may be incomplete: {error}") from None
     if record.state not in (COPYING, DONE):
