@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Final
 
+from bleepstore.config import ConfigError
+from bleepstore.config.minio.data_dir import has_only_minio_data
 from bleepstore.server.locks import DataLock
 
 if TYPE_CHECKING:
@@ -16,11 +18,16 @@ RECOVERY_WAIT_MS: Final = 60_000  # a paused server's recovery process may need 
 
 @contextmanager
 def exclusive_use(config: Config) -> Iterator[None]:
-    """Lock the data directory. Raises: DataLocked if a server uses it; ServiceUnavailable.
+    """Lock the data directory. Raises: DataLocked if a server uses it; ConfigError; ServiceUnavailable.
 
     The nodes of a cluster must keep running, because they hold the metadata and the disks. They are paused instead,
     and so is a single machine whose disks hold the metadata.
     """
+    if config.data_dir is not None and has_only_minio_data(config.data_dir):
+        raise ConfigError(
+            f"{config.data_dir} contains MinIO data, and a store must not be mixed with it. Nothing was changed. Use "
+            "another data directory, or move MinIO's files elsewhere first"
+        )
     wait_ms = 0
     with ExitStack() as stack:
         if config.is_cluster or config.manages_rqlite:

@@ -10,4 +10,5 @@ In this package, *here* means the destination, and a *run* is one execution of t
 * `scheduler` and `objects` do that, with `transfer` for new versions and `update` for changed ones.
 * `volume` makes the drives of a stopped MinIO look like a service.
 * `settings` merges the buckets' settings, and the identities that `minio_iam` reads, through `admin_api`.
+  `minio_policies` rewrites what MinIO and AWS read differently.
 """

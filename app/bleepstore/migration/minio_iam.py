@@ -12,6 +12,7 @@ from bleepstore.config.state_file.schema import Entry, State
 from bleepstore.core.identities.records import BUILT_IN
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.identities import ROOT
+from bleepstore.migration.minio_policies import translated
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service
 from bleepstore.migration.volume.client import VolumeClient
@@ -94,7 +95,9 @@ def _translated(files: dict[str, Entry], own_key: str, report: Report) -> State:
             report.fail(f"key {name}", f"its user {account['parent']} {reason}")
     return {
         "policies": [
-            {"name": new, "document": tidied(documents[old])} for old, new in names.items() if new not in BUILT_IN
+            {"name": new, "document": tidied(translated(documents[old]))}
+            for old, new in names.items()
+            if new not in BUILT_IN
         ],
         "groups": [holder(name, group, files["group_mappings"]) for name, group in groups.items()],
         "users": [
@@ -113,7 +116,7 @@ def _service_account(name: str, account: Entry, user: str) -> Entry:
         "user": user,
         "secret_key": account["secretKey"],
         "enabled": account.get("status") not in _DISABLED,
-        "policy": tidied(policy) if policy.get("Statement") or policy.get("Version") else None,
+        "policy": tidied(translated(policy)) if policy.get("Statement") or policy.get("Version") else None,
         "expires": iso_date(expires_s * 1_000) if expires_s > 0 else None,
         "label": account.get("name") or None,
         "description": account.get("description") or None,

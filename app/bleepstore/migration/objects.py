@@ -294,6 +294,11 @@ class Mirror:
                 raise self._mismatch()
             self._note(UNVERIFIED, version)
 
+    def _has_wrong_checksum(self, transfer: Transfer, version: Listed) -> bool:
+        """Early releases of MinIO give each file of an archive the checksum of the whole archive."""
+        source = self._source.client
+        return isinstance(source, VolumeClient) and source.is_intact(version) and transfer.drop_checksum()
+
     def _mismatch(self) -> Rejected:
         return Obstacle(_MISMATCH, DAMAGED) if isinstance(self._source.client, VolumeClient) else Rejected(_MISMATCH)
 
@@ -315,6 +320,8 @@ class Mirror:
                 self._note("Stored as STANDARD, because BleepStore does not have its storage class", version)
             elif error.remote_code.startswith("KMS") and transfer.headers.pop(KMS_KEY, ""):
                 self._note("Encrypted with the default master key, because BleepStore does not have its key", version)
+            elif error.remote_code == "BadDigest" and self._has_wrong_checksum(transfer, version):
+                self._note("Lacks its checksum, because the bytes match the ETag but not that checksum", version)
             elif error.remote_code != "BadDigest" or transfer.reads_twice:
                 raise
             elif self._options.accepts_etags or version.encryption:  # MinIO encrypts the ETags of parts

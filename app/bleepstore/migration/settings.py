@@ -14,6 +14,7 @@ from bleepstore.config.state_file import bucket_settings
 from bleepstore.config.state_file.schema import Entry, Invalid, Location, State, conformed, name_of
 from bleepstore.domain.admin_error import AdminError
 from bleepstore.domain.config.names import MINIO_VERSIONING_ELEMENTS
+from bleepstore.migration import minio_policies
 from bleepstore.migration.admin_api import AdminApi
 from bleepstore.migration.comparison import Losses
 from bleepstore.migration.journal import Journal
@@ -59,6 +60,8 @@ def read_bucket(source: Service, name: str, skipped: Collection[str], report: Re
     for setting in (each for each in settings if each not in skipped):
         try:
             value = _quota(source, name) if setting == "quota" else bucket_settings.read(setting, get)
+            if source.is_minio and value and setting in ("policy", "lifecycle"):
+                value = _policy_of_minio(value, name, report) if setting == "policy" else _with_tag_values(value)
             entry[setting] = _translated(setting, value, source.client.access_key)
         except (Rejected, ValueError) as error:
             if setting == "versioning":  # the first request
@@ -73,6 +76,30 @@ def _note_versioning_exceptions(document: bytes, bucket: str, report: Report) ->
         value = (child.findtext("Prefix") or child.text or "").strip()
         if value not in ("", "false"):
             report.note(f"{child.tag} is left out, so all keys keep their versions here", f"bucket {bucket}: {value}")
+
+
+def _policy_of_minio(policy: Any, bucket: str, report: Report) -> Any:
+    kept = minio_policies.for_anonymous(policy)
+    if kept != policy:
+        report.note(
+            "Grants to named principals are left out of its policy, because MinIO ignores them", f"bucket {bucket}"
+        )
+    if kept and any(each.get("Effect") == "Deny" for each in kept["Statement"]):
+        report.note("Its policy has a Deny, which also binds users here; in MinIO it did not", f"bucket {bucket}")
+    return minio_policies.translated(kept)
+
+
+def _with_tag_values(value: Any) -> Any:
+    """MinIO leaves out the value of a rule's tag if it is empty."""
+    if isinstance(value, list):
+        return [_with_tag_values(each) for each in value]
+    if not isinstance(value, dict):
+        return value
+    return (
+        value | {"Value": ""}
+        if value.keys() == {"Key"}
+        else {key: _with_tag_values(each) for key, each in value.items()}
+    )
 
 
 def _translated(setting: str, value: Any, own_key: str) -> Any:

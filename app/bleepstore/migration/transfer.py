@@ -86,6 +86,11 @@ class Transfer:
         sent = self._put(query, [*first, *last, *self._checksums], 0, version.size_bytes, digest)
         return sent.headers["etag"].strip('"')
 
+    def drop_checksum(self) -> bool:
+        """Leave out the source's checksum, and return whether there was one."""
+        had_one, self._checksums = bool(self._checksums), []
+        return had_one
+
     def _store_parts(self, query: Pairs, first: Headers, last: Headers, before_commit: Callable[[], None]) -> str:
         sizes = self._part_sizes()
         upload = partial(self._upload, query, sizes, before_commit)

@@ -101,6 +101,7 @@ def test_wrong_drives_are_refused(filled, here, tmp_path):
         ([*drives(minio, 1, 2), twin], "are copies of the same drive"),
         ([minio.data_dir], "is not a drive of MinIO"),
         ([tmp_path / "absent"], "expected http://HOST:PORT, https://HOST:PORT or directories"),
+        ([f"{minio.data_dir}/{{1...5}}"], "If that drive is lost, name only the others"),
         ([other, "http://127.0.0.1:1"], "expected one URL"),
     ):
         assert words in migrate(here, *sources, status=2)["errors"]

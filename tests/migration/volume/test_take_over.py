@@ -104,6 +104,33 @@ def test_commands_find_the_store_even_after_minios_files_are_gone(ours, tmp_path
     assert [each.name for each in ours.data_dir.iterdir()] == [".bleepstore"]
 
 
+def test_a_backup_is_restored_into_the_stores_folder_and_never_among_minios_files(ours, tmp_path):
+    backups, store, before = str(tmp_path / "backups"), ours.data_dir / ".bleepstore", files(ours.data_dir)
+    with ours.running():
+        ours.client().delete_object(Bucket="objects", Key="small")
+        command(ours, "backup", backups)
+        expected = view(ours)
+    store.rename(tmp_path / "lost")
+    assert "must not be mixed with it" in command(ours, "restore", backups, status=2)
+    store.mkdir()
+    shutil.copy(tmp_path / "lost/minio.json", store)
+    assert "metadata.db is missing" in ours.refusal()
+    command(ours, "restore", backups)
+    with ours.running():
+        assert view(ours) == expected
+    assert files(ours.data_dir) == before
+
+
+def test_forgotten_root_keys_and_root_access_off_are_refused(ours):
+    ours.environ = {"MINIO_ROOT_USER": "", "MINIO_ROOT_PASSWORD": ""}
+    assert "set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD" in ours.refusal()
+    ours.environ = {}
+    with ours.running():
+        pass
+    ours.environ = {"MINIO_API_ROOT_ACCESS": "off"}
+    assert "cannot switch off its root user" in ours.refusal()
+
+
 def test_minios_folders_never_become_buckets_again_but_new_ones_do(ours):
     (ours.data_dir / "made-with-mkdir").mkdir()
     (ours.data_dir / "lost+found").mkdir()
@@ -138,12 +165,14 @@ def test_after_minio_has_written_again_the_operator_chooses_a_side(filled):
         ours.client().put_object(Bucket="objects", Key="ours", Body=b"1")
     with minio.running():
         minio.client().put_object(Bucket="objects", Key="theirs", Body=b"2")
+        minio.client().create_bucket(Bucket="empty", ObjectLockEnabledForBucket=True)
     said = ours.refusal()
     assert ours.refusal() == said
     token = re.search(r"BLEEPSTORE_SERVER_MINIO_SKIP=(\S+)\.", said)[1]
     ours.environ["BLEEPSTORE_SERVER_MINIO_SKIP"] = token
     with ours.running():
         assert {"ours", "theirs"} & set(keys(ours)) == {"ours"}
+        assert "empty" not in view(ours)["objects"]
         command(ours, "migrate", str(ours.data_dir), "--journal", str(ours.data_dir / ".bleepstore/minio-journal.db"))
         assert {"ours", "theirs"} <= set(keys(ours))
     with minio.running():

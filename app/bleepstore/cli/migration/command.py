@@ -54,7 +54,7 @@ def migrate(invocation: Invocation) -> int:
             source = _source(config, options, plan, report)
             run.migrate(source, *_destination(config, options), plan, report)
             if isinstance(source.client, VolumeClient):
-                source.client.finish()
+                source.client.finish(has_all_buckets=not plan.buckets)
             report.require_findings(plan.keys_file)
         except (S3Error, AdminError, OSError, apsw.Error) as error:
             report.fail("stopped", f"{plan.journal_file}: {error}" if isinstance(error, apsw.Error) else str(error))
@@ -99,6 +99,8 @@ def _source(config: Config, options: argparse.Namespace, plan: run.Plan, report:
         return open_source(options.source[0], trusting(options.source_cert_file, config.client))
     drives = list(islice((path for each in options.source for path in expand_ranges(each, "SOURCE")), DRIVES_MAX))
     if absent := [each for each in drives if not os.path.isdir(each)]:
+        if len(absent) < len(drives):
+            raise ConfigError(f"SOURCE: there is no directory {absent[0]}. If that drive is lost, name only the others")
         raise ConfigError(f"SOURCE: expected http://HOST:PORT, https://HOST:PORT or directories, not {absent[0]}")
     root_user = os.environ.get("AWS_ACCESS_KEY_ID", "").strip() or config.auth.access_key
     return open_volume(drives, root_user, config.encryption.keys, plan.skipped, report)

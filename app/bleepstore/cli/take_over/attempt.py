@@ -16,7 +16,7 @@ from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.endpoint import endpoint
 from bleepstore.cli.take_over import private_server
 from bleepstore.cli.take_over.log import BUCKET_SETTINGS, EXAMPLES_MAX, REFUSED_IDENTITIES, LogOperator, log, log_notes
-from bleepstore.config import Config, ConfigError
+from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError
 from bleepstore.config.minio import take_over_record as records
 from bleepstore.config.minio.data_dir import TAKE_OVER_RECORD
 from bleepstore.config.minio.options import NODE_DIRECTORY
@@ -68,6 +68,8 @@ class _Attempt:
         self._operator = LogOperator(self._volume, drops_identities=REFUSED_IDENTITIES in self._skipped)
 
     def run(self) -> None:
+        if self._config.auth.secret_key == DEFAULT_SECRET_KEY and self._config.auth.enabled:
+            raise ConfigError(f"to take over {self._volume}, set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD as for MinIO")
         self._require_own_folder()
         log.info("take_over.started", extra={"volume": self._volume})
         activity_ns = records.activity_ns(self._volume)
@@ -91,8 +93,7 @@ class _Attempt:
                     raise ConfigError(f"MinIO's files in {self._volume} have changed during the copy. Stop MinIO first")
             durable_files.sync(os.path.join(self._store, REPORT_NAME))
             records.write(self._store, record._replace(state=DONE, activity_ns=activity_ns))
-        for report in reports:
-            log_notes(report)
+        log_notes(reports)
         if dropped := self._operator.dropped:
             log.warning(
                 "take_over.identities_left_out",

@@ -37,6 +37,7 @@ class LogOperator(Operator):
         self._volume, self._drops_identities = volume, drops_identities
         self._subjects: dict[str, str] = {}  # the first one of each reason
         self._counts: Counter[str] = Counter()
+        self._of_buckets: set[tuple[str, str]] = set()
         self._next_s = time.monotonic() + PROGRESS_EVERY_S
         self.differences: IO[str] | None = None
         self.total_versions = 0
@@ -59,7 +60,9 @@ class LogOperator(Operator):
             self.require_none()
 
     def tell_difference(self, subject: str, text: str) -> None:
-        if self.differences is not None:
+        if self.differences is not None and (subject, text) not in self._of_buckets:
+            if subject.startswith("bucket "):  # each run reads the settings
+                self._of_buckets.add((subject, text))
             print(printable(f"{subject}: {text}"), file=self.differences)
 
     def tell_progress(self, report: Report) -> None:
@@ -87,7 +90,7 @@ class LogOperator(Operator):
             )
 
 
-def log_notes(report: Report) -> None:
-    for text, note in report.notes.items():
+def log_notes(reports: list[Report]) -> None:
+    for text, note in {text: note for each in reports for text, note in each.notes.items()}.items():
         examples = "; ".join(note.examples[:EXAMPLES_MAX])
         log.warning("take_over.difference", extra={"what": text, "count": note.count, "examples": examples})

@@ -14,7 +14,7 @@ from bleepstore.cli.invocation import OK, USAGE
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.minio import take_over_record as records
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
-from bleepstore.config.minio.options import NODE_DIRECTORY
+from bleepstore.config.minio.options import NODE_DIRECTORY, with_env_file
 from bleepstore.config.minio.take_over_record import CHANGES, DONE, Record
 from bleepstore.runtime.fork import fork, wait_for_exit
 from bleepstore.util.file_modes import with_user_advice
@@ -33,7 +33,9 @@ def prepare(config: Config) -> Record:
     record = records.read(store)
     if record is None or record.state != DONE:
         _in_child(partial(_take_over, config))
-    elif records.has_minio_run(volume):
+    else:
+        _check_later_start(config, store)
+    if record is not None and record.state == DONE and records.has_minio_run(volume):
         _in_child(partial(_require_unchanged, config, record))
     record = records.read(store)
     assert record is not None
@@ -43,6 +45,17 @@ def prepare(config: Config) -> Record:
             f"you delete remain in them. Once you will not go back, remove all but {NODE_DIRECTORY}"
         )
     return record
+
+
+def _check_later_start(config: Config, store: str) -> None:
+    path = config.metadata.path
+    if os.path.dirname(path) == store and not os.path.exists(path):
+        raise ConfigError(
+            f"{path} is missing, although MinIO's data was copied there. Restore a backup, or rename {store} to copy "
+            "MinIO's files again, without any later changes"
+        )
+    if with_env_file(os.environ).get("MINIO_API_ROOT_ACCESS", "").lower() == "off":
+        raise ConfigError("MINIO_API_ROOT_ACCESS=off: BleepStore cannot switch off its root user; remove the variable")
 
 
 def _take_over(config: Config) -> None:
@@ -72,7 +85,13 @@ def _require_unchanged(config: Config, record: Record) -> None:
             f"  To keep BleepStore's side, stop MinIO, and start once with BLEEPSTORE_SERVER_MINIO_SKIP={token}.\n"
             f"  To keep MinIO's side, rename {store} to {store}-old. The next start copies everything again."
         )
-    records.write(store, record._replace(digest=digest, activity_ns=activity_ns))
+    # An empty bucket that MinIO has made since must not pass for a new folder, because it would lack its settings.
+    names = {
+        each for each in os.listdir(volume) if os.path.isdir(os.path.join(volume, MINIO_DIRECTORY, "buckets", each))
+    }
+    records.write(
+        store, record._replace(digest=digest, activity_ns=activity_ns, buckets=sorted({*record.buckets, *names}))
+    )
 
 
 def _in_child(work: Callable[[], None]) -> None:

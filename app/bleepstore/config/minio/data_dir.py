@@ -196,6 +196,8 @@ def _obstacle(entry: os.DirEntry[str], config: Config) -> str | None:
         return error.message
     except OSError as error:
         return f"it cannot be read: {error.strerror}"
+    if has_files and os.path.isdir(os.path.join(os.path.dirname(entry.path), MINIO_DIRECTORY)):
+        return "it has MinIO's files, which `bleepstore migrate` copies"
     if has_files:
         return (
             "it has files, which BleepStore does not serve. "

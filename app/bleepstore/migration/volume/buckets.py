@@ -9,7 +9,6 @@ from typing import Final, NamedTuple
 
 import msgpack
 
-from bleepstore.migration.volume.catalog import Catalog
 from bleepstore.migration.volume.obstacles import Obstacle, parsing
 
 QUOTA: Final = "quota"
@@ -40,12 +39,6 @@ class Bucket(NamedTuple):
 
 def key_of_settings(bucket: str) -> str:
     return f"buckets/{bucket}/.metadata.bin"
-
-
-def read(catalog: Catalog, bucket: str) -> Bucket:
-    """A bucket that was made with `mkdir` may have no settings. Raises: Obstacle."""
-    stored = catalog.system_object(key_of_settings(bucket))
-    return Bucket(0, {}) if stored is None else parse(stored)
 
 
 def parse(stored: bytes) -> Bucket:

@@ -16,9 +16,10 @@ from bleepstore.domain.names import check_bucket_name
 from bleepstore.migration.report import Report
 from bleepstore.migration.versions import Listed
 from bleepstore.migration.volume import decryption, xl_meta
+from bleepstore.migration.volume.buckets import Bucket, key_of_settings, parse
 from bleepstore.migration.volume.drives import Drives, Stored
 from bleepstore.migration.volume.objects import Object, key_of, path_of
-from bleepstore.migration.volume.obstacles import DAMAGED, Obstacle
+from bleepstore.migration.volume.obstacles import BUCKET_NAMES, DAMAGED, OBJECT_TAGS, Obstacle
 
 CACHED_KEYS_MAX: Final = 128  # without a cache, each of a key's versions would parse all the others
 DOCUMENT_MAX_BYTES: Final = 16 << 20
@@ -32,10 +33,25 @@ class Catalog:
     def __init__(self, drives: Drives, masters: Sequence[MasterKey], skipped: Collection[str], report: Report) -> None:
         self.drives, self.skipped, self.report, self._masters = drives, skipped, report, masters
         self._cached = lru_cache(CACHED_KEYS_MAX)(self._by_id)
+        self._settings: dict[str, Bucket] = {}
 
     def buckets(self) -> list[str]:
-        """Return the folders, except those that have neither a valid name nor objects."""
-        return [each for each in self.drives.folders() if _is_bucket_name(each) or self._may_have_objects(each)]
+        return [each for each in self.drives.folders() if not _why_no_bucket(each)]
+
+    def report_other_folders(self) -> None:
+        """Name the folders whose names no bucket here can have. MinIO allows some that AWS reserves."""
+        for name, reason in ((each, _why_no_bucket(each)) for each in self.drives.folders()):
+            if reason and self._may_have_objects(name):
+                self._leave_out(name, f"bucket {name}", Obstacle(reason.rstrip("."), BUCKET_NAMES))
+            elif reason:
+                self.report.note("An empty folder is left out, because no bucket can have its name", _readable(name))
+
+    def settings(self, bucket: str) -> Bucket:
+        """A bucket that was made with `mkdir` may have none."""
+        if bucket not in self._settings:
+            stored = self.system_object(key_of_settings(bucket))
+            self._settings[bucket] = Bucket(0, {}) if stored is None else parse(stored)
+        return self._settings[bucket]
 
     def walk(self, bucket: str, *, verifies: bool = False) -> Iterator[Listed]:
         """Yield the versions that can be copied, each key's newest first, and report the others.
@@ -61,7 +77,7 @@ class Catalog:
                 continue
             for index, stored in enumerate(versions):
                 try:
-                    yield self._listed(bucket, key, stored, is_latest=not index, verifies=verifies)
+                    yield self._checked(bucket, key, stored, is_latest=not index, verifies=verifies)
                 except Obstacle as error:
                     older = f" and {len(versions) - 1} older ones" if not index and len(versions) > 1 else ""
                     complain(f"{bucket}/{key} (version {stored.version.id}{older})", error)
@@ -72,9 +88,11 @@ class Catalog:
         """Yield all versions of a key, including those that cannot be read, so that their copies are not deleted."""
         self._cached.cache_clear()
         for index, stored in enumerate(self._by_id(bucket, key).values()):
-            listed = _as_marker(key, stored, is_latest=not index)._replace(is_marker=False)
-            with suppress(Obstacle):
-                listed = self._listed(bucket, key, stored, is_latest=not index)
+            listed = _as_marker(key, stored, is_latest=not index)
+            if not stored.version.is_marker:
+                listed = listed._replace(is_marker=False)
+                with suppress(Obstacle):
+                    listed = self.object(bucket, key, stored).listed(is_latest=not index)
             yield listed
 
     def stored(self, bucket: str, key: str, version_id: str = "") -> Stored | None:
@@ -83,7 +101,10 @@ class Catalog:
         return versions.get(version_id) if version_id else next(iter(versions.values()), None)
 
     def object(self, bucket: str, key: str, stored: Stored) -> Object:
-        return Object(self.drives, bucket, key, stored, self._masters)
+        can_be_locked = bucket != MINIO_DIRECTORY
+        with suppress(Obstacle):  # reading its settings reports that
+            can_be_locked = can_be_locked and "object-lock" in self.settings(bucket).documents
+        return Object(self.drives, bucket, key, stored, self._masters, can_be_locked=can_be_locked)
 
     def system_keys(self, folder: str) -> list[str]:
         """Return the keys of MinIO's own objects below a folder of .minio.sys."""
@@ -114,13 +135,17 @@ class Catalog:
         found = self.drives.versions(path_of(bucket, key))
         return {each.version.id: each for each in found if not each.version.is_deleted}
 
-    def _listed(self, bucket: str, key: str, stored: Stored, *, is_latest: bool, verifies: bool = False) -> Listed:
+    def _checked(self, bucket: str, key: str, stored: Stored, *, is_latest: bool, verifies: bool) -> Listed:
         if stored.version.is_marker:
             return _as_marker(key, stored, is_latest=is_latest)
         found = self.object(bucket, key, stored)
         # With `--no-compat`, MinIO makes up ETags, which only the operator can tell from damage.
         if verifies and not found.matches_etag() and "etags" not in self.skipped:
             raise Obstacle(_MISMATCH, DAMAGED)
+        for name in found.refused_tags:
+            self._leave_out(bucket, f"{bucket}/{key}: its tag {name}", Obstacle("S3 does not allow it", OBJECT_TAGS))
+        if found.has_idle_lock:
+            self.report.note("Its lock is left out, because its bucket has no Object Lock", f"{bucket}/{key}")
         return found.listed(is_latest=is_latest)
 
     def _leave_out(self, bucket: str, subject: str, obstacle: Obstacle) -> None:
@@ -139,12 +164,12 @@ def _as_marker(key: str, stored: Stored, *, is_latest: bool) -> Listed:
     return Listed(key, stored.version.id, stored.version.modified_ns // 1_000_000, "", 0, True, is_latest)
 
 
-def _is_bucket_name(name: str) -> bool:
+def _why_no_bucket(name: str) -> str:
     try:
         check_bucket_name(name)
-    except InvalidBucketName:
-        return False
-    return True
+    except InvalidBucketName as error:
+        return error.message
+    return ""
 
 
 def _readable(name: str) -> str:

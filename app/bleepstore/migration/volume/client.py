@@ -7,6 +7,7 @@ import os
 import re
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
+from typing import Final
 from xml.sax.saxutils import escape
 
 from bleepstore.config import ConfigError
@@ -24,6 +25,13 @@ from bleepstore.migration.volume.objects import Object
 from bleepstore.migration.volume.obstacles import DAMAGED, Obstacle
 from bleepstore.s3_client.client import Client, Download, Pairs, Response, Stream
 from bleepstore.s3_client.errors import Rejected
+
+# MinIO accepts ACLs and ignores them, so an application may send `public-read` with objects that must stay private.
+_IMPLIED: Final = {
+    "versioning": b"<VersioningConfiguration/>",
+    "publicAccessBlock": b"<PublicAccessBlockConfiguration><IgnorePublicAcls>true</IgnorePublicAcls>"
+    b"</PublicAccessBlockConfiguration>",
+}
 
 
 def open_volume(
@@ -69,9 +77,11 @@ class VolumeClient(Client):
                 raise Obstacle(f"the setting {each.name} decides who has which rights, and is not supported")
         return identities.read(self.catalog)
 
-    def finish(self) -> None:
+    def finish(self, *, has_all_buckets: bool = True) -> None:
         """Add what no request has asked for to the report, and fail if MinIO has touched the drives meanwhile."""
         catalog, report = self.catalog, self.catalog.report
+        if has_all_buckets:
+            catalog.report_other_folders()
         if catalog.drives.missing:
             report.note("Read without some drives", f"{catalog.drives.missing} were not named")
         with suppress(Obstacle):
@@ -122,14 +132,14 @@ class VolumeClient(Client):
         name, subresource = (asked["bucket"], buckets.QUOTA) if key else (self.bucket, next(iter(asked), "versioning"))
         if name[0] == "." or not any(os.path.isdir(f"{root}/{name}") for root in self.catalog.drives.roots):
             raise Rejected("there is no such bucket", 404, "NoSuchBucket")
-        documents = {"versioning": b"<VersioningConfiguration/>"} | buckets.read(self.catalog, name).documents
+        documents = _IMPLIED | self.catalog.settings(name).documents
         if subresource not in documents:
             raise Rejected("it is not set", 404)
         return documents[subresource]
 
     def _created(self, bucket: str) -> str:
         with suppress(Obstacle):  # reading its settings reports that
-            return exact_time(buckets.read(self.catalog, bucket).created_ms)
+            return exact_time(self.catalog.settings(bucket).created_ms)
         return exact_time(0)
 
 

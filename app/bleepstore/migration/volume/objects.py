@@ -14,6 +14,8 @@ from bleepstore import runtime
 from bleepstore.config.values.keys import MasterKey
 from bleepstore.domain import digests
 from bleepstore.domain.dates import http_date
+from bleepstore.domain.errors import InvalidTag
+from bleepstore.domain.tags import validate_tags
 from bleepstore.migration.versions import METADATA, Listed, Properties, encoded_tags
 from bleepstore.migration.volume import decryption, s2, shards
 from bleepstore.migration.volume.decryption import OVERHEAD_BYTES, PACKAGE_BYTES, PLAIN_BYTES, PREFIX, derived
@@ -27,7 +29,8 @@ FOLDER_SUFFIX: Final = "__XLDIR__"  # stands for a key's final slash
 
 _S2: Final = b"klauspost/compress/s2"
 _SEALED_ETAG_DIGITS: Final = 96
-_PASSED: Final = (*METADATA, "x-amz-object-lock-", "x-amz-storage-class", "x-minio-meta-")
+_PASSED: Final = (*METADATA, "x-amz-storage-class", "x-minio-meta-")
+_LOCK: Final = "x-amz-object-lock-"
 _HEADER_NAME: Final = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 _LINE_BREAKS: Final = str.maketrans("\r\n", "  ")
 _ALGORITHMS: Final = {2: "SHA256", 4: "SHA1", 8: "CRC32", 16: "CRC32C", 256: "CRC64NVME"}  # by their flags
@@ -46,7 +49,16 @@ def key_of(bucket: str, path: str) -> str:
 class Object:
     """A version that is not a delete marker. The constructor and all methods raise Obstacle."""
 
-    def __init__(self, drives: Drives, bucket: str, key: str, stored: Stored, masters: Sequence[MasterKey]) -> None:
+    def __init__(
+        self,
+        drives: Drives,
+        bucket: str,
+        key: str,
+        stored: Stored,
+        masters: Sequence[MasterKey],
+        *,
+        can_be_locked: bool,
+    ) -> None:
         self._drives, self._path, self._stored = drives, path_of(bucket, key), stored
         self._key, self._version, self._system = key, stored.version, stored.version.system
         if self._system.get("transition-status"):
@@ -59,17 +71,23 @@ class Object:
         with parsing("its description"):
             self.part_sizes = [self._plain_bytes(each) for each in self._version.parts]
             self.size_bytes, self.etag = sum(self.part_sizes), self._etag()
+        text = self._version.user.get("x-amz-tagging", "").encode("latin-1").decode(errors="replace")
+        given = parse_qsl(text, keep_blank_values=True)
+        self._tags = [each for each in given if _is_tag(each)]
+        self.refused_tags = [name for name, value in given if not _is_tag((name, value))]
+        # Early releases let a copy take its lock into a bucket without Object Lock, where it has no effect.
+        self.has_idle_lock = not can_be_locked and Properties.of(self._version.user, "") != Properties()
+        self._passed = (*_PASSED, _LOCK) if can_be_locked else _PASSED
 
     def listed(self, *, is_latest: bool) -> Listed:
         version, found = self._version, self.headers()
-        tags = version.user.get("x-amz-tagging", "").encode("latin-1").decode(errors="replace")
-        properties = Properties.of(found, encoded_tags(parse_qsl(tags, keep_blank_values=True)))
+        properties = Properties.of(found, encoded_tags(self._tags))
         content = version.modified_ns // 1_000_000, self.etag, self.size_bytes
         return Listed(self._key, version.id, *content, False, is_latest, properties, found.get(ENCRYPTION, ""))
 
     def headers(self) -> dict[str, str]:
         version = self._version
-        given = {name: text for name, text in version.user.items() if name.startswith(_PASSED)}
+        given = {name: text for name, text in version.user.items() if name.startswith(self._passed)}
         found = {name: text.translate(_LINE_BREAKS) for name, text in given.items() if _HEADER_NAME.fullmatch(name)}
         if len(found) < len(given):
             found["x-amz-missing-meta"] = str(len(given) - len(found))
@@ -165,3 +183,11 @@ class Object:
                     "x-amz-checksum-type": digests.FULL_OBJECT if is_whole else digests.COMPOSITE,
                 }
         return {}
+
+
+def _is_tag(tag: tuple[str, str]) -> bool:
+    try:
+        validate_tags((tag,))
+    except InvalidTag:
+        return False
+    return True

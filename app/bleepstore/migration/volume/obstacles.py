@@ -14,7 +14,9 @@ DAMAGED: Final = "damaged"
 UNDECRYPTABLE: Final = "undecryptable"
 SSE_C: Final = "sse-c"
 TIERED: Final = "tiered"
-OBJECT_KINDS: Final = (DAMAGED, SSE_C, TIERED, UNDECRYPTABLE)
+BUCKET_NAMES: Final = "bucket-names"
+OBJECT_TAGS: Final = "object-tags"
+OBJECT_KINDS: Final = (BUCKET_NAMES, DAMAGED, OBJECT_TAGS, SSE_C, TIERED, UNDECRYPTABLE)
 
 
 class Obstacle(Rejected):

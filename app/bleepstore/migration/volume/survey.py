@@ -43,6 +43,7 @@ def survey(catalog: Catalog, config: Config) -> Survey:
             identities.read(catalog)
         except Obstacle as error:
             report.fail("identities", f"{error}; --skip identities leaves them all out")
+    catalog.report_other_folders()
     for name in names:
         _check_settings(catalog, name)
         for version in catalog.walk(name):
@@ -111,7 +112,7 @@ def _objection(setting: Unsupported, skipped: Collection[str], config: Config) -
 
 def _check_settings(catalog: Catalog, bucket: str) -> None:
     try:
-        documents = buckets.read(catalog, bucket).documents
+        documents = catalog.settings(bucket).documents
     except Obstacle as error:
         catalog.report.fail(f"bucket {bucket}", error.message)
         return
