@@ -12,8 +12,6 @@ SKIP = "BLEEPSTORE_SERVER_MINIO_SKIP"
 
 
 def test_an_idle_lock_a_wrong_checksum_and_an_empty_tag_value_do_not_stop_the_start(tmp_path):
-    rule = {"Status": "Enabled", "Expiration": {"Days": 9}}
-    rule["Filter"] = {"And": {"Prefix": "a", "Tags": [{"Key": "a", "Value": ""}]}}
     with Minio(tmp_path / "volume", release="2023", environ={"MINIO_COMPRESSION_ENABLE": "off"}).running() as minio:
         s3 = minio.client(response_checksum_validation="when_required")
         s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
@@ -23,14 +21,15 @@ def test_an_idle_lock_a_wrong_checksum_and_an_empty_tag_value_do_not_stop_the_st
         s3.put_object(
             Bucket="plain", Key="a.tar", Body=tar([("member", b"bytes")]), Metadata={"snowball-auto-extract": "true"}
         )
-        s3.put_bucket_lifecycle_configuration(Bucket="plain", LifecycleConfiguration={"Rules": [rule]})
+        minio.mc("ilm rule add m/plain --prefix a --tags a= --expire-days 9")
         expected = snapshot(s3, "plain")
         assert expected["copy"][0]["ObjectLockMode"] == "COMPLIANCE"
     with OnVolume(minio.data_dir).running() as ours:
         s3 = ours.client()
         assert_holds(s3, "plain", expected, ("ObjectLockMode", "ObjectLockRetainUntilDate"))
         assert s3.head_object(Bucket="locked", Key="k")["ObjectLockMode"] == "COMPLIANCE"
-        assert s3.get_bucket_lifecycle_configuration(Bucket="plain")["Rules"][0]["Filter"] == rule["Filter"]
+        (rule,) = s3.get_bucket_lifecycle_configuration(Bucket="plain")["Rules"]
+        assert rule["Filter"] == {"And": {"Prefix": "a", "Tags": [{"Key": "a", "Value": ""}]}}
     assert "Its lock is left out" in ours.log()
     assert "Lacks its checksum" in ours.log()
 
