@@ -20,7 +20,7 @@ APP = ROOT / "app/bleepstore"
 ENDS = {
     "the process ends": [
         "bootstrap/minio_watch.watch_forever",
-        "cli/take_over/private_server.answer",
+        "cli/take_over/processes.answer",
         "core/ownership/monitor._tick_forever",
         "core/ownership/monitor.watch_forever",
         "core/gc/holds.renew_holds_forever",

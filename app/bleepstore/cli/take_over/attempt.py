@@ -7,6 +7,7 @@ import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 import apsw
@@ -14,7 +15,7 @@ import apsw
 from bleepstore import runtime
 from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.endpoint import endpoint
-from bleepstore.cli.take_over import private_server
+from bleepstore.cli.take_over import processes
 from bleepstore.cli.take_over.log import BUCKET_SETTINGS, EXAMPLES_MAX, REFUSED_IDENTITIES, LogOperator, log, log_notes
 from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError
 from bleepstore.config.minio import take_over_record as records
@@ -28,7 +29,7 @@ from bleepstore.migration.service import Service
 from bleepstore.migration.volume.client import VolumeClient, open_volume
 from bleepstore.migration.volume.obstacles import OBJECT_KINDS
 from bleepstore.migration.volume.server_settings import RESTRICTS
-from bleepstore.migration.volume.survey import Survey, fingerprint, survey
+from bleepstore.migration.volume.survey import Fingerprint, Survey, fingerprint, survey
 from bleepstore.observe import logging
 from bleepstore.s3_client.client import Client
 from bleepstore.server.locks import DataLock, DataLocked
@@ -38,7 +39,7 @@ from bleepstore.util import durable_files, file_modes
 from bleepstore.util.sizes import decimal_size
 
 JOBS: Final = 32
-LARGE_JOBS: Final = 3
+LARGE_JOBS: Final = 2
 ADMIN_WAIT_MAX_S: Final = 3_600
 LOCK_WAIT_MS: Final = 5_000  # the processes of a killed start may still have the lock
 LOCK_NAME: Final = ".take-over.lock"
@@ -51,7 +52,7 @@ SKIPPABLE: Final = sorted({*OBJECT_KINDS, *RESTRICTS, *BUCKET_SETTINGS, REFUSED_
 def take_over(config: Config) -> None:
     """Return once the record says that the store is complete. Raises: ConfigError, OSError."""
     logging.configure(config.server.log_level, config.server.log_format)
-    with private_server.holding_ports(config):
+    with processes.holding_ports(config):
         try:
             _Attempt(config).run()
         except (S3Error, AdminError, DataLocked, apsw.Error) as error:
@@ -74,9 +75,11 @@ class _Attempt:
         log.info("take_over.started", extra={"volume": self._volume})
         activity_ns = records.activity_ns(self._volume)
         catalog = self._source(Report(is_dry=True, operator=self._operator))[1].catalog
-        before, found = fingerprint(catalog.drives), survey(catalog, self._config)
-        self._operator.require_none()
-        self._require_space(found)
+        with processes.computing(partial(fingerprint, catalog.drives, measures=True)) as walked:
+            found = survey(catalog, self._config)
+            self._operator.require_none()
+            self._require_space(found)
+            before = Fingerprint(*walked())
         self._operator.total_versions = found.versions
         folders = catalog.drives.folders()
         record = Record(catalog.drives.id, COPYING, before.digest, 0, self._skipped, folders, before.stored_bytes)
@@ -172,7 +175,7 @@ class _Attempt:
         )
         settings = replace(objects, skipped=[*skipped, "objects"], copies_settings=True)
         with ExitStack() as stack:
-            private = stack.enter_context(private_server.serving(self._config))
+            private = stack.enter_context(processes.serving(self._config))
             runtime.enable_gevent()
             self._migrate(private, settings, is_dry=True)
             path = os.path.join(self._store, REPORT_NAME)

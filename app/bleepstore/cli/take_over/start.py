@@ -66,7 +66,7 @@ def _take_over(config: Config) -> None:
 
 def _require_unchanged(config: Config, record: Record) -> None:
     """Refuse to hide what MinIO has stored since the take-over."""
-    from bleepstore.cli.take_over.private_server import holding_ports
+    from bleepstore.cli.take_over.processes import holding_ports
     from bleepstore.migration.volume.drives import Drives
     from bleepstore.migration.volume.obstacles import Obstacle
     from bleepstore.migration.volume.survey import fingerprint

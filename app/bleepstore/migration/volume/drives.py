@@ -11,9 +11,9 @@ import os
 import stat
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
 from functools import partial
-from typing import IO, Final, NamedTuple
+from io import FileIO
+from typing import IO, Final, NamedTuple, TypeVar
 
 from bleepstore.config import ConfigError
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
@@ -27,8 +27,9 @@ DEPTH_MAX: Final = 513  # a key of 1,024 bytes has up to 512 levels, and its par
 SINGLE: Final = "xl-single"
 
 _FORMAT_FIELDS: Final = {"version", "format", "id", "xl", "this", "sets", "distributionAlgo"}
-_ABSENT: Final = (errno.ENOENT, errno.ENOTDIR, errno.EISDIR, errno.ENAMETOOLONG)
+_ABSENT: Final = (errno.ENOENT, errno.ENOTDIR, errno.ENAMETOOLONG)
 
+T = TypeVar("T")
 Visit = Callable[[os.DirEntry[str]], None]
 Complain = Callable[[str, Obstacle], None]  # gets a path, and why it cannot be read
 
@@ -94,11 +95,14 @@ class Drives:
         """Return the sorted top-level directories that most drives have. Raises: Obstacle."""
         counts: Counter[str] = Counter()
         for root in self.roots:
-            with _reading(root), os.scandir(root) as entries:
-                for entry in (each for each in entries if each.name[0] != "." and each.name != "lost+found"):
-                    if entry.is_symlink():
-                        raise _link(entry.path)
-                    counts[entry.name] += entry.is_dir()
+            try:
+                entries = [each for each in os.scandir(root) if each.name[0] != "." and each.name != "lost+found"]
+            except OSError as error:
+                raise _explained(root, error) from None
+            for entry in entries:
+                if entry.is_symlink():
+                    raise _link(entry.path)
+                counts[entry.name] += entry.is_dir()
         return sorted(name for name, count in counts.items() if count and 2 * count >= len(self.roots))
 
     def walk(self, top: str, complain: Complain, visit: Visit = lambda _: None) -> Iterator[str]:
@@ -165,30 +169,31 @@ class Drives:
         return sorted(elected, key=lambda each: each.version.modified_ns, reverse=True)
 
 
-@contextmanager
-def opened(path: str) -> Iterator[IO[bytes]]:
-    """Open a regular file. Raises: Obstacle, also for an error while it is read."""
-    with _reading(path), open(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb", buffering=0) as file:
-        if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
-            raise Obstacle(f"{path} is not a regular file")
-        yield file
+def read_file(path: str, read: Callable[[IO[bytes]], T]) -> T:
+    """Apply `read` to a regular file. Raises: Obstacle."""
+    try:
+        fd = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+        try:
+            if stat.S_ISREG(mode := os.fstat(fd).st_mode):
+                return read(FileIO(fd, closefd=False))
+        finally:
+            os.close(fd)
+    except OSError as error:
+        raise _explained(path, error) from None
+    raise _Absent(f"{path} is missing", DAMAGED) if stat.S_ISDIR(mode) else Obstacle(f"{path} is not a regular file")
 
 
 class _Absent(Obstacle):
     pass
 
 
-@contextmanager
-def _reading(path: str) -> Iterator[None]:
-    try:
-        yield
-    except OSError as error:
-        if error.errno in _ABSENT:
-            raise _Absent(f"{path} is missing", DAMAGED) from None
-        if error.errno == errno.ELOOP:
-            raise _link(path) from None
-        advice = f" for user {os.geteuid()}" if error.errno == errno.EACCES else ""
-        raise Obstacle(f"{path} cannot be read: {error.strerror}{advice}") from None
+def _explained(path: str, error: OSError) -> Obstacle:
+    if error.errno in _ABSENT:
+        return _Absent(f"{path} is missing", DAMAGED)
+    if error.errno == errno.ELOOP:
+        return _link(path)
+    advice = f" for user {os.geteuid()}" if error.errno == errno.EACCES else ""
+    return Obstacle(f"{path} cannot be read: {error.strerror}{advice}")
 
 
 def _link(path: str) -> Obstacle:
@@ -197,18 +202,18 @@ def _link(path: str) -> Obstacle:
 
 def _format_of(directory: str) -> Format:
     try:
-        with opened(os.path.join(directory, MINIO_DIRECTORY, "format.json")) as file:
-            return parse_format(file.read(FORMAT_MAX_BYTES))
+        return parse_format(_read(os.path.join(directory, MINIO_DIRECTORY, "format.json"), 0, FORMAT_MAX_BYTES))
     except Obstacle as error:
         raise ConfigError(f"{directory} is not a drive of MinIO that BleepStore can read: {error}") from None
 
 
 def _walk(root: str, path: str, complain: Complain, visit: Visit) -> Iterator[str]:
     """Keep one directory open for each level, so that memory does not grow with a directory's entries."""
+    if path.count("/") > DEPTH_MAX:
+        complain(path, Obstacle(f"{root}/{path} has more than {DEPTH_MAX} levels"))
+        return
     try:
-        if path.count("/") > DEPTH_MAX:
-            raise Obstacle(f"{root}/{path} has more than {DEPTH_MAX} levels")
-        with suppress(_Absent), _reading(f"{root}/{path}"), os.scandir(f"{root}/{path}") as entries:
+        with os.scandir(f"{root}/{path}") as entries:
             for entry in entries:
                 if entry.is_symlink():
                     complain(path, _link(entry.path))
@@ -220,14 +225,16 @@ def _walk(root: str, path: str, complain: Complain, visit: Visit) -> Iterator[st
                     visit(entry)
                     if entry.name == xl_meta.NAME:
                         yield path
-    except Obstacle as error:
-        complain(path, error)
+    except OSError as error:
+        if error.errno not in _ABSENT:
+            complain(path, _explained(f"{root}/{path}", error))
 
 
 def _meta(path: str) -> Meta:
-    with suppress(_Absent), opened(path) as file:
-        return xl_meta.parse(file)
-    return Meta([], {})
+    try:
+        return read_file(path, xl_meta.parse)
+    except _Absent:
+        return Meta([], {})
 
 
 def _agree(one: Version, other: Version) -> bool:
@@ -242,8 +249,7 @@ def _shard(folder: str, version: Version, part: Part, span: Span | None) -> Shar
     else:
         if os.path.realpath(path) != path:
             raise _link(path)
-        with opened(path) as file:
-            shard, size_bytes = partial(_read, path), os.fstat(file.fileno()).st_size
+        shard, size_bytes = partial(_read, path), read_file(path, lambda file: file.seek(0, os.SEEK_END))
     if size_bytes != shard_bytes(version, part.stored_bytes):
         raise Obstacle(f"{path} has the wrong size", DAMAGED)
     return shard
@@ -255,5 +261,4 @@ def _slice(data: bytes, offset: int, size_bytes: int) -> bytes:
 
 def _read(path: str, offset: int, size_bytes: int) -> bytes:
     """Open the file for each read, because all transfers together could otherwise run out of descriptors."""
-    with opened(path) as file:
-        return os.pread(file.fileno(), size_bytes, offset)
+    return read_file(path, lambda file: os.pread(file.fileno(), size_bytes, offset))

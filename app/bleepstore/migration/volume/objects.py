@@ -72,18 +72,19 @@ class Object:
             self.part_sizes = [self._plain_bytes(each) for each in self._version.parts]
             self.size_bytes, self.etag = sum(self.part_sizes), self._etag()
         text = self._version.user.get("x-amz-tagging", "").encode("latin-1").decode(errors="replace")
-        given = parse_qsl(text, keep_blank_values=True)
-        self._tags = [each for each in given if _is_tag(each)]
+        given = parse_qsl(text, keep_blank_values=True) if text else []
         self.refused_tags = [name for name, value in given if not _is_tag((name, value))]
+        tags = encoded_tags([each for each in given if each[0] not in self.refused_tags]) if given else ""
+        stored_properties = Properties.of(self._version.user, tags)
+        self._properties = stored_properties if can_be_locked else Properties(tags)
         # Early releases let a copy take its lock into a bucket without Object Lock, where it has no effect.
-        self.has_idle_lock = not can_be_locked and Properties.of(self._version.user, "") != Properties()
+        self.has_idle_lock = self._properties != stored_properties
         self._passed = (*_PASSED, _LOCK) if can_be_locked else _PASSED
 
     def listed(self, *, is_latest: bool) -> Listed:
-        version, found = self._version, self.headers()
-        properties = Properties.of(found, encoded_tags(self._tags))
+        version, encryption = self._version, self._encryption_headers().get(ENCRYPTION, "")
         content = version.modified_ns // 1_000_000, self.etag, self.size_bytes
-        return Listed(self._key, version.id, *content, False, is_latest, properties, found.get(ENCRYPTION, ""))
+        return Listed(self._key, version.id, *content, False, is_latest, self._properties, encryption)
 
     def headers(self) -> dict[str, str]:
         version = self._version
@@ -167,9 +168,10 @@ class Object:
 
     def _checksum_headers(self) -> dict[str, str]:
         """Ignore a checksum that a copy has inherited from an object with other parts or another key."""
+        if not (stored := self._system.get("crc")):
+            return {}
         with suppress(Obstacle, ValueError, StopIteration):
-            stored = self._system.get("crc", b"")
-            if self.scheme and stored:
+            if self.scheme:
                 stored = decryption.opened(stored, derived(self._secret, b"object-checksum"))
             flags, at = varint(stored, 0)
             algorithm = next(name for flag, name in _ALGORITHMS.items() if flags & flag)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from typing import Final
 
 from msgpack import UnpackException
@@ -18,6 +16,16 @@ BUCKET_NAMES: Final = "bucket-names"
 OBJECT_TAGS: Final = "object-tags"
 OBJECT_KINDS: Final = (BUCKET_NAMES, DAMAGED, OBJECT_TAGS, SSE_C, TIERED, UNDECRYPTABLE)
 
+_OF_PARSERS: Final = (
+    ValueError,
+    LookupError,
+    TypeError,
+    AttributeError,
+    OverflowError,
+    RecursionError,
+    UnpackException,
+)
+
 
 class Obstacle(Rejected):
     """`kind` is the name with which the operator can accept the loss, or "" if there is none."""
@@ -31,19 +39,16 @@ class Obstacle(Rejected):
         return f"{self.message}; --skip {self.kind} leaves it out" if self.kind else self.message
 
 
-@contextmanager
-def parsing(what: str, kind: str = DAMAGED) -> Iterator[None]:
-    """Turn the errors that unexpected bytes cause in a parser into an Obstacle."""
-    try:
-        yield
-    except (
-        ValueError,
-        LookupError,
-        TypeError,
-        AttributeError,
-        OverflowError,
-        RecursionError,
-        UnpackException,
-    ) as error:
-        detail = f"{error} is missing" if isinstance(error, KeyError) else str(error) or type(error).__name__
-        raise Obstacle(f"{what} is damaged: {detail}", kind) from None
+class parsing:  # noqa: N801 - used as `suppress` is; a generator would cost as much as a small parser
+    """Turns the errors that unexpected bytes cause in a parser into an Obstacle."""
+
+    def __init__(self, what: str) -> None:
+        self._what = what
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        if isinstance(error, _OF_PARSERS):
+            detail = f"{error} is missing" if isinstance(error, KeyError) else str(error) or type(error).__name__
+            raise Obstacle(f"{self._what} is damaged: {detail}", DAMAGED) from None

@@ -13,7 +13,7 @@ from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
 from bleepstore.config.minio.options import with_env_file
 from bleepstore.migration.volume import buckets, identities, server_settings, xl_meta
 from bleepstore.migration.volume.catalog import Catalog
-from bleepstore.migration.volume.drives import Drives, Visit, opened
+from bleepstore.migration.volume.drives import Drives, Visit, read_file
 from bleepstore.migration.volume.obstacles import Obstacle
 from bleepstore.migration.volume.server_settings import CORS, OPENID, OPENID_ROLES, RESTRICTS, ROOT_ACCESS, Unsupported
 
@@ -56,8 +56,8 @@ def survey(catalog: Catalog, config: Config) -> Survey:
     return Survey(names, versions, needed_bytes)
 
 
-def fingerprint(drives: Drives) -> Fingerprint:
-    """Walk a single drive without parsing its versions. Raises: Obstacle."""
+def fingerprint(drives: Drives, *, measures: bool = False) -> Fingerprint:
+    """Walk a single drive without parsing its versions. Only `measures` counts its bytes. Raises: Obstacle."""
     total = stored_bytes = 0
 
     def count(entry: os.DirEntry[str]) -> None:
@@ -65,10 +65,9 @@ def fingerprint(drives: Drives) -> Fingerprint:
         with suppress(OSError):
             stored_bytes += entry.stat(follow_symlinks=False).st_size
 
-    for path in _paths(drives, count):
+    for path in _paths(drives, count if measures else lambda _: None):
         try:
-            with opened(f"{drives.roots[0]}/{path}/{xl_meta.NAME}") as file:
-                described = xl_meta.description(file)
+            described = read_file(f"{drives.roots[0]}/{path}/{xl_meta.NAME}", xl_meta.description)
         except Obstacle as error:
             described = error.kind.encode()
         total += int.from_bytes(sha256(os.fsencode(path) + b"\0" + described).digest())  # a sum needs no order

@@ -11,11 +11,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import IO, Any, Final, NamedTuple
-from uuid import UUID
 
 import msgpack
+from awscrt.checksums import XXHash
 
-from bleepstore.domain.digests import new_digest
 from bleepstore.domain.types import NULL_VERSION
 from bleepstore.migration.volume.obstacles import Obstacle, parsing
 
@@ -104,9 +103,8 @@ def _unpacker(file: IO[bytes] | None) -> msgpack.Unpacker:
 
 
 def _checked(items: msgpack.Unpacker) -> bytes:
-    described, digest = _bytes(items.unpack()), new_digest("XXHASH64")
-    digest.update(described)
-    if items.unpack() != int.from_bytes(digest.digest()[-4:]):
+    described = _bytes(items.unpack())
+    if items.unpack() != int.from_bytes(XXHash.compute_xxhash64(described)[-4:]):
         raise ValueError("its checksum is wrong")
     return described
 
@@ -134,20 +132,21 @@ def _version(entry: dict[bytes, Any]) -> Version:
         for name, value in (fields.get(b"MetaSys") or {}).items()
     }
     version_id = NULL_VERSION if fields[b"ID"] == bytes(16) else _uuid(fields[b"ID"])
-    version = Version(version_id, _number(fields[b"MTime"], 0, _TIME_MAX_NS), is_marker, user, system)
+    common = version_id, _number(fields[b"MTime"], 0, _TIME_MAX_NS), is_marker, user, system
     if is_marker:
-        return version
+        return Version(*common)
     numbers = fields[b"PartNums"] or ()
     sizes = zip(numbers, fields[b"PartSizes"] or (), fields.get(b"PartASizes") or [-1] * len(numbers), strict=True)
-    distribution = tuple(fields[b"EcDist"])
+    distribution = tuple(map(_number, fields[b"EcDist"]))
     if sorted(distribution) != list(range(1, len(distribution) + 1)) or len(distribution) > 255:
         raise ValueError("its shards are not numbered from 1")
-    return version._replace(
+    return Version(
+        *common,
         directory=_uuid(fields[b"DDir"]),
-        parts=tuple(Part(_number(n, 0, 1 << 31), _number(stored), _number(plain, -1)) for n, stored, plain in sizes),
+        parts=tuple([Part(_number(n, 0, 1 << 31), _number(stored), _number(plain, -1)) for n, stored, plain in sizes]),
         data_shards=_number(fields[b"EcM"], 1, len(distribution)),
         block_bytes=_number(fields[b"EcBSize"], 1, BLOCK_MAX_BYTES),
-        distribution=tuple(map(_number, distribution)),
+        distribution=distribution,
     )
 
 
@@ -156,7 +155,9 @@ def _name(name: bytes) -> str:
 
 
 def _uuid(value: object) -> str:
-    return str(UUID(bytes=_bytes(value)))
+    if len(digits := _bytes(value).hex()) != 32:
+        raise ValueError("an id does not have 16 bytes")
+    return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
 
 
 def _number(value: object, least: int = 0, most: int = 1 << 50) -> int:

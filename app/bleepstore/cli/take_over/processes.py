@@ -1,8 +1,10 @@
-"""The two helper processes of a take-over: one holds the public ports, and one receives the copies."""
+"""The helper processes of a take-over: one holds the public ports, one walks the drive, and one receives the copies."""
 
 from __future__ import annotations
 
+import gc
 import http.client
+import json
 import os
 import signal
 import socket
@@ -11,7 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.kinds import fill
@@ -19,6 +21,7 @@ from bleepstore.config.model import Observability
 from bleepstore.config.sections.backup import Backup
 from bleepstore.config.sections.queue import Queue
 from bleepstore.config.sections.server import Server
+from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging
 from bleepstore.runtime.fork import exit_now, fork, wait_for_exit
 from bleepstore.server import bind_errors
@@ -49,6 +52,25 @@ def holding_ports(config: Config) -> Iterator[None]:
 
     with _child(answer, signal.SIGKILL):
         yield
+
+
+@contextmanager
+def computing(work: Callable[[], object]) -> Iterator[Callable[[], Any]]:
+    """Run `work` on another core, and yield a function that waits for its result, as JSON. That raises ConfigError."""
+
+    def send() -> None:
+        with suppress(S3Error):  # the caller's own walk finds the same
+            os.write(writing, json.dumps(work()).encode())
+
+    def receive() -> Any:
+        if not (text := result.read()):
+            raise ConfigError("a process that read MinIO's files has failed")
+        return json.loads(text)
+
+    reading, writing = os.pipe()
+    with open(reading, "rb") as result, _child(send, signal.SIGKILL):
+        os.close(writing)
+        yield receive
 
 
 @contextmanager
@@ -116,6 +138,7 @@ def _child(work: Callable[[], int | None], stop_signal: int) -> Iterator[int]:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         return work()
 
+    gc.freeze()  # otherwise the collectors of both processes would copy the pages that they share
     pid = fork(run, ends_with_parent=IS_LINUX)
 
     def end(number: int) -> None:
