@@ -14,6 +14,7 @@ from functools import partial
 from hashlib import md5
 from itertools import accumulate
 from typing import Final
+from urllib.parse import unquote_plus
 
 from bleepstore import runtime
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES
@@ -28,6 +29,7 @@ from bleepstore.replication.headers import ENCRYPTION, Headers
 from bleepstore.replication.remote import PARTS_AT_ONCE, REPLICA, REPLICATING, completion
 from bleepstore.s3_client.client import Download, Pairs, Response, Stream
 from bleepstore.s3_client.errors import Rejected
+from bleepstore.s3_client.listing import ENCODED
 
 BUFFERED_MAX_BYTES: Final = 1 << 20  # a larger object is streamed
 PART_BYTES: Final = 1 << 30  # if the source does not tell the sizes of its parts
@@ -222,6 +224,13 @@ def abort_interrupted(here: Service, journal: Journal) -> None:
     for key in journal.names(_uploads_area(here)):
         for upload_id in journal.parts(_uploads_area(here), key):
             _abort(here, journal, key, upload_id)
+
+
+def abort_all(here: Service) -> None:
+    """Abort a page of uploads in a bucket that has no other clients. A kill can come before an upload's record."""
+    page = here.get(query=[("uploads", ""), ENCODED])
+    for key, upload_id in zip(page.texts("Key"), page.texts("UploadId"), strict=True):
+        here.client.request("DELETE", unquote_plus(key), [("uploadId", upload_id)], REPLICATING)
 
 
 def _abort(here: Service, journal: Journal, key: str, upload_id: str) -> None:

@@ -7,12 +7,15 @@ import re
 import shutil
 import subprocess
 import sys
+from contextlib import closing
 from email.header import decode_header, make_header
 
 import pytest
 import requests
 from botocore.exceptions import ClientError
 
+from bleepstore.replication.remote import REPLICA
+from bleepstore.s3_client.client import Client
 from tests.migration.volume import sample
 from tests.migration.volume.lab import MIB, RELEASES, SSE_KMS, Minio, OnVolume, files, view
 from tests.support.comparer import assert_holds, snapshot
@@ -208,8 +211,9 @@ def test_a_store_without_its_record_is_neither_served_nor_discarded(ours):
 
 
 def test_an_unfinished_store_is_opened_only_by_the_take_over(ours, tmp_path):
-    with ours.running():
-        pass
+    client = Client(ours.endpoint, "objects", "us-east-1", ours.access_key, ours.secret_key)
+    with ours.running(), closing(client):  # as a copy that was killed before it recorded its upload
+        client.request("POST", "cut off + ü", [("uploads", ""), ("versionId", "null")], REPLICA)
     record = ours.data_dir / ".bleepstore/minio.json"
     record.write_text(json.dumps(json.loads(record.read_text()) | {"state": "copying"}))
     for words in (["serve"], ["fsck"], ["backup", str(tmp_path / "backups")]):
@@ -218,6 +222,7 @@ def test_an_unfinished_store_is_opened_only_by_the_take_over(ours, tmp_path):
     record.with_name("minio-journal.db").unlink()  # a power cut can lose its latest records
     with ours.running():
         assert view(ours) == sample.served()
+        assert "Uploads" not in ours.client().list_multipart_uploads(Bucket="objects")
 
 
 @pytest.mark.parametrize("engine", ["rocksdb", "local"])

@@ -26,6 +26,7 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.migration import run as migration
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service
+from bleepstore.migration.transfer import abort_all
 from bleepstore.migration.volume.client import VolumeClient, open_volume
 from bleepstore.migration.volume.obstacles import OBJECT_KINDS
 from bleepstore.migration.volume.server_settings import RESTRICTS
@@ -193,7 +194,9 @@ class _Attempt:
         here = Client(endpoint(private), "", private.server.region or "us-east-1", *keys)
         source, volume = self._source(report)
         try:
-            migration.migrate(source, Service("the new store", here), admin, plan, report)
+            migration.migrate(source, store := Service("the new store", here), admin, plan, report)
+            for name in () if plan.copies_settings else report.buckets:
+                abort_all(store.bucket(name))
         finally:
             here.close()
             admin.close()
