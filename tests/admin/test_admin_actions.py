@@ -221,6 +221,7 @@ def test_the_denial_tables_cover_every_identity_operation() -> None:
     assert ours == {name for name, each in operations().items() if each.path.startswith(kinds) and "Quota" not in name}
     minios = {path.partition("?")[0] for _, path, _ in (*MINIOS, *SEALED)}
     assert set(OPERATIONS) - minios == {
+        "datausageinfo",
         "del-config-kv",
         "get-config-kv",
         "set-config-kv",
