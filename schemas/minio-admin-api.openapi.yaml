@@ -415,6 +415,18 @@ paths:
             application/json: {schema: {$ref: '#/components/schemas/Quota'}}
         default: {$ref: '#/components/responses/Error'}
 
+  /datausageinfo:
+    get:
+      operationId: MinioDatausageinfo
+      description: Return the size and the number of objects and versions of each bucket, for `mc stat`.
+      x-iam-action: [admin:DataUsageInfo]
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json: {schema: {type: object}}
+        default: {$ref: '#/components/responses/Error'}
+
   /set-remote-target:
     put:
       operationId: MinioSetRemoteTarget

@@ -91,6 +91,6 @@ def test_a_store_beside_minios_data_starts_with_warnings(tmp_path: Path) -> None
         make(server.data_dir, ".minio.sys/format.json", "photos/a.jpg/xl.meta")
         server.restart()
         assert "contains MinIO data" in server.log()
-        assert "photos: it has files" in server.log()
+        assert "photos: it has MinIO's files" in server.log()
     finally:
         server.kill9()
