@@ -108,7 +108,8 @@ class Lifecycle:
         counters = self.counters
         if counters is not None:
             _start_metrics(self.store, counters, with_history=self.has_console)
-        for name, worker in (("sweep", Sweeper), ("lifecycle", LifecycleRunner))[: 1 + self.runs_lifecycle]:
+        sweep, lifecycle = ("sweep", Sweeper), ("lifecycle", LifecycleRunner)
+        for name, worker in (sweep, lifecycle) if self.runs_lifecycle else (sweep,):
             watch = None if counters is None else counters.background(name)
             runtime.spawn(worker(self.store, holder, watch=watch).run_forever)
         runtime.spawn(renew_holds_forever, self.store)

@@ -104,15 +104,15 @@ def _run(options: argparse.Namespace, arguments: Sequence[str]) -> int:
             overrides[DATA_DIR] = theirs
     read = partial(load_with_sources, overrides, path=options.config, defaults=defaults, reads_data=uses_data)
     read = partial(read, implied=_node_settings(options, data_dir(overrides, os.environ), uses_data=uses_data))
+    takes_over = options.command is server and DATA_DIR in overrides
     if options.command is server:
-        read = partial(_read_like_minio, partial(read, takes_over=DATA_DIR in overrides), _certs_dir(options))
+        read = partial(_read_like_minio, partial(read, takes_over=takes_over), _certs_dir(options))
         if _certs_dir(options) is None and (warning := minio_data.certificate_warning()):
             print(f"bleepstore: {warning}", file=sys.stderr)  # before dropping privileges: only root can read /root
     if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
         from bleepstore.cli.privileges import load_and_drop
         from bleepstore.config.loading import is_in_origin
 
-        takes_over = options.command is server and DATA_DIR in overrides
         directory = store_of(data_dir(overrides, os.environ) or "data", takes_over=takes_over)
         # Loading refuses a store inside an origin, but the directory may have to be prepared before that. Root never
         # prepares a directory that a record names, because the server's user wrote the record.

@@ -10,7 +10,7 @@ import logging
 import os
 import socket
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.config.kinds import host_and_port
@@ -33,6 +33,14 @@ _SETTINGS = {
 }
 _log = logging.getLogger("bleepstore.server")
 _HANDED_OVER = ("GUNICORN_FD", "LISTEN_PID")  # set if the sockets are passed in, for example by systemd
+
+
+def lasting_problem(problem: Callable[[], str | None]) -> str | None:
+    """Return what `problem` still finds once the processes of a killed server have had time to free their ports."""
+    until_s = time.monotonic() + WAIT_S
+    while (reason := problem()) and time.monotonic() <= until_s:
+        time.sleep(_PAUSE_S)
+    return reason
 
 
 def bind_problem(settings: Any, config: Config) -> str | None:

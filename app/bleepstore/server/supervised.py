@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import sys
-import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
@@ -34,7 +33,6 @@ if TYPE_CHECKING:
 
 # Commands such as `restore` take the data directory's ordinary lock while the supervisor keeps running.
 LOCK_NAME: Final = ".supervisor.lock"
-PORT_POLL_S: Final = 0.05
 
 RunMaster = Callable[["Config", Reread | None, Supervision], object]
 
@@ -50,7 +48,8 @@ def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> N
             voter_space.make_room(config)
             lock = held.enter_context(DataLock(config.cluster.data_dir, name=LOCK_NAME).exclusive())
             lock.claim("supervisor", os.getpid())
-            _wait_for_ports(config)
+            if reason := bind_errors.lasting_problem(partial(_port_problem, config)):
+                raise Refusal(reason)
             placeholder = Placeholder(config)
             placeholder.open()
             services = ClusterNode(config) if config.is_cluster else Machine(config)
@@ -75,15 +74,6 @@ def _master(config: Config, reread: Reread | None, run_master: RunMaster, superv
     except ConfigError as error:
         sys.stderr.write(f"bleepstore: {with_user_advice(str(error))}\n")
         raise SystemExit(EXIT_USAGE) from None
-
-
-def _wait_for_ports(config: Config) -> None:
-    """Wait briefly for the processes of a killed supervisor to free their ports. Raises: Refusal."""
-    until_s = time.monotonic() + bind_errors.WAIT_S
-    while reason := _port_problem(config):
-        if time.monotonic() > until_s:
-            raise Refusal(reason)
-        time.sleep(PORT_POLL_S)
 
 
 def _port_problem(config: Config) -> str | None:

@@ -18,6 +18,7 @@ from bleepstore.cli.endpoint import endpoint
 from bleepstore.cli.take_over import processes
 from bleepstore.cli.take_over.log import BUCKET_SETTINGS, EXAMPLES_MAX, REFUSED_IDENTITIES, LogOperator, log, log_notes
 from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError
+from bleepstore.config.kinds import chosen
 from bleepstore.config.minio import take_over_record as records
 from bleepstore.config.minio.data_dir import TAKE_OVER_RECORD
 from bleepstore.config.minio.options import NODE_DIRECTORY
@@ -33,7 +34,7 @@ from bleepstore.migration.volume.server_settings import RESTRICTS
 from bleepstore.migration.volume.survey import Fingerprint, Survey, fingerprint, survey
 from bleepstore.observe import logging
 from bleepstore.s3_client.client import Client
-from bleepstore.server.locks import DataLock, DataLocked
+from bleepstore.server.locks import LOCK_NAME as DATA_LOCK_NAME, DataLock, DataLocked
 from bleepstore.server.permission_errors import write_problem
 from bleepstore.storage.local.files import default_reserve_bytes
 from bleepstore.util import durable_files, file_modes
@@ -132,7 +133,7 @@ class _Attempt:
     def _require_space(self, found: Survey) -> None:
         """What an earlier attempt has stored counts as free, because it is either kept or discarded."""
         disk, reserve = shutil.disk_usage(file_modes.nearest_existing(self._store)), self._config.storage.reserve_bytes
-        needed_bytes = found.needed_bytes + (reserve if isinstance(reserve, int) else default_reserve_bytes(disk.total))
+        needed_bytes = found.needed_bytes + chosen(reserve, default_reserve_bytes(disk.total))
         files = (os.path.join(folder, each) for folder, _, names in os.walk(self._store) for each in names)
         free_bytes = disk.free + sum(os.lstat(each).st_size for each in files)
         if needed_bytes > free_bytes:
@@ -149,21 +150,19 @@ class _Attempt:
         durable_files.sync_directory(self._volume)
         with DataLock(self._store, name=LOCK_NAME).exclusive(LOCK_WAIT_MS):
             earlier = records.read(self._store)
-            if (
-                earlier is not None
-                and earlier.state == COPYING
-                and (earlier.digest, earlier.skipped) != (record.digest, record.skipped)
-            ):
+            if earlier is not None and earlier.state == DONE:
+                yield False
+                return
+            if earlier is not None and (earlier.digest, earlier.skipped) != (record.digest, record.skipped):
                 log.warning("take_over.restarted", extra={"reason": "MinIO's files or server.minio_skip have changed"})
                 self._discard()
-            if earlier is None or earlier.state == COPYING:
-                records.write(self._store, record)
-            yield earlier is None or earlier.state == COPYING
+            records.write(self._store, record)
+            yield True
 
     def _discard(self) -> None:
         """Remove a store that has never been served. The old record stays, so that a kill leads here again."""
         with DataLock(self._store).exclusive(), os.scandir(self._store) as entries:
-            for entry in (each for each in entries if each.name not in (TAKE_OVER_RECORD, LOCK_NAME, ".lock")):
+            for entry in (each for each in entries if each.name not in (TAKE_OVER_RECORD, LOCK_NAME, DATA_LOCK_NAME)):
                 (shutil.rmtree if entry.is_dir(follow_symlinks=False) else os.unlink)(entry.path)
         durable_files.sync_directory(self._store)
 

@@ -39,11 +39,8 @@ START_MAX_S: Final = 600.0
 def holding_ports(config: Config) -> Iterator[None]:
     """Answer that the server is alive but not ready. Raises: ConfigError."""
     check_certificate(config)
-    until_s = time.monotonic() + bind_errors.WAIT_S  # the processes of a killed start may still have the ports
-    while reason := next((reason for _, reason in bind_errors.bind_failures(config)), None):
-        if time.monotonic() > until_s:
-            raise ConfigError(f"{reason}. If that is MinIO, stop it first")
-        time.sleep(POLL_S)
+    if reason := bind_errors.lasting_problem(lambda: next((why for _, why in bind_errors.bind_failures(config)), None)):
+        raise ConfigError(f"{reason}. If that is MinIO, stop it first")
 
     def answer() -> None:
         Placeholder(config, "take-over").open()

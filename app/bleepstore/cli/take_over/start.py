@@ -35,8 +35,8 @@ def prepare(config: Config) -> Record:
         _in_child(partial(_take_over, config))
     else:
         _check_later_start(config, store)
-    if record is not None and record.state == DONE and records.has_minio_run(volume):
-        _in_child(partial(_require_unchanged, config, record))
+        if records.has_minio_run(volume):
+            _in_child(partial(_require_unchanged, config, record))
     record = records.read(store)
     assert record is not None
     if any(os.path.isdir(os.path.join(volume, each)) for each in (MINIO_DIRECTORY, *record.buckets)):
