@@ -24,7 +24,7 @@ from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
-PREVIOUS_RELEASE = "39e50f84944e01bc8ab80fe76d90b548af04b747"  # the commit of 0.25.0
+PREVIOUS_RELEASE = "5cce9e72f9620471e3bef951c7859ce6e1e9c6dd"  # the commit of 0.26.0
 BEFORE_ORIGINS = "0f3227348a6cd28a270ea8a770ca60773617d2d3"  # 0.14.0, which knows neither origins nor forks
 WRITES_EACH = 3
 
