@@ -54,6 +54,8 @@ class Server(Protocol):
 
     def note_commit(self, number: int) -> None: ...
 
+    def note_changes(self, numbers: range, requests: Sequence[Request]) -> None: ...
+
 
 class _Write(NamedTuple):
     request: Request
@@ -134,7 +136,9 @@ class GroupWriter:
         in_order = (position for positions in by_view.values() for position in positions)
         for position, (_, found, answer) in zip(in_order, sorted(rows), strict=True):
             outcomes[position] = Outcome(plan_rows(found)[0], (), answer and answer.removeprefix(triggers.REJECTED))
-        self._server.note_commit(max(rows)[0])
+        last = max(rows)[0]
+        self._server.note_commit(last)
+        self._server.note_changes(range(last - len(group), last + 1), [write.request for write in group])
         return [outcomes[position] for position in range(len(group))]
 
     def _commit_separately(self, group: Sequence[_Write]) -> Sequence[Outcome | S3Error]:

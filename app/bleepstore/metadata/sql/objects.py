@@ -69,6 +69,9 @@ GUARD: Final = f"""
     WHEN :guard IS NOT NULL AND :guard <> json_array(found.bucket_id, found.generation, newest) THEN 'precondition_failed'
 """
 
+# Rejects a publish whose request has assumed an outdated bucket (features/consistency.py).
+ASSUMED: Final = "WHEN found.generation <> :assumed THEN 'stale_revision'"
+
 FOUND: Final = f"""
     bucket.id AS bucket_id, bucket.versioning AS versioning, bucket.generation AS generation,
     newest.sequence AS newest, {NEWEST_ID} AS newest_id, newest.modified_ms AS newest_ms,
@@ -149,6 +152,7 @@ def _publish_plan(extra: str) -> str:
         f"SELECT {FOUND}, {earlier_attempt(':version_id')} AS same_id FROM {BUCKET} {NEWEST}",  # noqa: S608 - constants
         rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+            {ASSUMED}
             {GUARD}
             {extra}
             {CONDITION}

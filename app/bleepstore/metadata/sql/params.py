@@ -49,6 +49,7 @@ def of_version(new: NewVersion, condition: Condition | None) -> Named:
         "encryption": encryption.dump(new.encryption),
         "writer": new.writer,
         "guard": _of_guard(new.guard),
+        "assumed": None,
         "modified_ms": new.created_ms if new.is_replica else new.modified_ms,
         **rows.checksum_params(new.checksum),
         **of_condition(condition),

@@ -192,12 +192,16 @@ class RemoteSqlStore(SqlStore):
             with after_commit():
                 found, result, number = self.query(_DONE, {"op_id": request.op_id})[0]
         self.note_commit(number)
+        self.note_changes(range(number, number + 1), request.members or (request,))
         plans = operations.plan_rows(found)
         return Outcome(plans[-1] if plans else None, plans if request.members else _result_rows(result))
 
     def note_commit(self, number: int) -> None:
         with self._newest_lock:
             self.newest = max(self.newest, number)
+
+    def note_changes(self, numbers: range, requests: Sequence[Request]) -> None:
+        """Called after a commit of `requests`, with the numbers of all rows that it has added to `operations`."""
 
     def _view_of(self, request: Request) -> View | None:
         return self._writer.view_of(request) if self._commits_groups else None

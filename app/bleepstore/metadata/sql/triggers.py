@@ -109,14 +109,16 @@ SIMPLE_PUBLISH: Final = View(
         "publish",
         plan(
             f"""
-            SELECT bucket.id AS bucket_id, bucket.versioning AS versioning, replaced.sequence AS replaced,
-                replaced.modified_ms AS newest_ms, replaced.version_id <> 'null' OR replaced.lock IS NOT NULL
+            SELECT bucket.id AS bucket_id, bucket.versioning AS versioning, bucket.generation AS generation,
+                replaced.sequence AS replaced, replaced.modified_ms AS newest_ms,
+                replaced.version_id <> 'null' OR replaced.lock IS NOT NULL
                     OR coalesce(replaced.writer, replaced.owner_id) <> '{ROOT_ID}' AS is_special
             FROM {BUCKET} LEFT JOIN versions AS replaced
                 ON replaced.bucket_id = bucket.id AND key = :key AND is_current AND NOT is_marker
             """,  # noqa: S608 - constants
             rejection=f"""CASE
                 WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+                {objects.ASSUMED}
                 {objects.read_only_check()}
                 WHEN found.versioning <> ''
                     OR EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = found.bucket_id AND kind = 'quota')
