@@ -48,11 +48,18 @@ class UrlNode(RunningNode):
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[UrlNode]]:
     """Provide four nodes that have not been started. The URLs name the first three."""
-    while (first := free_range(16)) % 100 > 96:  # the peer ports are consecutive only within a hundred
+    yield from url_nodes(tmp_path, 4)
+
+
+def url_nodes(folder: Path, count: int) -> Iterator[list[UrlNode]]:
+    """Yield nodes whose URLs name all but the last, and kill them afterwards."""
+    while (first := free_range(4 * count)) % 100 > 100 - count:  # the peer ports are consecutive only within a hundred
         pass
-    made = [UrlNode(tmp_path / f"n{n}", port=first + n, address=f"127.0.0.1:{first + 4 + 3 * n}") for n in range(4)]
+    made = [
+        UrlNode(folder / f"n{n}", port=first + n, address=f"127.0.0.1:{first + count + 3 * n}") for n in range(count)
+    ]
     for node in made:
-        node.peers = [each.url for each in made[:3]]
+        node.peers = [each.url for each in made[:-1]]
     yield made
     for node in made:
         node.kill9()

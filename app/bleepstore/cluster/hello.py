@@ -69,6 +69,7 @@ class Hello:
     zone: str = ""  # the setting `cluster.zone`; the layout may still have another
     cold_tier_error: str = ""  # why the node cannot read from the cold tier; see tiering/raft/read_check.py
     outsiders: str = ""  # the addresses, separated by spaces, of the nodes in its URLs that are not members
+    code_objection: str = "it runs a release before 0.27"  # see founding.py; only an empty node has one
 
     @classmethod
     def parse(cls, found: Any) -> Hello:

@@ -13,7 +13,17 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import admission, derived_secret, hello, links, neighbours, record_format, state, takeover
+from bleepstore.cluster import (
+    admission,
+    derived_secret,
+    founding,
+    hello,
+    links,
+    neighbours,
+    record_format,
+    state,
+    takeover,
+)
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Answers, Neighbours, greetings
 from bleepstore.cluster.state import Refusal, StateFile, Waiting
@@ -21,10 +31,8 @@ from bleepstore.cluster.url_node import UrlNode, has_urls
 from bleepstore.cluster.voters import log_end, rqlited
 from bleepstore.cluster.voters.gaps import Operation
 from bleepstore.cluster.voters.voter import Voter, set_aside
-from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import S3Error
 from bleepstore.runtime.may_hang import Job
-from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.disk import PoolRefused
 from bleepstore.storage.erasure.disks import routes
 from bleepstore.storage.erasure.layout import Layout, Member, Node, UnreadableLayout
@@ -64,6 +72,7 @@ class ClusterNode:
         self._run = secrets.token_hex(8)
         self._started_s = time.monotonic()
         self._settings = hello.shared_settings(config)
+        self._code_objection = "" if self._file.state.pool else founding.objection(config)
         self._neighbours = Neighbours(config, self._identity, self._hello)
         self._answers: Answers = {}
         self._seeds: list[str] = []
@@ -184,7 +193,8 @@ class ClusterNode:
         if not own.pool:
             self._file.update(pool=layout.pool)
         nodes = ",".join(each.id for each in layout.nodes)
-        _log.info("cluster.layout", extra={"cluster": layout.pool, "version": layout.version, "nodes": nodes})
+        fields = {"cluster": layout.pool, "version": layout.version, "code": str(layout.code), "nodes": nodes}
+        _log.info("cluster.layout", extra=fields)
 
     def _follow_takeover(self, layout: Layout) -> None:
         if incarnation := takeover.successor(self._file.state, layout):
@@ -222,7 +232,7 @@ class ClusterNode:
         disks = [disk for _, own_disks in prepared for disk in own_disks]
         members = [replace(node, zone=each.zone) for (node, _), each in zip(prepared, nodes, strict=True)]
         # Storing this layout is the step that creates the cluster. The other nodes fetch it when they next greet.
-        self._consider(_first_layout(self._config, members, disks))
+        self._consider(founding.first_layout(self._config, nodes, members, disks))
 
     def _admit(self, layout: Layout, peers: Sequence[Hello], answers: Answers) -> None:
         """Check that this node is the one that the cluster knows, and advance its counter. Raises: Waiting, Refusal."""
@@ -352,6 +362,7 @@ class ClusterNode:
             zone=self._config.cluster.zone,
             cold_tier_error=self._cold_tier_error,
             outsiders=" ".join(self._urls.outsiders) if self._urls else "",
+            code_objection=self._code_objection,
         )
 
     def _layout_route(self, _: dict[str, Any]) -> dict[str, Any]:
@@ -402,6 +413,9 @@ class ClusterNode:
                     )
                 if each.pool and (on_disks := self._pool.known_layout()) and on_disks.pool != each.pool:
                     raise Refusal(f"the disks of node {own.node} belong to another cluster, {on_disks.pool}")
+            known = self._layout if own.pool else self._found
+            if known is not None and (reason := founding.missing_codec(known.code)):
+                raise Refusal(f"node {own.node} cannot use the cluster's code. {reason}. Then restart that node")
             self._prepared()  # a refusal of the disks must come before the node gives up its metadata
             set_aside(self._directory)
             if own.pool:
@@ -447,12 +461,3 @@ def _own_state(config: Config) -> state.NodeState:
     if found is None or found.node != name:
         state.save(directory, found := state.new(name))
     return found
-
-
-def _first_layout(config: Config, nodes: Sequence[Node], disks: Sequence[Member]) -> Layout:
-    data, parity = chosen(config.storage.erasure.data, None), chosen(config.storage.erasure.parity, None)
-    try:
-        code = placement.default_code(len(disks), is_cluster=True, data=data, parity=parity)
-        return placement.first_layout(secrets.token_hex(16), code, disks, nodes)
-    except PoolRefused as error:
-        raise Refusal(f"cannot form the cluster: {error}") from error

@@ -230,6 +230,7 @@ def test_settings_and_variables_named_in_the_documentation_exist() -> None:
     events_and_files = {
         "backup.failed",
         "cluster.node_not_joined",
+        "cluster.three_copies",
         "metadata.voter_joining",
         "metadata.voter_joined",
         "metadata.voter_lost",

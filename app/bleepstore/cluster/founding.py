@@ -1,0 +1,102 @@
+"""Makes the first layout of a cluster, and so chooses its code for good. Decision 0088 compares the codes."""
+
+from __future__ import annotations
+
+import math
+import secrets
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from logging import getLogger
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.url_node import has_urls
+from bleepstore.config.kinds import ConfigError, chosen
+from bleepstore.storage.erasure import codec, placement
+from bleepstore.storage.erasure.code import Code
+from bleepstore.storage.erasure.disk import PoolRefused
+
+if TYPE_CHECKING:
+    from bleepstore.cluster.hello import Hello
+    from bleepstore.config import Config
+    from bleepstore.storage.erasure.layout import Layout, Member, Node
+
+HALF: Final = Code(2, 2)  # survives two losses, as three copies do
+
+_ADVICE: Final = "a third of the space is usable. For half, correct this, and start all nodes again with empty drives"
+
+_log = getLogger("bleepstore.cluster")
+
+
+def first_layout(config: Config, founders: Sequence[Hello], nodes: Sequence[Node], disks: Sequence[Member]) -> Layout:
+    """Return the layout that creates a cluster. Raises: Refusal."""
+    data, parity = chosen(config.storage.erasure.data, None), chosen(config.storage.erasure.parity, None)
+    code = placement.default_code(len(disks), is_cluster=True, data=data, parity=parity)
+    try:
+        usual = placement.first_layout(secrets.token_hex(16), code, disks, nodes)
+        if not has_urls(config) or (data, parity) != (None, None) or len(nodes) < HALF.width:
+            return usual
+        coded = placement.first_layout(usual.pool, HALF, disks, nodes)
+    except PoolRefused as error:
+        raise Refusal(f"cannot form the cluster: {error}") from error
+    reasons = [f"node {each.node}: {each.code_objection}" for each in founders if each.code_objection]
+    if reason := next(iter(reasons), "") or drawback(coded, usual, has_quorum=config.manages_rqlite):
+        _log.warning("cluster.three_copies", extra={"reason": reason, "advice": _ADVICE})
+        return usual
+    return coded
+
+
+def objection(config: Config) -> str:
+    """Return why a cluster that this node helps to found must not choose HALF by itself, or ""."""
+    return missing_codec(HALF) if has_urls(config) else "it was not started with URLs"
+
+
+def missing_codec(code: Code) -> str:
+    """Return why this installation cannot use a code, or "" if it can."""
+    try:
+        codec.require(code)
+    except ConfigError as error:
+        return str(error)
+    return ""
+
+
+def drawback(coded: Layout, copies: Layout, *, has_quorum: bool) -> str:
+    """Return in what a layout with a code is worse than one with copies on the same disks, or "".
+
+    Only reads are compared. A write falls back to copies, which need two nodes of a set, and a wider set has more.
+    `has_quorum` says that these nodes vote, so that no request survives the loss of two out of three zones anyway.
+    """
+    zones = coded.zones
+    needed = _survived_losses(copies, zones)
+    if has_quorum and len({*zones.values()}) <= 3:
+        needed = min(needed, 1)
+    if _survived_losses(coded, zones) < needed:
+        return f"with these zones, the code {coded.code} would survive the loss of fewer of them"
+    names = {name: name for name in zones}
+    if _survived_losses(coded, names) < _survived_losses(copies, names):
+        return f"with these zones, the code {coded.code} would survive the loss of fewer nodes"
+    if _capacity_bytes(coded) < _capacity_bytes(copies):
+        return f"the nodes or zones differ so much in size that the code {coded.code} would hold less"
+    return ""
+
+
+def _survived_losses(layout: Layout, domains: Mapping[str, str]) -> int:
+    """Return how many domains, whichever they are, every blob can lose. `domains` has the domain of each node."""
+
+    def of_set(indexes: tuple[int, ...]) -> int:
+        held = sorted(Counter(domains[layout.disks[each].node] for each in indexes).values(), reverse=True)
+        return sum(sum(held[count:]) >= layout.target.data for count in range(1, len(held)))
+
+    return min(map(of_set, layout.sets))
+
+
+def _capacity_bytes(layout: Layout) -> float:
+    """Return how much a layout holds when its first disk is full, or infinity if a size is unknown."""
+    if not all(each.size_bytes for each in layout.disks):
+        return math.inf
+    uses = Counter(index for each in layout.sets for index in each)
+    return (
+        min(layout.disks[index].size_bytes / count for index, count in uses.items())
+        * len(layout.sets)
+        * layout.target.data
+    )
