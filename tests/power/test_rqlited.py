@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests import ROOT
+from tests.power import rqlited_savings as savings
 from tests.power.disks import Kept
 from tests.power.gate import HOLD, PASS, Call, nth
 from tests.power.lone_rqlited import APPEND_ENTRIES, REQUEST_VOTE, ROWS, Lone
@@ -181,6 +182,7 @@ PATCHES: dict[str, tuple[Check, str]] = {
     "failed-swap": (errors_in_a_swap, "cannot write"),
     "vote-order": (cuts_in_a_vote, "without its commits"),
     "heartbeat-term": (a_heartbeat_during_a_write, "deposed in mid-write"),
+    "statement-cache": (savings.statements_are_compiled_once, "compiled again"),
 }
 
 

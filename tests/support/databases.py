@@ -202,14 +202,16 @@ class Postgres(Database):
 class Rqlite(Database):
     """An rqlite node. In a cluster of several nodes, `others` lists the Raft addresses of all of them."""
 
-    def __init__(self, folder: Path, name: str = "one", raft: str = "", others: Sequence[str] = ()) -> None:
+    def __init__(
+        self, folder: Path, name: str = "one", raft: str = "", others: Sequence[str] = (), *, program: str = ""
+    ) -> None:
         super().__init__(folder)
         self.name = name
         self.url = f"http://127.0.0.1:{self.port}"
         self.environ = {f"{METADATA_PREFIX}ENGINE": "raft", f"{METADATA_PREFIX}RAFT_URLS": self.url}
         joining = ("-bootstrap-expect", str(len(others)), "-join", ",".join(others)) if others else ()
         self._command = [
-            require_database("rqlited"), "-node-id", name, "-http-addr", f"127.0.0.1:{self.port}",
+            program or require_database("rqlited"), "-node-id", name, "-http-addr", f"127.0.0.1:{self.port}",
             "-raft-addr", raft or f"127.0.0.1:{free_port()}", *joining,
         ]  # fmt: skip
         self._data = str(folder / name)

@@ -8,7 +8,8 @@ import shlex
 from typing import Final
 
 RELEASE: Final = "8.43.4"
-PATCH_LEVEL: Final = 1  # as in rqlite/patches/version.patch
+PATCH_LEVEL: Final = 2  # as in rqlite/patches/version.patch
+SAFE_LEVEL: Final = 1  # the first with every fix. Later builds are only faster
 VERSION: Final = f"v{RELEASE}-bleepstore.{PATCH_LEVEL}"
 
 _LEVEL: Final = re.compile(r"-bleepstore\.(\d{1,9})\b")
@@ -17,7 +18,7 @@ _LEVEL: Final = re.compile(r"-bleepstore\.(\d{1,9})\b")
 def is_patched(version: str) -> bool:
     """Return whether an rqlited with this version has all the fixes that this release knows."""
     found = _LEVEL.search(version)
-    return found is not None and int(found[1]) >= PATCH_LEVEL
+    return found is not None and int(found[1]) >= SAFE_LEVEL
 
 
 def command(program: str = "") -> str:
