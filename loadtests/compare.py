@@ -1,6 +1,7 @@
 """Compare BleepStore with its peers: measure each in turn with the same client.
 
-    python -m loadtests.compare                 # beside MinIO, both as deployed; then with SSE-S3 too
+    python -m loadtests.compare                 # beside MinIO, both as deployed: one disk, SSE-S3, four disks, four nodes
+    python -m loadtests.compare --setup deployed,disks --setup deployed,nodes,latency
     python -m loadtests.compare --setup plain [--cases 'GET-1KiB-*,PUT-1KiB-16' | --all]
     python -m loadtests.compare --quick --setup tls --peers= --checkout ../before --cases GET-8MiB-4-sdk
     python -m loadtests.compare --peer other=http://127.0.0.1:9000,ACCESS,SECRET,PID
@@ -23,12 +24,25 @@ from contextlib import AbstractContextManager, ExitStack
 from dataclasses import replace
 from pathlib import Path
 
-from loadtests.support import cases, checks, conditions, interrupts, peers, report, results, setups, wrk
+from loadtests.support import (
+    cases,
+    checks,
+    conditions,
+    interrupts,
+    network,
+    peers,
+    redundant,
+    report,
+    results,
+    setups,
+    wrk,
+)
 from loadtests.support.cases import Case
 from loadtests.support.checks import StageFailed
+from loadtests.support.network import Network
 from loadtests.support.peers import FLOOR, OURS, PeerFailed, Server
 from loadtests.support.results import OTHERS_SHARE_MAX, Comparison, ServerFacts
-from loadtests.support.setups import DEPLOYED, ENCRYPTED, PLAIN, Setup
+from loadtests.support.setups import PLAIN, Setup
 from loadtests.support.stage import Stage
 from loadtests.support.turns import CLIENT_PROCESSES, Turns, pss_mb
 from tests import ROOT
@@ -59,10 +73,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _compare(options: argparse.Namespace) -> dict[Path, Comparison]:
     """Measure each setup on new servers. Return the results, by the file that they were written to."""
-    chosen = cases.chosen(options.cases, everything=options.all, default=options.default_cases)
-    if (options.own_client or not wrk.find()) and any(case.kind in cases.RESUMED_KINDS for case in chosen):
-        _say("warning: the cases with resumed sessions are left out, because they need wrk")
-        chosen = [case for case in chosen if case.kind not in cases.RESUMED_KINDS]
+    chosen = {setup: _cases(setup, options) for setup in options.setups if _can_run(setup, options)}
+    if not chosen:
+        raise ValueError("no setup can run on this machine")
     interrupts.end_in_order()
     _allow_many_descriptors()
     options.data_dir.mkdir(parents=True, exist_ok=True)
@@ -76,12 +89,44 @@ def _compare(options: argparse.Namespace) -> dict[Path, Comparison]:
     path = options.output or RESULTS / f"compare-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.json"
     path.parent.mkdir(parents=True, exist_ok=True)
     comparisons: dict[Path, Comparison] = {}
-    for setup in options.setups:
+    for setup, its_cases in chosen.items():
         own = path.with_stem(f"{path.stem}-{setup.name.replace(',', '-')}") if len(options.setups) > 1 else path
         is_short = setup.sse and bool(comparisons) and not (options.cases or options.all)
-        wanted = [case for case in chosen if not (is_short and case.kind in NOT_REPEATED_WITH_SSE)]
+        wanted = [case for case in its_cases if not (is_short and case.kind in NOT_REPEATED_WITH_SSE)]
         comparisons[own] = _measure(setup, wanted, own, others, options)
     return comparisons
+
+
+def _can_run(setup: Setup, options: argparse.Namespace) -> bool:
+    lacking = network.lacks(delayed=setup.latency) if setup.nodes else ""
+    if (
+        setup.is_redundant
+        and options.only != "minio"
+        and not shutil.which("rqlited", path=redundant.bleepstore().environ["PATH"])
+    ):
+        lacking = "the program rqlited"
+    if lacking:
+        _say(f"warning: the setup {setup.name} is left out, because it needs {lacking}")
+    return not lacking
+
+
+def _cases(setup: Setup, options: argparse.Namespace) -> list[Case]:
+    chosen = cases.chosen(options.cases, everything=options.all, default=_default_cases(setup, options))
+    if not _wrk(setup, options) and any(case.kind in cases.RESUMED_KINDS for case in chosen):
+        _say("warning: the cases with resumed sessions are left out, because they need wrk")
+        chosen = [case for case in chosen if case.kind not in cases.RESUMED_KINDS]
+    return chosen
+
+
+def _default_cases(setup: Setup, options: argparse.Namespace) -> list[str]:
+    if setup.is_redundant:
+        return [name for pair in cases.REDUNDANT.values() for name in pair]
+    return list(cases.DEFAULT if options.setups == [PLAIN] else cases.DEPLOYED)
+
+
+def _wrk(setup: Setup, options: argparse.Namespace) -> str | None:
+    """Return wrk's path, if it is to be used. It cannot spread its requests over nodes."""
+    return None if options.own_client or setup.nodes else wrk.find()
 
 
 def _measure(
@@ -91,13 +136,17 @@ def _measure(
     with ExitStack() as stack:
         directory = Path(tempfile.mkdtemp(prefix="compare-", dir=options.data_dir)).resolve()
         stack.callback(shutil.rmtree, directory, ignore_errors=True)
-        one_worker_mb = (None, None) if options.quick else _one_worker_mb(directory / "one", setup, options)
-        servers = _start(stack, directory, setup, options)
+        is_brief = options.quick or setup.is_redundant
+        one_worker_mb = (None, None) if is_brief else _one_worker_mb(directory / "one", setup, options)
+        links = Network(stack, delayed=setup.latency) if setup.nodes else None
+        servers = _start(stack, directory, setup, options, links)
         facts = [_facts(server) for server in servers]
         if servers[0].name == OURS:
             facts[0].memory.one_worker_idle_mb, facts[0].memory.one_worker_used_mb = one_worker_mb
-        program = None if options.own_client else wrk.find()
+        program = _wrk(setup, options)
         where = {"setup": setup.name} | conditions.conditions(directory, program)
+        if links:
+            where["round trip"] = links.round_trips()
         where["others before"] = f"{others:.0%} of all processors"
         where["measured for"] = f"{options.duration:g} s each, {CLIENT_PROCESSES} threads or processes of clients"
         base = options.base or next((server.name for server in servers if server.name != OURS), OURS)
@@ -110,7 +159,9 @@ def _measure(
 # -- servers -------------------------------------------------------------------------------------------------------
 
 
-def _start(stack: ExitStack, directory: Path, setup: Setup, options: argparse.Namespace) -> list[Server]:
+def _start(
+    stack: ExitStack, directory: Path, setup: Setup, options: argparse.Namespace, links: Network | None
+) -> list[Server]:
     """Start BleepStore, the peers in the order given, and the other checkouts. Raises: PeerFailed."""
     able = peers.PEERS if options.setups == [PLAIN] else IN_EVERY_SETUP
     named = options.peers if options.peers is not None else [name for name in able if peers.find(name)]
@@ -123,15 +174,19 @@ def _start(stack: ExitStack, directory: Path, setup: Setup, options: argparse.Na
         raise PeerFailed(f"the servers are {', '.join(names)}: their names must differ, and --base must be one of them")
     servers = []
     for name in started:
-        server = stack.enter_context(_server(name, _made(directory / name), setup, options))
+        server = stack.enter_context(_server(name, _made(directory / name), setup, options, links))
         servers.append(replace(server, name=name, directory=directory / name))
-        _say(f"{name} is process {server.target.pid}")
+        _say(f"{name} is process {', '.join(map(str, server.target.pids))}")
     return [*servers, *foreign]
 
 
-def _server(name: str, directory: Path, setup: Setup, options: argparse.Namespace) -> AbstractContextManager[Server]:
-    checkouts = {OURS: ROOT} | {each.name: each for each in options.checkout}
-    if name in checkouts:
+def _server(
+    name: str, directory: Path, setup: Setup, options: argparse.Namespace, links: Network | None
+) -> AbstractContextManager[Server]:
+    if setup.is_redundant:
+        hosts = links.add_nodes(redundant.COUNT) if links else ()
+        return redundant.running(_program(name, options), directory, setup, hosts)
+    if name in (checkouts := _checkouts(options)):
         return peers.bleepstore(
             directory, options.server_flags, environ=OUR_CLEANUP, setup=setup, checkout=checkouts[name]
         )
@@ -143,6 +198,18 @@ def _server(name: str, directory: Path, setup: Setup, options: argparse.Namespac
     if name == "minio":
         return peers.minio(directory, program, setup=setup)
     return peers.PEERS[name](directory, program)
+
+
+def _program(name: str, options: argparse.Namespace) -> redundant.Program:
+    if name in (checkouts := _checkouts(options)):
+        return redundant.bleepstore(checkouts[name], options.server_flags, OUR_CLEANUP)
+    if name == "minio" and (program := peers.find(name)):
+        return redundant.minio(program)
+    raise PeerFailed(f"{name} cannot run on several disks or nodes. Only checkouts can, and MinIO with MINIO_BIN")
+
+
+def _checkouts(options: argparse.Namespace) -> dict[str, Path]:
+    return {OURS: ROOT} | {each.name: each for each in options.checkout}
 
 
 def _facts(server: Server) -> ServerFacts:
@@ -203,7 +270,8 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         type=setups.setup,
         action="append",
         metavar="FEATURES",
-        help=f"{setups.HELP}. Can be repeated. Default: deployed and deployed,sse, or plain if a peer needs that",
+        help=f"{setups.HELP}. Can be repeated. Default: deployed alone, with sse, with disks, with nodes, and with "
+        "nodes,latency; or plain if a peer needs that",
     )
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument(
@@ -265,12 +333,13 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     options = parser.parse_args(arguments)
     named = [*(options.peers or ()), *([options.only] if options.only else [])]
     needs_plain = options.peer or any(name in peers.PEERS and name not in IN_EVERY_SETUP for name in named)
-    options.setups = options.setups or ([PLAIN] if needs_plain else [DEPLOYED, ENCRYPTED])
+    default = [each for each in setups.DEFAULT if not (each.is_redundant and FLOOR in named)]
+    options.setups = options.setups or ([PLAIN] if needs_plain else default)
     if needs_plain and options.setups != [PLAIN]:
         parser.error("one of these peers supports only --setup plain")
-    options.default_cases = cases.DEFAULT if options.setups == [PLAIN] else cases.DEPLOYED
     if options.list_cases:
-        print("\n".join(f"{case.name}{'  *' if case.name in options.default_cases else ''}" for case in cases.every()))
+        marked = _default_cases(options.setups[0], options)
+        print("\n".join(f"{case.name}{'  *' if case.name in marked else ''}" for case in cases.every()))
         parser.exit()
     if options.rounds < 1 or options.duration <= 0:
         parser.error("--rounds and --duration must be greater than 0")

@@ -19,6 +19,8 @@ SIZES = {
 UNCACHED = {"1KiB": (KIB, 30_000), "4KiB": (4 * KIB, 12_000), "110KB": (110_000, 4_000)}
 # The number of objects that are read as an SDK reads them, by size. Ranges are read from the largest.
 SDK_OBJECTS = {4 * KIB: 8_000, 256 * KIB: 400, 8 * MIB: 16}
+# Each of several nodes has one worker and reads all of the objects in turn, so fewer are enough to exceed its cache.
+SDK_OBJECTS_ON_NODES = {4 * KIB: 4_200, 256 * KIB: 100, 8 * MIB: 16}
 RANGE_BYTES = 16 * KIB
 BATCH_KEYS = 250  # objects per request of a batch read
 CLIENTS = (1, 4, 16, 64, 256, 1_000)
@@ -54,6 +56,13 @@ DEPLOYED = {
     "LOCATION-bucket-16-fresh": "GetBucketLocation",
     "LIST-probe-16-fresh": "Listing of 2 keys, with a delimiter",
     "LIST-folder-16-fresh": "Listing of 30 keys",
+}
+# The cases measured by default on several disks or nodes, by the title of their row.
+REDUNDANT = {
+    "4 KiB, one client": ("GET-4KiB-1-sdk", "PUT-4KiB-1-fresh"),
+    "4 KiB, 16 clients": ("GET-4KiB-16-sdk", "PUT-4KiB-16-fresh"),
+    "256 KiB, 16 clients": ("GET-256KiB-16-sdk", "PUT-256KiB-16-fresh"),
+    "8 MiB, 4 clients": ("GET-8MiB-4-sdk", "PUT-8MiB-4-fresh"),
 }
 # The cases measured by default in the plain setup.
 DEFAULT = (

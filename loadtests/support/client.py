@@ -1,7 +1,8 @@
 """A low-overhead HTTP client: one process sends prepared requests over keep-alive connections from an epoll loop.
 
 It measures the time from the first byte sent to the last byte received. Each connection has one request in progress at
-a time, so the number of connections is the concurrency.
+a time. A cluster gets the same number of connections to each node. If that makes more connections than clients, the
+clients use them in turn.
 """
 
 from __future__ import annotations
@@ -14,8 +15,9 @@ import socket
 import ssl
 import time
 from array import array
+from collections import deque
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 RECEIVE_BYTES = 1 << 20
 SMALL_BYTES = 64 << 10
@@ -40,6 +42,15 @@ class Target:
     pid: int | None
     tls: bool = False
     system_group: bool = False  # offer the key exchange that the machine's OpenSSL prefers, which may be a slow one
+    other_nodes: tuple[tuple[str, int], ...] = ()  # the address and the main process of each; the port is the same
+
+    @property
+    def hosts(self) -> list[str]:
+        return [self.host, *(host for host, _ in self.other_nodes)]
+
+    @property
+    def pids(self) -> list[int]:
+        return [] if self.pid is None else [self.pid, *(pid for _, pid in self.other_nodes)]
 
 
 @dataclass
@@ -57,6 +68,7 @@ class Outcome:
     cpu_s: float = 0.0
     beside_bytes: int = 0  # transferred by requests that only load the server, and are not in `seconds`
     closed: int = 0  # responses after which the server closed the connection, although it was not asked to
+    to_busiest_node: int = 0  # the number of requests that it got
 
 
 def connect(target: Target, session: ssl.SSLSession | None = None) -> socket.socket:
@@ -93,16 +105,22 @@ class Load:
         self._target, self._is_head, self._reconnects, self._chunks = target, is_head, reconnects, chunks
         self._epoll = select.epoll()
         self._buffer = memoryview(bytearray(RECEIVE_BYTES))
-        opened = [self._connect(shakes_hands=not reconnects) for _ in range(connections)]
+        self._clients, nodes = connections, range(len(target.hosts))
+        self._sent = [0 for _ in nodes]
+        opened = [
+            self._connect(node, shakes_hands=not reconnects)
+            for _ in range(0, connections, len(nodes))
+            for node in nodes
+        ]
         self._connections = {each.sock.fileno(): each for each in opened}
         self._turn_bytes = self._at = 0
 
-    def run(self, requests: Iterator[bytes], body: bytes, duration_s: float, turn_bytes: int = 0) -> Outcome:
+    def run(self, requests: Sequence[Iterator[bytes]], body: bytes, duration_s: float, turn_bytes: int = 0) -> Outcome:
         """Send requests for `duration_s`, or until there are no more. Return after the last response.
 
-        `requests` yields the request heads and may be endless. Each head is followed by `body`. If `turn_bytes` is set,
-        the first body is rotated by a random offset, and each later one by `turn_bytes` more. This prevents a server
-        from deduplicating blocks.
+        `requests` yields the request heads for each node, and may be endless. Each head is followed by `body`. If
+        `turn_bytes` is set, the first body is rotated by a random offset, and each later one by `turn_bytes` more. This
+        prevents a server from deduplicating blocks.
         """
         self._turn_bytes = turn_bytes
         self._at = random.randrange(len(body)) if turn_bytes else 0
@@ -110,7 +128,8 @@ class Load:
         cpu_s = time.process_time()
         until_s = heard_s = outcome.began_s
         until_s += duration_s
-        under_way = sum(self._begin(each, requests, body) for each in self._connections.values())
+        idle = deque(self._connections.values())
+        under_way = sum(self._begin(idle, requests, body) for _ in range(self._clients))
         while under_way and outcome.errors < ERRORS_MAX:
             for fd, event in self._epoll.poll(POLL_S):
                 connection = self._connections[fd]
@@ -124,16 +143,20 @@ class Load:
                 except (OSError, ValueError) as error:
                     outcome.errors += 1
                     outcome.first_error = outcome.first_error or repr(error)
+                    if connection in idle:
+                        idle[idle.index(connection)] = self._reconnect(connection)
+                        continue
                     connection = self._reconnect(connection)
+                idle.append(connection)
                 under_way -= 1
                 heard_s = time.monotonic()
                 if heard_s < until_s:
-                    under_way += self._begin(connection, requests, body)
+                    under_way += self._begin(idle, requests, body)
             if time.monotonic() - heard_s > SILENCE_MAX_S:
                 outcome.errors += under_way
                 outcome.first_error = outcome.first_error or "the server stopped responding"
                 break
-        outcome.ended_s = time.monotonic()
+        outcome.ended_s, outcome.to_busiest_node = time.monotonic(), max(self._sent)
         outcome.cpu_s = time.process_time() - cpu_s
         return outcome
 
@@ -144,11 +167,16 @@ class Load:
 
     # -- one request ---------------------------------------------------------------------------------------------
 
-    def _begin(self, connection: _Connection, requests: Iterator[bytes], body: bytes) -> int:
-        """Start the next request. Return 1, or 0 if there are no more."""
-        head = next(requests, None)
-        if head is None:
+    def _begin(self, idle: deque[_Connection], requests: Sequence[Iterator[bytes]], body: bytes) -> int:
+        """Start the next request on the connection that has been idle longest. Return 1, or 0 if there are no more."""
+        for _ in range(len(idle)):
+            connection = idle.popleft()
+            if (head := next(requests[connection.node], None)) is not None:
+                break
+            idle.append(connection)
+        else:
             return 0
+        self._sent[connection.node] += 1
         connection.begin(head, body, self._at)
         if self._turn_bytes:
             self._at = (self._at + self._turn_bytes) % len(body)
@@ -184,25 +212,25 @@ class Load:
             outcome.first_error = outcome.first_error or f"status {connection.status}: {connection.sample!r}"
         return True
 
-    def _connect(self, *, shakes_hands: bool = False) -> _Connection:
-        sock = connect(self._target)
+    def _connect(self, node: int, *, shakes_hands: bool = False) -> _Connection:
+        sock = connect(replace(self._target, host=self._target.hosts[node]))
         if shakes_hands and isinstance(sock, ssl.SSLSocket):
             sock.do_handshake()
         sock.setblocking(False)
         self._epoll.register(sock.fileno(), select.EPOLLIN)
-        return _Connection(sock, self._chunks)
+        return _Connection(sock, node, self._chunks)
 
     def _reconnect(self, connection: _Connection) -> _Connection:
         del self._connections[connection.sock.fileno()]
         connection.sock.close()
-        fresh = self._connect()
+        fresh = self._connect(connection.node)
         self._connections[fresh.sock.fileno()] = fresh
         return fresh
 
 
 class _Connection:
-    def __init__(self, sock: socket.socket, chunks: Sequence[bytes]) -> None:
-        self.sock = sock
+    def __init__(self, sock: socket.socket, node: int, chunks: Sequence[bytes]) -> None:
+        self.sock, self.node = sock, node
         self._chunks = chunks
         self.is_watched_for_writing = self.is_closing = False
         self.began_s = 0.0

@@ -7,13 +7,14 @@ import multiprocessing
 import signal
 import statistics
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
 from typing import Any, Protocol
 
 from loadtests.support.client import Load, Outcome, Target
 from loadtests.support.interrupts import held
-from tests.support.process_tree import cpu_s, machine_cpu_s, pss_bytes
+from loadtests.support.usage import Usage, pss_mb
+from tests.support.process_tree import machine_cpu_s
 
 PATIENCE_S = 120.0
 
@@ -36,7 +37,7 @@ class Job:
     """Prepared requests. With `repeats` they are sent in a loop until the time is up. Otherwise each is sent once.
 
     A request may include the start of its body, and `body` is sent after every request. See `Load.run` for
-    `turn_bytes`, and `Load` for `reconnects` and `chunks`.
+    `turn_bytes`, and `Load` for `reconnects` and `chunks`. Of N nodes, node n gets requests n, n + N and so on.
     """
 
     operation: str
@@ -50,9 +51,10 @@ class Job:
     def client(self, target: Target, number: int, clients: int, connections: int) -> Callable[[float], Outcome]:
         is_head = self.operation == "HEAD"
         load = Load(target, connections, is_head=is_head, reconnects=self.reconnects, chunks=self.chunks)
-        mine = self.requests[number::clients] or self.requests
-        source = itertools.cycle(mine) if self.repeats else iter(mine)
-        return lambda duration_s: load.run(source, self.body, duration_s, self.turn_bytes)
+        nodes = len(target.hosts)
+        shares = [self.requests[node::nodes][number::clients] for node in range(nodes)]
+        sources = [itertools.cycle(mine or self.requests) if self.repeats else iter(mine) for mine in shares]
+        return lambda duration_s: load.run(sources, self.body, duration_s, self.turn_bytes)
 
 
 @dataclass(frozen=True)
@@ -84,7 +86,7 @@ class Answers:
     """The combined results of all clients.
 
     `counts` has the number of requests that each client sent. With N clients, client n sends requests n, n + N, n + 2N
-    and so on.
+    and so on. In a cluster, it counts only the requests to the node that got the most.
     """
 
     requests: int  # requests that returned 2xx
@@ -116,6 +118,8 @@ class Result:
     client_cpu_us: float
     pss_mb: float | None  # memory of the server's processes after the round
     others_share: float | None  # fraction of all processors' time used by neither the server nor the clients
+    rqlited_cpu_us: float | None = field(default=None, kw_only=True)  # its part of `server_cpu_us`
+    written_bytes: float | None = field(default=None, kw_only=True)  # to disks, per request
 
 
 def measure(target: Target, job: Work, connections: int, processes: int, duration_s: float) -> tuple[Result, list[int]]:
@@ -129,11 +133,12 @@ def measure(target: Target, job: Work, connections: int, processes: int, duratio
 
 def watched(target: Target, run: Callable[[], Answers]) -> tuple[Result, Answers]:
     """Run the clients, and measure the resources that the server and other programs use meanwhile."""
-    before_s = None if target.pid is None else cpu_s(target.pid)
+    before = Usage.of(target.pids)
     busy_s, there_s = machine_cpu_s()
     answers = run()
     busy_s, there_s = machine_cpu_s()[0] - busy_s, machine_cpu_s()[1] - there_s
-    server_s = None if before_s is None or target.pid is None else cpu_s(target.pid) - before_s
+    used = Usage.of(target.pids) - before
+    server_s = None if target.pid is None else used.cpu_s
     total = max(1, answers.requests + answers.errors)
     result = Result(
         requests=answers.requests,
@@ -145,8 +150,10 @@ def watched(target: Target, run: Callable[[], Answers]) -> tuple[Result, Answers
         p99_ms=answers.p99_s * 1e3,
         server_cpu_us=None if server_s is None else server_s / total * 1e6,
         client_cpu_us=answers.cpu_s / total * 1e6,
-        pss_mb=None if target.pid is None else pss_bytes(target.pid) / 1e6,
+        pss_mb=None if target.pid is None else pss_mb(target.pids),
         others_share=None if server_s is None else max(0.0, busy_s - server_s - answers.cpu_s) / max(there_s, 1e-9),
+        rqlited_cpu_us=used.rqlited_cpu_s / total * 1e6 or None,
+        written_bytes=None if target.pid is None else used.written_bytes / total,
     )
     return result, answers
 
@@ -166,7 +173,7 @@ def run_clients(target: Target, work: Work, connections: int, processes: int, du
         p50_s=quantile(seconds, 0.50),
         p95_s=quantile(seconds, 0.95),
         p99_s=quantile(seconds, 0.99),
-        counts=[len(outcome.seconds) + outcome.errors for outcome in outcomes],
+        counts=[outcome.to_busiest_node or len(outcome.seconds) + outcome.errors for outcome in outcomes],
         ran_out=any(outcome.ended_s - outcome.began_s < duration_s for outcome in outcomes),
         closed=sum(outcome.closed for outcome in outcomes),
         beside_bytes=sum(outcome.beside_bytes for outcome in outcomes),

@@ -64,10 +64,11 @@ class Server:
     directory: Path | None = None  # holds all of the server's files
     root: Signer | None = None  # set if `signer` is another user
     certificate: Path | None = None  # set if BleepStore or MinIO uses TLS
+    first_put_s: float | None = None  # from the start of its processes, if that was measured
 
     def empty_trash(self) -> None:
         """Remove the data of the objects that MinIO has deleted. It would keep them for five minutes."""
-        for path in self.directory.glob("data/.minio.sys/tmp/.trash/*") if self.directory else ():
+        for path in self.directory.glob("data*/.minio.sys/tmp/.trash/*") if self.directory else ():
             shutil.rmtree(path, ignore_errors=True)
 
     def as_user(self, access_key: str, secret_key: str) -> Server:
@@ -77,7 +78,7 @@ class Server:
 
     @property
     def processes(self) -> int | None:
-        return None if self.target.pid is None else len(tree(self.target.pid))
+        return None if self.target.pid is None else sum(len(tree(pid)) for pid in self.target.pids)
 
 
 def find(name: str) -> str | None:
@@ -187,7 +188,7 @@ def minio(
 
     with _process(command, directory, environ, port) as pid:
         wait_until(is_ready, "MinIO, which listens before it has read its drives")
-        server = _local("minio", f"MinIO {_go_version(program)}", port, pid, ACCESS_KEY, secret_key, setup=setup)
+        server = _local("minio", f"MinIO {go_version(program)}", port, pid, ACCESS_KEY, secret_key, setup=setup)
         server = replace(server, certificate=Path(trusted) if trusted else None)
         yield server.as_user(*setups.minio_user(port, (ACCESS_KEY, secret_key), trusted)) if setup.policy else server
 
@@ -210,7 +211,7 @@ def versitygw(directory: Path, program: str) -> Iterator[Server]:
     environ = {"ROOT_ACCESS_KEY": ACCESS_KEY, "ROOT_SECRET_KEY": secret_key}
     command = [program, "--port", f"127.0.0.1:{port}", "--region", REGION, "posix", str(data)]
     with _process(command, directory, environ, port) as pid:
-        description = f"versitygw {_go_version(program)}, never syncs"
+        description = f"versitygw {go_version(program)}, never syncs"
         yield _local("versitygw", description, port, pid, ACCESS_KEY, secret_key)
 
 
@@ -340,21 +341,27 @@ def _local(
 
 @contextmanager
 def _process(command: Sequence[str], directory: Path, environ: Mapping[str, str], port: int) -> Iterator[int]:
-    """Run a server in its own process group, which Ctrl-C does not reach. Yield its process id once it listens."""
-    log_path = directory / "log"
+    """Run a server, and yield its process id once it listens."""
+    with process(command, directory, environ) as started:
+        _wait_until_it_listens(started, port, directory / "log")
+        yield started.pid
+
+
+@contextmanager
+def process(command: Sequence[str], directory: Path, environ: Mapping[str, str]) -> Iterator[subprocess.Popen[bytes]]:
+    """Run a server in its own process group, which Ctrl-C does not reach. Its output goes to `directory`/log."""
     kept = {name: os.environ[name] for name in ("PATH", "LANG", "TMPDIR") if name in os.environ}
-    process: subprocess.Popen[bytes] | None = None
+    started: subprocess.Popen[bytes] | None = None
     try:
-        with open(log_path, "ab") as log, held():
-            process = subprocess.Popen(
+        with open(directory / "log", "ab") as log, held():
+            started = subprocess.Popen(
                 command, cwd=directory, env=kept | {"HOME": str(directory)} | dict(environ), stdin=subprocess.DEVNULL,
                 stdout=log, stderr=log, start_new_session=True,
             )  # fmt: skip
-        _wait_until_it_listens(process, port, log_path)
-        yield process.pid
+        yield started
     finally:
-        if process is not None:
-            _stop(process)
+        if started is not None:
+            _stop(started)
 
 
 def _stop(process: subprocess.Popen[bytes]) -> None:
@@ -376,7 +383,7 @@ def _wait_until_it_listens(process: subprocess.Popen[bytes], port: int, log_path
     raise PeerFailed(f"{process.args!r} did not start:\n{log_path.read_text(errors='replace')[-4000:]}")
 
 
-def _go_version(program: str) -> str:
+def go_version(program: str) -> str:
     """Return the module version that Go has embedded in a program.
 
     A program built with `go install` may have no other version information.

@@ -4,28 +4,38 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from loadtests.support.cases import DEPLOYED, Kind
+from loadtests.support import setups
+from loadtests.support.cases import DEPLOYED, REDUNDANT, Kind
 from loadtests.support.results import OTHERS_SHARE_MAX, Cell, Comparison, Spread
 
 NAME_WIDTH = 14
 
 
 def text(comparison: Comparison) -> str:
-    """Return the whole report, for a terminal of 150 columns."""
+    """Return the whole report, for a terminal of 170 columns."""
     parts = [_conditions(comparison), *map("\n".join, _blocks(comparison)), memory(comparison), _legend(comparison)]
     return "\n\n".join(parts)
 
 
 def markdown(comparisons: Sequence[Comparison]) -> str:
     """Return a table of each setup's figures, a table of the first server's ratios in all setups, and the warnings."""
+    redundant = [each for each in comparisons if _is_redundant(each)]
+    single = [each for each in comparisons if not _is_redundant(each)]
     tables = [_figures(each) for each in comparisons]
-    if len(comparisons[0].servers) > 1:
-        tables.append(_ratios(comparisons))
+    if single and len(single[0].servers) > 1:
+        tables.append(_ratios(single))
+    if redundant and len(redundant[0].servers) > 1:
+        tables.append(_pairs(redundant))
     remarks = [
-        f"* {each.setup}, `{cell.case}`, {cell.server}: {told}"
+        f"* {_title(each)}, `{cell.case}`, {cell.server}: {told}"
         for each in comparisons
         for cell in each.cells
         if (told := notes(each, cell))
+    ]
+    remarks += [
+        f"* {_title(each)}: round trips of {trips}"
+        for each in redundant
+        if (trips := each.conditions.get("round trip"))
     ]
     return "\n\n".join([*map(table, tables), "\n".join(remarks)]).rstrip()
 
@@ -65,21 +75,43 @@ def megabytes_per_s(cell: Cell) -> float | None:
 def _figures(comparison: Comparison) -> Iterator[list[str]]:
     names = [server.name for server in comparison.servers]
     figures = {"ops_per_s": "ops/s", "server_cpu_us": "CPU µs", "p99_ms": "p99 ms"}
-    yield [comparison.setup, *(f"{name}, {unit}" for unit in figures.values() for name in names)]
+    titles = DEPLOYED
+    if _is_redundant(comparison):
+        figures = {"ops_per_s": "ops/s", "server_cpu_us": "CPU µs", "written_kb": "KB written"}
+        titles = {case: f"{case.partition('-')[0]} {title}" for title, pair in REDUNDANT.items() for case in pair}
+    yield [_title(comparison), *(f"{name}, {unit}" for unit in figures.values() for name in names)]
     for case in comparison.cases():
         cells = [comparison.cell(case, name) for name in names]
-        yield [DEPLOYED.get(case, case), *(_figure(cell, figure) for figure in figures for cell in cells)]
+        yield [titles.get(case, case), *(_figure(cell, figure) for figure in figures for cell in cells)]
 
 
 def _figure(cell: Cell | None, figure: str) -> str:
     if cell is None or (figure == "server_cpu_us" and cell.case.endswith(Kind.BESIDE)):  # mostly the large transfers'
         return "–"
     value = cell.median(figure)
-    return "failed" if cell.errors else number(value, 1 if (value or 0) < 100 else 0)
+    rqlited = cell.median("rqlited_cpu_us") if figure == "server_cpu_us" else None
+    part = f" (rqlited {number(rqlited)})" if rqlited else ""
+    return "failed" if cell.errors else number(value, 1 if (value or 0) < 100 else 0) + part
+
+
+def _title(comparison: Comparison) -> str:
+    return setups.setup(comparison.setup).title
+
+
+def _is_redundant(comparison: Comparison) -> bool:
+    return setups.setup(comparison.setup).is_redundant
+
+
+def _pairs(comparisons: Sequence[Comparison]) -> Iterator[list[str]]:
+    """Yield the first server's median ratios, with a GET and a PUT in each cell."""
+    yield [f"GET / PUT per second, × {comparisons[0].base}", *map(_title, comparisons)]
+    for title, pair in REDUNDANT.items():
+        cells = [[_our_ratio(each, case, "ops_per_s").partition(" ")[0] for case in pair] for each in comparisons]
+        yield [title, *map(" / ".join, cells)]
 
 
 def _ratios(comparisons: Sequence[Comparison]) -> Iterator[list[str]]:
-    yield [f"Operations per second, × {comparisons[0].base}: median (range)", *(each.setup for each in comparisons)]
+    yield [f"Operations per second, × {comparisons[0].base}: median (range)", *map(_title, comparisons)]
     for case in dict.fromkeys(case for each in comparisons for case in each.cases()):
         rows = {"": "ops_per_s"}
         if case.endswith(Kind.BESIDE):
@@ -115,7 +147,7 @@ def _blocks(comparison: Comparison) -> Iterator[list[str]]:
     base = f"× {comparison.base}"
     yield [
         f"{'':{NAME_WIDTH}}{'ops/s':>9}{'MB/s':>9}  {f'{base} (min – max)':24}{'p50':>8}{'p95':>8}{'p99 ms':>9}"
-        f"{'CPU µs':>9}  {f'{base} (min – max)':24}{'client µs':>10}{'errors':>8}  notes"
+        f"{'CPU µs':>9}  {f'{base} (min – max)':24}{'rqlited':>8}{'KB written':>11}{'client µs':>10}{'errors':>8}  notes"
     ]
     for case in comparison.cases():
         cells = [each for each in comparison.cells if each.case == case]
@@ -131,7 +163,8 @@ def _lines(comparison: Comparison, cells: list[Cell]) -> Iterator[str]:
             f"  {cell.server:{NAME_WIDTH - 2}}{number(ops_per_s, 1 if (ops_per_s or 0) < 100 else 0):>9}"
             f"{number(megabytes_per_s(cell), 1):>9}  {ops:24}"
             f"{_time(cell, 'p50_ms'):>8}{_time(cell, 'p95_ms'):>8}{_time(cell, 'p99_ms'):>9}"
-            f"{number(cell.median('server_cpu_us')):>9}  {cpu:24}{number(cell.median('client_cpu_us')):>10}"
+            f"{number(cell.median('server_cpu_us')):>9}  {cpu:24}{number(cell.median('rqlited_cpu_us')):>8}"
+            f"{number(cell.median('written_kb'), 1):>11}{number(cell.median('client_cpu_us')):>10}"
             f"{cell.errors:>8}  {notes(comparison, cell)}"
         ).rstrip()
 

@@ -28,6 +28,10 @@ class Round(Result):
     def bytes_per_s(self) -> float:
         return self.bytes / self.elapsed_s if self.elapsed_s else 0.0
 
+    @property
+    def written_kb(self) -> float | None:
+        return None if self.written_bytes is None else self.written_bytes / 1e3
+
 
 @dataclass(frozen=True)
 class Cell:

@@ -5,9 +5,12 @@ from __future__ import annotations
 import base64
 import json
 import secrets
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
+from ipaddress import IPv4Address
 from pathlib import Path
+
+from cryptography import x509
 
 from tests.server.certificates import LOCALHOST, LOOPBACK, self_signed
 from tests.support.servers import RunningServer
@@ -25,7 +28,10 @@ POLICY = {
         },
     ],
 }
-HELP = "plain, or any of tls,policy,versions,lifecycle,multipart,sse,hook; 'deployed' stands for the first five"
+HELP = (
+    "plain, or any of tls,policy,versions,lifecycle,multipart,sse,hook, and disks, nodes or nodes,latency; "
+    "'deployed' stands for the first five"
+)
 
 _XMLNS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 _VERSIONING = f"<VersioningConfiguration {_XMLNS}><Status>Enabled</Status></VersioningConfiguration>"
@@ -50,10 +56,22 @@ class Setup:
     multipart: bool = False  # the large objects that are read were uploaded in parts
     sse: bool = False  # SSE-S3, as the default of each bucket
     hook: bool = False  # BleepStore has an empty before_request hook, so every request passes through Flask
+    disks: bool = False  # one machine with four disks
+    nodes: bool = False  # four nodes, each with one disk and one worker
+    latency: bool = False  # a round trip between nodes takes 1 ms longer
+
+    @property
+    def is_redundant(self) -> bool:
+        return self.disks or self.nodes
 
     @property
     def name(self) -> str:
         return ",".join(feature for feature, is_on in asdict(self).items() if is_on) or "plain"
+
+    @property
+    def title(self) -> str:
+        """The name as people write it."""
+        return self.name.replace(DEPLOYED.name, "deployed")
 
     @property
     def scheme(self) -> str:
@@ -72,22 +90,27 @@ class Setup:
 PLAIN = Setup()
 DEPLOYED = Setup(tls=True, policy=True, versions=True, lifecycle=True, multipart=True)
 ENCRYPTED = replace(DEPLOYED, sse=True)
+DISKS, NODES = replace(DEPLOYED, disks=True), replace(DEPLOYED, nodes=True)
+DEFAULT = (DEPLOYED, ENCRYPTED, DISKS, NODES, replace(NODES, latency=True))
 
 
 def setup(text: str) -> Setup:
     """Parse a setup's name, as HELP describes it. Raises: ValueError."""
     features = set(text.replace("deployed", DEPLOYED.name).split(",")) - {"plain"}
-    if not features <= set(asdict(PLAIN)):
+    places = features & {"disks", "nodes", "latency"}
+    if not features <= set(asdict(PLAIN)) or places not in (set(), {"disks"}, {"nodes"}, {"nodes", "latency"}):
         raise ValueError(f"a setup is {HELP}: not {text!r}")
     return Setup(**dict.fromkeys(features, True))
 
 
-def certificate(directory: Path) -> tuple[Path, Path]:
-    """Return the files of a certificate for loopback and of its key, as MinIO names them. Writes them if needed."""
+def certificate(directory: Path, addresses: Sequence[str] = ()) -> tuple[Path, Path]:
+    """Return the files of a certificate for loopback and `addresses`, and of its key. Writes them if needed."""
     public, private = directory / "public.crt", directory / "private.key"
     if not public.exists():
         directory.mkdir(exist_ok=True)
-        key, begin, rest = self_signed(directory, LOOPBACK, LOCALHOST).read_text().partition("-----BEGIN CERTIFICATE")
+        pem = self_signed(directory, LOOPBACK, LOCALHOST, *(x509.IPAddress(IPv4Address(each)) for each in addresses))
+        key, begin, rest = pem.read_text().partition("-----BEGIN CERTIFICATE")
+        pem.unlink()
         private.write_text(key)
         public.write_text(begin + rest)
     return public, private
@@ -136,7 +159,12 @@ def iam_user(
 
 
 def minio_user(
-    port: int, root: tuple[str, str], trusted: str | None, name: str = USER, policy: Mapping[str, object] = POLICY
+    port: int,
+    root: tuple[str, str],
+    trusted: str | None,
+    name: str = USER,
+    policy: Mapping[str, object] = POLICY,
+    host: str = "127.0.0.1",
 ) -> tuple[str, str]:
     """Create a user through MinIO's admin API, and return its keys. `trusted` is the TLS certificate."""
     import urllib3
@@ -146,7 +174,7 @@ def minio_user(
     secret_key = secrets.token_hex(16)
     with urllib3.PoolManager(ca_certs=trusted) as pool:
         admin = MinioAdmin(
-            endpoint=f"127.0.0.1:{port}", credentials=StaticProvider(*root), secure=bool(trusted), http_client=pool
+            endpoint=f"{host}:{port}", credentials=StaticProvider(*root), secure=bool(trusted), http_client=pool
         )
         admin.user_add(name, secret_key)
         admin.policy_add(name, policy=dict(policy))

@@ -31,6 +31,7 @@ from loadtests.support.cases import (
     RANGE_BYTES,
     RESUMED_KINDS,
     SDK_OBJECTS,
+    SDK_OBJECTS_ON_NODES,
     SHORT_PAGE_KEYS,
     UNCACHED,
     Case,
@@ -242,14 +243,16 @@ class Stage:
         return Job(case.operation, requests, b"", repeats=False)
 
     def _sdk_reads(self, case: Case, duration_s: float) -> tuple[Job, str]:
-        """Return GETs that go through a data set in turn, and its bucket. Each pass is signed with another time."""
+        """Return GETs that take each node through a data set, and its bucket. Each pass is signed with another time."""
         size_bytes = LARGE_BYTES if case.operation == "RANGE" else case.size_bytes
-        bucket, keys = self._data_set(size_bytes, SDK_OBJECTS[size_bytes], has_checksums=True)
+        nodes = len(self.server.target.hosts)
+        objects = SDK_OBJECTS if nodes == 1 else SDK_OBJECTS_ON_NODES
+        bucket, keys = self._data_set(size_bytes, objects[size_bytes], has_checksums=True)
         count = max(int(self._per_s(case, SDK_READS_PER_S_MAX[case.size_bytes]) * duration_s), 4 * case.clients)
         closes = case.kind in HANDSHAKE_KINDS + RESUMED_KINDS
         requests, began_s = [], time.time()
         for number in range(min(count, len(keys)) if case.kind == Kind.COLD else count):
-            passes, place = divmod(number, len(keys))
+            passes, place = divmod(number // nodes + number % nodes * len(keys) // nodes, len(keys))
             start = _range_start(number)
             headers = [("range", f"bytes={start}-{start + RANGE_BYTES - 1}")] if case.operation == "RANGE" else []
             path, age_s = f"/{bucket}/{keys[place]}", time.time() - began_s + passes % FRESH_AGE_MAX_S

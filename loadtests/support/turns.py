@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from loadtests.support import conditions, results, wrk
+from loadtests.support import conditions, results, usage, wrk
 from loadtests.support.cases import SYSTEM_KINDS, Case, Kind
 from loadtests.support.checks import StageFailed
 from loadtests.support.client import Target
@@ -16,7 +16,6 @@ from loadtests.support.measure import Answers, Beside, Job, run_clients, watched
 from loadtests.support.peers import FLOOR, Server
 from loadtests.support.results import Cell, Comparison, Round
 from loadtests.support.stage import Prepared, Stage
-from tests.support.process_tree import pss_bytes
 
 CLIENT_PROCESSES = 2
 WARM_UP_S = 0.3
@@ -130,7 +129,7 @@ class Turns:
 
 def pss_mb(server: Server) -> float | None:
     """Return the memory of all the server's processes in MB, or None if it runs on another machine."""
-    return None if server.target.pid is None else pss_bytes(server.target.pid) / 1e6
+    return None if server.target.pid is None else usage.pss_mb(server.target.pids)
 
 
 def _target(stage: Stage, case: Case) -> Target:

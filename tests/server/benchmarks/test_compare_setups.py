@@ -45,11 +45,14 @@ def test_every_default_case_runs_with_all_features_and_on_the_floor(tmp_path: Pa
     assert all("TLSv1.3, TLS_" in server.description for server in comparison.servers)
 
 
-def test_minio_runs_in_both_default_setups(tmp_path: Path) -> None:
+def test_minio_runs_in_every_default_setup(tmp_path: Path) -> None:
+    components.require_root()
+    for each in ("ip", "iptables"):
+        components.require(each)
     program = components.require("minio")
     compared(tmp_path, "--only=minio", "--cases=PUT-4KiB-4-sdk", MINIO_BIN=program)
     measured = {results.read(path).setup for path in tmp_path.glob("all-*.json")}
-    assert measured == {setups.DEPLOYED.name, setups.ENCRYPTED.name}
+    assert measured == {each.name for each in setups.DEFAULT}
 
 
 def test_a_feature_that_is_not_in_force_and_a_wrong_body_are_noticed(tmp_path: Path) -> None:
