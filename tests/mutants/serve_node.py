@@ -68,6 +68,12 @@ def reads_are_cached() -> None:
     patch(rqlite_cache, LIFETIME_S=NEVER_S)
 
 
+def commits_are_not_announced() -> None:
+    from bleepstore.metadata.engines.rqlite_machine import MachineReads
+
+    patch(MachineReads, _change=lambda *_: None)
+
+
 def commits_ignore_conditions() -> None:
     """Violate I7. Only the early check in `core` remains."""
     from bleepstore.metadata.engines.rqlite import RqliteStore

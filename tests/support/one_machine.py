@@ -24,7 +24,8 @@ class Machine(RunningNode):
 
     def command(self) -> list[str]:
         address = f"{self.host}:{self.port}"
-        return [sys.executable, "-m", self.module, "server", self._pattern(), "--address", address, "--workers", "1"]
+        flags = ["--address", address, "--workers", str(self.workers)]
+        return [sys.executable, "-m", self.module, "server", self._pattern(), *flags]
 
     def environment(self) -> dict[str, str]:
         unused = ("BLEEPSTORE_CLUSTER_PEERS", "BLEEPSTORE_CLUSTER_SECRET", "BLEEPSTORE_CLUSTER_NODE_ID")

@@ -13,7 +13,7 @@ from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import LOOK_UPS_MAX
-from bleepstore.metadata.features.consistency import NEEDS_CURRENT
+from bleepstore.metadata.features.consistency import ASSUMED_BUCKET, NEEDS_CURRENT
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -25,6 +25,11 @@ else:
 def bucket(store: Store, name: str) -> Bucket:
     """Return the bucket with this name. Raises: NoSuchBucket."""
     return store.metadata.bucket(name)
+
+
+def last_seen_bucket(store: Store, name: str) -> Bucket | None:
+    """Return a bucket that a write may assume without reading it (ASSUMED_BUCKET), or None."""
+    return store.metadata.last_seen_bucket(name)
 
 
 def version(store: Store, bucket_name: str, key: str, version_id: str | None, *, with_bytes: bool = False) -> Lookup:
@@ -93,9 +98,11 @@ def _as_served(store: Store, found: Lookup) -> Lookup:
 __all__ = [
     "is_hidden",
     "require_fresh",
+    "ASSUMED_BUCKET",
     "NEEDS_CURRENT",
     "bucket",
     "current_versions",
+    "last_seen_bucket",
     "origin_rules",
     "require_indexed",
     "require_writable",

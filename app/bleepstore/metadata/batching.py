@@ -10,6 +10,7 @@ from threading import Lock
 from typing import Final, Generic, TypeVar
 
 from bleepstore import runtime
+from bleepstore.runtime.serial_greenlet import SerialGreenlet
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -18,6 +19,7 @@ BATCH_MAX: Final = 128
 LINGER_SHARE: Final = 0.25  # a batch waits for more calls for at most this share of the previous batch's duration
 LINGER_MAX_S: Final = 0.025  # limits the wait after a batch that stalled, such as during an election
 LINGER_STEP_S: Final = 0.0005
+HUB_LINGER_STEP_S: Final = 0.001  # the event loop has no shorter timer
 
 
 class Batcher(Generic[T, R]):
@@ -32,6 +34,9 @@ class Batcher(Generic[T, R]):
     If `lingers` is true, a batch that is smaller than the previous one waits briefly for more calls. Use this if a
     batch costs much more than an item, as a commit does. A caller that is alone never waits.
 
+    Set `cooperates` if `perform` waits only through `runtime`. The calls of greenlets then form batches of their own,
+    which run on the hub.
+
     The thread starts with the first call in each process, so a batcher may be used before and after a fork.
     """
 
@@ -42,6 +47,7 @@ class Batcher(Generic[T, R]):
         *,
         batch_max: int = BATCH_MAX,
         lingers: bool = False,
+        cooperates: bool = False,
     ) -> None:
         self._name = name
         self._perform = perform
@@ -49,6 +55,8 @@ class Batcher(Generic[T, R]):
         self._lingers = lingers
         self._lock = Lock()
         self._thread: runtime.SerialThread[T, R] | None = None
+        self._cooperates = cooperates
+        self._greenlet: SerialGreenlet[T, R] | None = None
         self._pid = 0
         self._expected = 0  # the number of calls that were in or behind the previous batch when it ended
         self._linger_s = 0.0
@@ -75,6 +83,10 @@ class Batcher(Generic[T, R]):
             thread.stop()
 
     def _started(self) -> runtime.SerialThread[T, R]:
+        if self._cooperates and (hub := runtime.own_hub()) is not None:
+            if self._greenlet is None:
+                self._greenlet = SerialGreenlet(hub, self._process, group_max=self._batch_max, prepare=self._linger)
+            return self._greenlet
         thread = self._thread
         if thread is not None and self._pid == os.getpid():
             return thread
@@ -88,15 +100,15 @@ class Batcher(Generic[T, R]):
             return self._thread
 
     def _depth(self) -> int:
-        thread = self._thread
-        return 0 if thread is None else thread.depth()
+        return sum([queue.depth() for queue in (self._thread, self._greenlet) if queue is not None])
 
     def _linger(self) -> None:
         """Wait for the callers of the previous batch, most of whom are about to call again."""
         if self._lingers:
             until_s = time.monotonic() + self._linger_s
-            while self._depth() < self._expected and time.monotonic() < until_s:
-                time.sleep(LINGER_STEP_S)
+            step_s = LINGER_STEP_S if runtime.own_hub() is None else HUB_LINGER_STEP_S
+            while self._depth() < self._expected and time.monotonic() < until_s - step_s + LINGER_STEP_S:
+                runtime.sleep(step_s)
 
     def _process(self, tickets: list[runtime.Ticket[T, R]]) -> None:
         if not tickets:

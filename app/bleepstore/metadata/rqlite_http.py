@@ -13,7 +13,8 @@ from operator import itemgetter
 from typing import BinaryIO, Final, NamedTuple
 from urllib.parse import urlsplit
 
-from bleepstore.util.http_client import Connection, dial
+from bleepstore import runtime
+from bleepstore.util.http_client import SILENCE_S, Connection, dial, needs_writing
 from bleepstore.util.tls_client import tls_context
 
 _PIECE_BYTES: Final = 65_536
@@ -88,6 +89,8 @@ class RqliteConnection(Connection):
 
     def __init__(self, opened: socket.socket, headers: str) -> None:
         super().__init__(opened)
+        opened.setblocking(False)  # so that a greenlet waits on the hub
+        self._descriptor = opened.fileno()
         self._headers = headers
 
     def exchange(
@@ -99,6 +102,7 @@ class RqliteConnection(Connection):
         """
         self._allow_silence(wait_max_s, on_silence)
         self.send(self._head(start, "json", len(body)) + body)
+        self.wait(BlockingIOError(), False)  # a read would find nothing yet
         status, headers = self.read_head()
         return Response(status, headers.get("location", ""), b"".join(self.read_body(status, headers)))
 
@@ -130,10 +134,13 @@ class RqliteConnection(Connection):
     def _allow_silence(self, wait_max_s: float, on_silence: Callable[[], None] | None = None) -> None:
         until_s = time.monotonic() + wait_max_s
 
-        def wait(error: OSError, _is_write: bool) -> None:
-            if not isinstance(error, TimeoutError) or time.monotonic() > until_s:
-                raise error
-            if on_silence is not None:
-                on_silence()
+        def wait(error: OSError, is_write: bool) -> None:
+            try:
+                runtime.wait_for_socket(self._descriptor, SILENCE_S, is_write=needs_writing(error, is_write))
+            except TimeoutError as silence:
+                if silence is error or time.monotonic() > until_s:
+                    raise
+                if on_silence is not None:
+                    on_silence()
 
         self.wait = wait

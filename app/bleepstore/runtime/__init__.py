@@ -46,6 +46,11 @@ def enable_gevent() -> None:
         _gevent = GeventHub()
 
 
+def own_hub() -> GeventHub | None:
+    """Return the hub if the caller runs in its thread."""
+    return _gevent if _gevent is not None and _gevent.is_hub_thread() else None
+
+
 class Threads:
     """A pool of native threads for functions that block, or that compute for a long time without holding the GIL.
 

@@ -30,6 +30,7 @@ class GeventHub:
         self._event_class = Event
         self.hub = gevent.get_hub()
         self._greenlets = GreenletPool(self.hub)
+        self.run_now = self._greenlets.run  # only for callbacks of the event loop
         self._thread_ident = _thread.get_ident
         self._thread_id = self._thread_ident()
         self.sleep = gevent.sleep
@@ -143,6 +144,11 @@ class GeventHub:
         """
         self._completed.append(tickets)
         self._bell.send()
+
+    def complete_from_hub(self, tickets: list[Ticket[Any, Any]]) -> None:
+        """Like `complete`, but only for the hub's thread, which needs no system call to wake itself."""
+        self._completed.append(tickets)
+        self.hub.loop.run_callback(self._wake)
 
     def _wake(self) -> None:
         completed = self._completed

@@ -19,7 +19,7 @@ from bleepstore.auth import payload_mode
 from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.core.feed.describe import REQUEST
-from bleepstore.core.lookup import NEEDS_CURRENT, require_writable, store_id, version_at_once
+from bleepstore.core.lookup import NEEDS_CURRENT, last_seen_bucket, require_writable, store_id, version_at_once
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import (
@@ -51,12 +51,13 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.auth.interface import Authenticates
-    from bleepstore.s3 import access_logs, minio_headers, request_filters
+    from bleepstore.s3 import access_logs, assumed_bucket, minio_headers, request_filters
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
     from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
     from bleepstore.s3.web import cors_headers, preflight
 else:
     access_logs = LazyModule("bleepstore.s3.access_logs")
+    assumed_bucket = LazyModule("bleepstore.s3.assumed_bucket")
     cors_headers = LazyModule("bleepstore.s3.web.cors_headers")
     minio_headers = LazyModule("bleepstore.s3.minio_headers")
     request_filters = LazyModule("bleepstore.s3.request_filters")
@@ -277,7 +278,24 @@ class Pipeline:
             on_bucket = partial(self._on_bucket, outcome, incoming=incoming, page=None)
             return preflight.respond(store, target, headers, on_bucket, self._origins)
         request = self._request_of(incoming, outcome, routed)
-        rule, found = request.rule, request.looked_up
+        bucket = last_seen_bucket(store, outcome.bucket) if request.rule.operation == "PutObject" else None
+        if bucket is not None and incoming.on_authorised is None:  # a hook must not see a request twice
+            response = assumed_bucket.attempt(request, bucket, partial(self._serve, incoming, outcome, routed, page))
+            if response is not None:
+                return response
+            outcome.has_bucket, outcome.access_log, outcome.filters = False, None, None
+        return self._serve(incoming, outcome, routed, page, request)
+
+    def _serve(
+        self,
+        incoming: Incoming,
+        outcome: Outcome,
+        routed: Routed | None,
+        page: cors_headers.CrossOriginRequest | None,
+        request: S3Request,
+    ) -> S3Response:
+        """Authorise an authenticated request, and call its view."""
+        store, rule, found = self._store, request.rule, request.looked_up
         if found is None:
             found = request.looked_up = look_up_target(request)
         if found is not None:

@@ -25,7 +25,7 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.s3_client.errors import Rejected, Unavailable
 from bleepstore.util import xml_reader
-from bleepstore.util.http_client import Connection, Head, dial
+from bleepstore.util.http_client import Connection, Head, dial, needs_writing
 from bleepstore.util.tls_client import tls_context, why_refused
 
 CONNECT_MAX_S: Final = 10.0
@@ -354,8 +354,4 @@ class _Connection(Connection):
 
 
 def _wait_on_hub(descriptor: int, silence_max_s: float, error: OSError, is_write: bool) -> None:
-    if isinstance(error, ssl.SSLWantReadError | ssl.SSLWantWriteError):
-        is_write = isinstance(error, ssl.SSLWantWriteError)
-    elif not isinstance(error, BlockingIOError):
-        raise error
-    runtime.wait_for_socket(descriptor, silence_max_s, is_write=is_write)
+    runtime.wait_for_socket(descriptor, silence_max_s, is_write=needs_writing(error, is_write))

@@ -54,6 +54,17 @@ def dial(url: SplitResult, wait_max_s: float, tls: Callable[[], ssl.SSLContext],
     return opened
 
 
+def needs_writing(error: OSError, is_write: bool) -> bool:
+    """Return whether a call on a non-blocking socket waits to write, or else to read. Raises: any other `error`."""
+    if isinstance(error, BlockingIOError):
+        return is_write
+    import ssl
+
+    if not isinstance(error, ssl.SSLWantReadError | ssl.SSLWantWriteError):
+        raise error
+    return isinstance(error, ssl.SSLWantWriteError)
+
+
 def _ignore_silence(error: OSError, _is_write: bool) -> None:
     if not isinstance(error, TimeoutError | BlockingIOError):
         raise error

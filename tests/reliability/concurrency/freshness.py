@@ -102,9 +102,9 @@ class Freshness:
         self._left = self.steps
         self._written = [0] * DRIVERS
         self._lock, self._kill_lock = threading.Lock(), threading.Lock()
-        database = str(self.server.data_dir / "metadata.db")
-        command = [sys.executable, "-m", "tests.reliability.concurrency.outside_writer", database, bucket]
-        outside = subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        data_dir, environ = str(self.server.data_dir), self.server.environment()
+        command = [sys.executable, "-m", "tests.reliability.concurrency.outside_writer", data_dir, bucket]
+        outside = subprocess.Popen(command, cwd=ROOT, env=environ, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert outside.stdout is not None
         assert outside.stdout.readline() == b"ready\n"
         self._outside, self._outside_lock = outside, threading.Lock()

@@ -1,9 +1,9 @@
 """A process that writes to a running server's database, as a command-line tool does.
 
-    python -m tests.reliability.concurrency.outside_writer DATABASE BUCKET
+    python -m tests.reliability.concurrency.outside_writer DATA_DIR BUCKET
 
-It first prints "ready". For each input line, "put KEY BODY" or "remove KEY", it prints "done" once the change is
-durable.
+It takes the server's other settings from the environment, and first prints "ready". For each input line, "put KEY BODY"
+or "remove KEY", it prints "done" once the change is durable.
 """
 
 from __future__ import annotations
@@ -12,12 +12,14 @@ import hashlib
 import sys
 import time
 
+from bleepstore import registry
+from bleepstore.config import load_config
 from bleepstore.domain.types import Content, NewVersion, Removal
-from bleepstore.metadata.sqlite.store import SqliteStore
 
 
-def main(database: str, bucket: str) -> None:
-    store = SqliteStore.from_path(database)
+def main(data_dir: str, bucket: str) -> None:
+    config = load_config({"data_dir": data_dir})
+    store = registry.metadata_store(config.metadata.engine, config)
     store.open()
     owner = store.bucket(bucket).owner_id
     print("ready", flush=True)

@@ -18,21 +18,23 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final, Self
 
+from bleepstore import runtime
 from bleepstore.config.kinds import ConfigError
-from bleepstore.domain.errors import S3Error, SlowDown
+from bleepstore.domain.errors import NoSuchBucket, S3Error, SlowDown
 from bleepstore.domain.types import Bucket, Health, Lookup
-from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown, after_commit
 from bleepstore.metadata.batching import Batcher
-from bleepstore.metadata.engines.rqlite_cache import RecentReads
-from bleepstore.metadata.engines.rqlite_client import Query, RqliteClient, StatementFailed
+from bleepstore.metadata.engines.rqlite_cache import LIFETIME_S, CachedReads, RecentReads
+from bleepstore.metadata.engines.rqlite_client import Query, RqliteClient, StatementFailed, rows_in
 from bleepstore.metadata.engines.rqlite_keys import recover_keys
-from bleepstore.metadata.features.consistency import NEEDS_CURRENT
+from bleepstore.metadata.engines.rqlite_machine import MachineReads, is_shared
+from bleepstore.metadata.features.consistency import ASSUMED_BUCKET, NEEDS_CURRENT
 from bleepstore.metadata.sql import triggers
 from bleepstore.metadata.sql.constraint_errors import rejection_in
-from bleepstore.metadata.sql.execution import Request
+from bleepstore.metadata.sql.execution import PublishRequest, Request
 from bleepstore.metadata.sql.generations import COUNTERS
 from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
-from bleepstore.metadata.sql.mutation import Params
+from bleepstore.metadata.sql.mutation import Outcome, Params
 from bleepstore.metadata.sql.operations import NEWEST, OLDEST_NOTE, TOO_OLD, Done, Invalid, Refused, Statement
 from bleepstore.metadata.sql.properties import KEEP_NOTE
 from bleepstore.metadata.sql.remote import BATCHED, SCHEMA, RemoteSqlStore
@@ -48,12 +50,14 @@ if TYPE_CHECKING:
 INLINE_MAX_BYTES: Final = 16_384  # every node stores inline bytes in its log, its database and its snapshots
 VERSION_NOTE: Final = "schema_version"
 FULL_CHECK_EVERY_S: Final = 0.1
+SEEN_BUCKETS_MAX: Final = 1_024
 
 # Maps values of `cluster.read_consistency` to rqlite's read levels. These values read from the leader. With any other
 # value, the nearest node serves the read.
 _LEADER_LEVELS: Final = {"leader": "weak", "linearizable": "linearizable", "strong": "strong"}
 _CACHED_LEVELS: Final = ("bounded", "eventual")
 _CURRENT_LEVELS: Final = ("linearizable", "strong")
+_POSITION: Final[Query] = (NEWEST, {})
 _VIEWS: Final = f"SELECT name FROM sqlite_master WHERE type = 'view' AND name GLOB '{triggers.PREFIX}*'"  # noqa: S608
 
 # Those on `tier_hot` stay, because they add up its size, and other nodes go on evicting during a migration.
@@ -68,13 +72,14 @@ _LIKE_BYTES: Final = re.compile(r"\s*[xX]'")
 _RETURNING: Final = re.compile(r"\sRETURNING [\w, ]+\s*$")
 
 
-@in_threads(except_for=(*BATCHED, "suspect_damage"))
+@in_threads(except_for=(*BATCHED, "last_seen_bucket", "suspect_damage"))
 class RqliteStore(RemoteSqlStore):
     name = "raft"
     shared = True
     is_remote = True
     backup_advice = "Use rqlite's own backups."
     _commits_groups = True
+    _cooperates = True
 
     def __init__(
         self,
@@ -92,15 +97,19 @@ class RqliteStore(RemoteSqlStore):
         super().__init__()
         self._recent = RecentReads(cache_max_bytes) if consistency in _CACHED_LEVELS else None
         self._consistency = consistency
+        self._flags = config.cluster.data_dir if config is not None and _is_supervised(config) else ""
+        self._is_on_one_machine = config is not None and bool(self._flags) and not config.is_cluster
+        self._machine = _machine_reads(self._flags, cache_max_bytes) if self._is_on_one_machine else None
+        self._cache: CachedReads | None = self._recent or (self._machine if consistency == "linearizable" else None)
+        self._seen_buckets: dict[str, Bucket] = {}
         self._may_be_stale = consistency not in _CURRENT_LEVELS
         self._current: Batcher[Wanted, Lookup] = Batcher(
-            "metadata-current-reader", partial(look_up_all, self.query), lingers=True
+            "metadata-current-reader", partial(look_up_all, self.query), lingers=True, cooperates=True
         )
         self.inline_max_bytes = INLINE_MAX_BYTES
         self._client = client
         self._config = config
         self._trouble = ""
-        self._flags = config.cluster.data_dir if config is not None and _is_supervised(config) else ""
         self._is_full, self._full_due_s = False, 0.0
         self.tier_rejection: Callable[[Request], S3Error | None] | None = None  # set by the tiered backend
         client.on_damage = self.suspect_damage
@@ -216,20 +225,39 @@ class RqliteStore(RemoteSqlStore):
 
     def bucket(self, name: str) -> Bucket:
         if self._may_be_stale and NEEDS_CURRENT.get():
-            return self._current.call(Wanted(name)).bucket
-        if self._recent is None:
-            return super().bucket(name)
-        return self._recent.bucket(name, self._reader.batcher.call)
+            return self._remember(name, self._current.call)
+        if self._cache is None:
+            return self._remember(name, self._reader.batcher.call)
+        return self._cache.bucket(name, self._reader.batcher.call)
+
+    def _remember(self, name: str, read: Callable[[Wanted], Lookup]) -> Bucket:
+        try:
+            found = read(Wanted(name)).bucket
+        except NoSuchBucket:
+            self._seen_buckets.pop(name, None)
+            raise
+        if len(self._seen_buckets) >= SEEN_BUCKETS_MAX:
+            self._seen_buckets.clear()
+        self._seen_buckets[name] = found
+        return found
+
+    def last_seen_bucket(self, name: str) -> Bucket | None:
+        return self._seen_buckets.get(name)
+
+    def submit(self, request: Request) -> Outcome:
+        if (assumed := ASSUMED_BUCKET.get()) is not None and isinstance(request, PublishRequest):
+            request.params["assumed"] = assumed.generation
+        return super().submit(request)
 
     def look_up(self, bucket: str, key: str, version_id: str | None = None, *, inline: bool = False) -> Lookup:
         if self._may_be_stale and NEEDS_CURRENT.get():
             return self._current.call(Wanted(bucket, key, version_id, inline))
-        if self._recent is None or version_id is not None:
+        if self._cache is None or version_id is not None:
             return super().look_up(bucket, key, version_id, inline=inline)
-        return self._recent.look_up(bucket, key, inline, self._reader.batcher.call)
+        return self._cache.look_up(bucket, key, inline, self._reader.batcher.call)
 
     def known(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
-        return None if self._recent is None else self._recent.known(bucket, key, inline)
+        return None if self._cache is None else self._cache.known(bucket, key, inline)
 
     def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | Exception]:
         last_write = 0 if self._recent is None else max(map(self._recent.last_write, wanted))
@@ -241,13 +269,36 @@ class RqliteStore(RemoteSqlStore):
     def _after_write(self, request: Request) -> None:
         # A rejected write counts too, because its caller may have relied on a stale entry and will read again.
         if self._recent is not None:
-            for member in request.members or (request,):
-                counter = member.counter()
-                if counter is not None and counter < COUNTERS:
-                    self._recent.note_write(counter, self.newest)
+            for counter in _counters(request.members or (request,)):
+                self._recent.note_write(counter, self.newest)
+
+    def note_changes(self, numbers: range, requests: Sequence[Request]) -> None:
+        if self._machine is not None:
+            with after_commit():
+                self._machine.note_commit(numbers, _counters(requests))
+        elif self._is_on_one_machine and _counters(requests) and is_shared(self._flags):
+            runtime.sleep(LIFETIME_S)  # until the others ask a quorum again
 
     def query(self, sql: str, named: Params) -> list[Any]:
-        return _rows(sql, self._client.query(*_bound(sql, named)))
+        if self._machine is None:
+            return _rows(sql, self._client.query(*_bound(sql, named)))
+        with self._machine.confirming() as confirm:
+            found, after = self._client.query_all([_bound(sql, named), _POSITION], "linearizable")
+            if "no such table" not in after.get("error", ""):  # before the first migration
+                confirm(rows_in(after)[0][0] or 0)
+        return _rows(sql, rows_in(found))
+
+    def _read_above_floor(self, machine: MachineReads, sql: str, named: Params) -> list[Any]:
+        """Read from the leader without a quorum. Ask one if the leader lacks what this machine has already seen."""
+        if machine.is_confirmed:
+            floor = machine.floor
+            before, found, after = map(
+                rows_in, self._client.query_all([_POSITION, _bound(sql, named), _POSITION], "weak")
+            )
+            if (before[0][0] or 0) >= floor:
+                machine.note_read(after[0][0] or 0)
+                return _rows(sql, found)
+        return self.query(sql, named)
 
     def read(self, sql: str, named: Params) -> list[Any]:
         if self._may_be_stale and NEEDS_CURRENT.get():
@@ -256,13 +307,15 @@ class RqliteStore(RemoteSqlStore):
 
     def _read_at_level(self, sql: str, named: Params, last_write: int = 0) -> list[Any]:
         """Read at the configured level. Prefer the leader to a node that lacks the operation number `last_write`."""
+        if self._machine is not None and self._consistency == "linearizable":
+            return self._read_above_floor(self._machine, sql, named)
         level = _LEADER_LEVELS.get(self._consistency)
         if level is not None:
             return _rows(sql, self._client.query(*_bound(sql, named), level))
         if self._consistency == "session":
             last_write = self.newest
         # The node reads the latest operation number first, so the rows are at least as new as that operation.
-        found = self._client.query_nearby([(NEWEST, {}), _bound(sql, named)], is_fresh=self._consistency == "bounded")
+        found = self._client.query_nearby([_POSITION, _bound(sql, named)], is_fresh=self._consistency == "bounded")
         if found is None or (found[0][0][0] or 0) < last_write:
             try:
                 return self.query(sql, named)
@@ -287,6 +340,8 @@ class RqliteStore(RemoteSqlStore):
             name = rejection_in(message)
             if name is None:
                 raise Invalid(f"rqlite rejected a statement: {message}") from None
+            if self._machine is not None:
+                self.query("SELECT 1", {})  # a rejection has no position, but shows a state that later reads must reach
             raise Refused(name) from None
         rows: Sequence[Any] = results[-1].get("values", ())
         return rows
@@ -314,6 +369,19 @@ def client_of(settings: Raft) -> RqliteClient:
         )
     except OSError as error:
         raise ConfigError(f"metadata.raft.ca_file: cannot read certificates from {settings.ca_file}: {error}") from None
+
+
+def _machine_reads(directory: str, cache_max_bytes: int) -> MachineReads | None:
+    """Return None if the shared file cannot be written. Every read then asks a quorum."""
+    try:
+        return MachineReads(directory, cache_max_bytes)
+    except OSError:
+        return None
+
+
+def _counters(requests: Iterable[Request]) -> list[int]:
+    """Return the generation counters of the keys and buckets that these requests may change."""
+    return [counter for each in requests if (counter := each.counter()) is not None and counter < COUNTERS]
 
 
 def _is_supervised(config: Config) -> bool:

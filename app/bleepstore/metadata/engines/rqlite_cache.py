@@ -1,4 +1,6 @@
-"""A worker's cache of buckets and small objects, for the read consistency levels `bounded` and `eventual`.
+"""A worker's cache of buckets and small objects. rqlite_machine.py has the exact one for a single machine.
+
+`RecentReads` serves the read consistency levels `bounded` and `eventual`.
 
 A write on another machine cannot invalidate the cache, so a worker discards its whole cache every second.
 
@@ -12,6 +14,7 @@ from __future__ import annotations
 import mmap
 import threading
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import Final
 
@@ -23,24 +26,14 @@ from bleepstore.metadata.sqlite.cache import PointCache
 LIFETIME_S: Final = 1.0
 
 
-class RecentReads:
-    """Caches the reads of a process's main thread, which runs the event loop. Create it before the workers fork."""
+class CachedReads(ABC):
+    """Caches the reads of a process's main thread, which runs the event loop. `values` are the generation counters."""
 
-    def __init__(self, max_bytes: int, monotonic: Callable[[], float] = time.monotonic) -> None:
-        self.values = memoryview(mmap.mmap(-1, COUNTERS * 8)).cast("q")
+    def __init__(self, values: memoryview, max_bytes: int) -> None:
+        self.values = values
         self._max_bytes = max_bytes
-        self._monotonic = monotonic
         self._cache = PointCache(self, max_bytes)
-        self._until_s = monotonic()
-
-    def note_write(self, counter: int, number: int) -> None:
-        """Record that the operation with this number may have changed a key or a bucket. Any thread may call this."""
-        self.values[counter] = max(2 * number, self.values[counter] + 2)
-
-    def last_write(self, wanted: Wanted) -> int:
-        """Return the number of the last operation with which this machine may have changed the result of a look-up."""
-        of_key = 0 if wanted.key is None else self.values[counter_of_key(wanted.bucket, wanted.key)]
-        return max(of_key, self.values[counter_of_bucket(wanted.bucket)]) // 2
+        self._cached_era: float | None = None
 
     def known(self, bucket: str, key: str, inline: bool) -> Lookup | None:
         cache = self._current()
@@ -69,10 +62,38 @@ class RecentReads:
             cache.keep_bucket(found, stamp)
         return found
 
+    @abstractmethod
+    def _era(self) -> float | None:
+        """Return a value whose every change discards the cache, or None to bypass the cache for now."""
+
     def _current(self) -> PointCache | None:
         if not self._max_bytes or threading.get_ident() != threading.main_thread().ident:
             return None
-        now_s = self._monotonic()
-        if now_s >= self._until_s:
-            self._cache, self._until_s = PointCache(self, self._max_bytes), now_s + LIFETIME_S
+        if (era := self._era()) is None:
+            return None
+        if era != self._cached_era:
+            self._cache, self._cached_era = PointCache(self, self._max_bytes), era
         return self._cache
+
+
+class RecentReads(CachedReads):
+    """Create it before the workers fork."""
+
+    def __init__(self, max_bytes: int, monotonic: Callable[[], float] = time.monotonic) -> None:
+        super().__init__(memoryview(mmap.mmap(-1, COUNTERS * 8)).cast("q"), max_bytes)
+        self._monotonic = monotonic
+        self._until_s = monotonic()
+
+    def note_write(self, counter: int, number: int) -> None:
+        """Record that the operation with this number may have changed a key or a bucket. Any thread may call this."""
+        self.values[counter] = max(2 * number, self.values[counter] + 2)
+
+    def last_write(self, wanted: Wanted) -> int:
+        """Return the number of the last operation with which this machine may have changed the result of a look-up."""
+        of_key = 0 if wanted.key is None else self.values[counter_of_key(wanted.bucket, wanted.key)]
+        return max(of_key, self.values[counter_of_bucket(wanted.bucket)]) // 2
+
+    def _era(self) -> float:
+        if (now_s := self._monotonic()) >= self._until_s:
+            self._until_s = now_s + LIFETIME_S
+        return self._until_s

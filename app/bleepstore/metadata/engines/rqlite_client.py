@@ -19,6 +19,7 @@ from threading import Lock
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from bleepstore import runtime
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.rqlite_http import (
     Dialer,
@@ -38,6 +39,7 @@ DEADLINE_S: Final = 4.5  # how long requests wait for a leader; an election usua
 SILENT_S: Final = 30.0  # after a node has timed out, it is tried last for this long
 PAUSE_S: Final = 0.05
 REDIRECTS_MAX: Final = 3
+DIALS_MAX: Final = 4  # connections that the greenlets of a process open at a time
 IDLE_MAX: Final = 32  # idle connections kept per node
 
 # To respond to /nodes, a node first contacts all other nodes. The default timeout for that is 30 seconds.
@@ -76,7 +78,7 @@ class StatementFailed(Exception):
 
 
 class RqliteClient:
-    """A thread-safe client for an rqlite cluster. `urls` may list any number of its nodes.
+    """A client for an rqlite cluster, which any greenlet or thread may use. `urls` may list any number of its nodes.
 
     The client follows the leader to addresses that are not in `urls`. `Dialer` describes the other arguments.
 
@@ -97,6 +99,7 @@ class RqliteClient:
         self._leader = self._nodes[0]  # where the next request goes
         self._confirmed = ""  # the last node that served a request as the leader or was named as the leader
         self._dialer = Dialer(username, password, ca_file, tls_server_name)
+        self._dialling = runtime.Threads(DIALS_MAX)  # looking up a name blocks
         self._idle: dict[str, list[RqliteConnection]] = {}
         self._silent_until_s: dict[str, float] = {}
         self._lock = Lock()
@@ -119,14 +122,15 @@ class RqliteClient:
 
     def query(self, sql: str, named: Mapping[str, Any], level: str = "linearizable") -> list[Any]:
         """Run a query on the leader, and return its rows. Raises: MetadataUnavailable."""
+        return rows_in(self.query_all([(sql, named)], level)[0])
+
+    def query_all(self, queries: Sequence[Query], level: str) -> list[dict[str, Any]]:
+        """Run queries on the leader, in order. Pass each result to `rows_in`. Raises: MetadataUnavailable."""
         path = _LINEARIZABLE if level == "linearizable" else f"/db/query?redirect&level={level}"
         try:
-            (result,), _ = self._request(path, [(sql, named)])
+            return self._request(path, queries)[0]
         except OutcomeUnknown as error:
             raise MetadataUnavailable("rqlite does not respond.") from error
-        if "error" in result:
-            raise MetadataUnavailable(f"rqlite cannot read the metadata: {result['error']}")
-        return result.get("values") or []
 
     def query_nearby(self, queries: Sequence[Query], *, is_fresh: bool) -> list[list[Any]] | None:
         """Run queries on the first node that can serve them, which need not be the leader.
@@ -201,7 +205,7 @@ class RqliteClient:
             if time.monotonic() > until_s and not (has_leader and is_first):
                 raise OutcomeUnknown if is_unknown else MetadataUnavailable(f"rqlite: {reason}")
             is_first = False
-            time.sleep(PAUSE_S * (1 + random()))
+            runtime.sleep(PAUSE_S * (1 + random()))
 
     def _notice_damage(self, results: list[dict[str, Any]]) -> None:
         if any(text in each["error"] for each in results if "error" in each for text in DAMAGE_ERRORS):
@@ -318,7 +322,14 @@ class RqliteClient:
             idle = self._idle.get(node)
             if idle:
                 return idle.pop()
-        return self._dialer.connect(node, wait_max_s)
+        return self._dialling.offload(self._dialer.connect, node, wait_max_s)
+
+
+def rows_in(result: dict[str, Any]) -> list[Any]:
+    """Return the rows of a query. Raises: MetadataUnavailable if it has failed."""
+    if "error" in result:
+        raise MetadataUnavailable(f"rqlite cannot read the metadata: {result['error']}")
+    return result.get("values") or []
 
 
 def _body(statements: Sequence[Query]) -> bytes:

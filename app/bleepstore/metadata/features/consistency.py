@@ -10,7 +10,12 @@ from __future__ import annotations
 from contextvars import ContextVar
 from typing import Final
 
+from bleepstore.domain.types import Bucket
+
 # False only while the calling greenlet handles an S3 request that cannot write.
 NEEDS_CURRENT: Final = ContextVar("needs_current", default=True)
+# Set while a request relies on the result of `last_seen_bucket`. If the bucket has another generation by now, `publish`
+# raises ConditionalRequestConflict.
+ASSUMED_BUCKET: Final[ContextVar[Bucket | None]] = ContextVar("assumed_bucket", default=None)
 
-__all__ = ["NEEDS_CURRENT"]
+__all__ = ["ASSUMED_BUCKET", "NEEDS_CURRENT"]

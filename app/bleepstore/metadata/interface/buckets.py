@@ -34,6 +34,13 @@ class BucketMethods(ABC):
     def bucket(self, name: str) -> Bucket:
         """Return the bucket with this name. Raises: NoSuchBucket."""
 
+    def last_seen_bucket(self, name: str) -> Bucket | None:
+        """Return an earlier result of `bucket`, which may be outdated, or None. Never blocks.
+
+        An engine that returns a bucket must check `ASSUMED_BUCKET` in `publish` (features/consistency.py).
+        """
+        return None
+
     @abstractmethod
     def list_buckets(self, query: BucketQuery) -> Page[Bucket]:
         """Return a page of buckets, ordered by name. Their configuration documents (`documents`) are not loaded."""

@@ -68,9 +68,11 @@ class GroupWriter:
     If a write is rejected, its `Outcome` has the reason and no rows.
     """
 
-    def __init__(self, server: Server) -> None:
+    def __init__(self, server: Server, *, cooperates: bool = False) -> None:
         self._server = server
-        self._batcher: Batcher[_Write, Outcome] = Batcher("metadata-writer", self._perform, lingers=True)
+        self._batcher: Batcher[_Write, Outcome] = Batcher(
+            "metadata-writer", self._perform, lingers=True, cooperates=cooperates
+        )
         self._not_simple: set[object] = set()  # names of buckets
         self._untidied = 0  # rows added since the last housekeeping
 

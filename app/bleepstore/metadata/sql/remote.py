@@ -73,11 +73,16 @@ class RemoteReader:
     """
 
     def __init__(
-        self, query: Query, read: Query, look_up: Callable[[list[Wanted]], Sequence[Lookup | Exception]]
+        self,
+        query: Query,
+        read: Query,
+        look_up: Callable[[list[Wanted]], Sequence[Lookup | Exception]],
+        *,
+        cooperates: bool = False,
     ) -> None:
         self.rows = query
         self.scan_rows = self.listed_rows = read
-        self.batcher: Batcher[Wanted, Lookup] = Batcher("metadata-reader", look_up, lingers=True)
+        self.batcher: Batcher[Wanted, Lookup] = Batcher("metadata-reader", look_up, lingers=True, cooperates=cooperates)
 
     def scan(self, function: Callable[..., R], *args: Any) -> R:
         return function(self.rows, *args)
@@ -101,12 +106,13 @@ class RemoteSqlStore(SqlStore):
     """
 
     _commits_groups = False
+    _cooperates = False  # whether `query`, `read` and `transact` wait on the hub if a greenlet calls them
 
     def __init__(self) -> None:
         self.newest = 0
         self._newest_lock = Lock()
-        self._reader = RemoteReader(self.query, self.read, self.look_up_all)
-        self._writer = GroupWriter(self)
+        self._reader = RemoteReader(self.query, self.read, self.look_up_all, cooperates=self._cooperates)
+        self._writer = GroupWriter(self, cooperates=self._cooperates)
         self._threads = runtime.Threads(THREADS_MAX, WAIT_MAX_S)  # for BATCHED methods that cannot join a batch
         self._watched = PolledGeneration(lambda: int(self.query(_READ_IDENTITIES, {})[0][0]))
 

@@ -6,7 +6,8 @@ Source: "Checking object integrity", AWS S3 user guide; "PutObject", AWS S3 API 
 from __future__ import annotations
 
 import binascii
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from copy import copy
 from functools import lru_cache
 from typing import Protocol
 
@@ -84,6 +85,48 @@ class Wire(Protocol):
         """Whether the client has closed or half-closed the connection. Checking costs a system call."""
 
 
+class _RecordedWire:
+    """Returns the bytes in `record`, and then the rest of `wire`, which it appends to `record`."""
+
+    def __init__(self, wire: Wire, record: bytearray) -> None:
+        self.length, self.is_chunked = wire.length, wire.is_chunked
+        self._wire = wire
+        self._record = record
+        self._position = 0
+
+    def receive(self, max_bytes: int) -> bytes:
+        if self._position == len(self._record):
+            self._record += self._wire.receive(max_bytes)
+        return self._take(max_bytes)
+
+    def wait(self) -> bool:
+        return self._position < len(self._record) or self._wire.wait()
+
+    def read_into(self, room: memoryview) -> int | None:
+        if self._position == len(self._record):
+            self._record += room[: self._wire.read_into(room) or 0]
+        taken = self._take(len(room))
+        room[: len(taken)] = taken
+        return len(taken) or None
+
+    @property
+    def is_consumed(self) -> bool:
+        return self._position == len(self._record) and self._wire.is_consumed
+
+    @property
+    def awaits_continue(self) -> bool:
+        return self._wire.awaits_continue
+
+    @property
+    def is_abandoned(self) -> bool:
+        return self._wire.is_abandoned
+
+    def _take(self, max_bytes: int) -> bytes:
+        taken = bytes(self._record[self._position : self._position + max_bytes])
+        self._position += len(taken)
+        return taken
+
+
 class RequestPayload:
     """The body of an S3 request, as a `Payload`.
 
@@ -116,6 +159,17 @@ class RequestPayload:
         self.received_bytes = 0  # includes the framing of aws-chunked
         self._size_bytes = None if self._mode.is_streaming else wire.length
         self.is_absent = wire.length is None and not wire.is_chunked  # false for "Content-Length: 0"
+
+    def repeatable(self) -> Callable[[], RequestPayload]:
+        """Return a function that returns this unread payload, each time from its start. The body stays in memory."""
+        record = bytearray()
+
+        def again() -> RequestPayload:
+            payload = copy(self)
+            payload._wire, payload._seed = _RecordedWire(self._wire, record), copy(self._seed)
+            return payload
+
+        return again
 
     @property
     def size_bytes(self) -> int | None:

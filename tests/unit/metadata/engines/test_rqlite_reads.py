@@ -100,7 +100,7 @@ def test_the_stricter_levels_cache_nothing(rig: Rig, consistency: str) -> None:
 
 def cached(rig: Rig, now_s: list[float]) -> RqliteStore:
     store = rig.another("bounded")
-    store._recent = RecentReads(1 << 20, lambda: now_s[0])
+    store._cache = store._recent = RecentReads(1 << 20, lambda: now_s[0])
     return store
 
 

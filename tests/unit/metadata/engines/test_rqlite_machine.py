@@ -1,0 +1,184 @@
+"""C-08. Stores that share one machine read without a quorum, and still never go back in time."""
+
+# ruff: noqa: F811 - tests take the imported fixtures as parameters
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from bleepstore import runtime
+from bleepstore.config import load_config
+from bleepstore.domain.errors import BucketNotEmpty
+from bleepstore.domain.types import ListQuery, Versioning
+from bleepstore.metadata.base import OutcomeUnknown
+from bleepstore.metadata.engines import rqlite_machine
+from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.engines.rqlite_cache import LIFETIME_S
+from bleepstore.metadata.sql.operations import NEWEST
+from tests.contract.metadata.scene import Scene, inline
+from tests.support.fault_proxy import Fault, answer
+from tests.unit.metadata.engines.rqlite_scenes import Rig, node, rig  # noqa: F401 - fixtures
+
+pytestmark = pytest.mark.ci
+
+QUORUM, LEADER = "level=linearizable", "level=weak"
+
+
+@dataclass
+class Machine:
+    """A bucket with the key "k". The store of `rig` ignores the shared file, like a command of an earlier release."""
+
+    rig: Rig
+    directory: Path
+    now_s: float = 0.0
+
+    def __post_init__(self) -> None:
+        self.bucket = self.rig.scene.bucket()
+        self.rig.scene.put(self.bucket, "k", inline(b"old"))
+
+    def process(self) -> RqliteStore:
+        settings = {"cluster.data_dir": str(self.directory), "metadata.raft.ca_file": str(self.directory / "tls/ca")}
+        config = load_config(settings, environ={})
+        store = self.rig.another(url=self.rig.proxy.url, cache_max_bytes=1 << 20, config=config)
+        if store._machine is not None:
+            store._machine._monotonic = lambda: self.now_s
+        return store
+
+    def writer(self) -> Scene:
+        scene = Scene(self.process())
+        scene._numbers = self.rig.scene._numbers
+        return scene
+
+    def reader(self) -> RqliteStore:
+        """Return a process that has "k" in its cache."""
+        store = self.process()
+        for _ in range(3):  # the first read confirms, and may have to start a new epoch
+            self.body(store)
+        assert store.known(self.bucket, "k", inline=True) is not None
+        return store
+
+    def body(self, store: RqliteStore, key: str = "k") -> bytes | None:
+        version = store.look_up(self.bucket, key, inline=True).version
+        return None if version is None else version.content.inline
+
+    def queries(self, read: Callable[[], object]) -> tuple[int, int]:
+        """Return how many queries a read sends to a quorum, and to the leader alone."""
+        self.rig.proxy.seen.clear()
+        read()
+        return self.rig.proxy.count(contains=QUORUM), self.rig.proxy.count(contains=LEADER)
+
+
+@pytest.fixture
+def machine(rig: Rig, tmp_path: Path) -> Machine:
+    return Machine(rig, tmp_path)
+
+
+def test_a_process_asks_a_quorum_at_its_first_read_and_then_once_a_second(machine: Machine) -> None:
+    store = machine.process()
+    assert machine.queries(lambda: machine.body(store, "a")) == (1, 0)
+    assert machine.queries(lambda: machine.body(store, "b")) == (0, 1)
+    assert machine.queries(lambda: store.list_current(ListQuery(machine.bucket)))[0] == 0
+    assert machine.queries(lambda: [machine.body(store) for _ in range(5)]) == (0, 1)
+    machine.now_s += LIFETIME_S
+    assert machine.queries(lambda: [machine.body(store) for _ in range(5)]) == (1, 0)
+
+
+def test_a_write_by_another_process_invalidates_only_what_it_has_changed(machine: Machine) -> None:
+    reader, writer = machine.reader(), machine.writer()
+    writer.put(machine.bucket, "other")
+    writer.bucket()  # a commit outside a group
+    assert machine.queries(lambda: machine.body(reader)) == (0, 0)
+    writer.put(machine.bucket, "k", inline(b"new"))
+    assert machine.body(reader) == b"new"
+    writer.enable(machine.bucket)
+    assert reader.look_up(machine.bucket, "k").bucket.versioning is Versioning.ENABLED
+
+
+@pytest.mark.parametrize("witness", ["look-up", "listing", "query", "commit", "group", "rejection"])
+def test_once_any_process_has_seen_an_unannounced_commit_all_do(machine: Machine, witness: str) -> None:
+    """Such a commit had an unknown outcome, or its writer was killed."""
+    reader, other, bucket = machine.reader(), machine.writer(), machine.bucket
+    machine.body(other.store, "absent")
+    machine.rig.scene.put(bucket, "k", inline(b"late"))
+    assert machine.body(reader) == b"old"
+
+    def be_rejected() -> None:
+        with pytest.raises(BucketNotEmpty):
+            other.delete_bucket(bucket)
+
+    {
+        "look-up": lambda: machine.body(other.store),
+        "listing": lambda: other.store.list_current(ListQuery(bucket)),
+        "query": lambda: other.store.note("any"),
+        "commit": other.bucket,
+        "group": lambda: other.put(bucket, "other"),
+        "rejection": be_rejected,
+    }[witness]()
+    assert machine.body(reader) == b"late"
+
+
+def test_a_write_by_an_earlier_release_is_seen_within_a_second(machine: Machine) -> None:
+    reader = machine.reader()
+    machine.rig.scene.put(machine.bucket, "k", inline(b"new"))
+    machine.now_s += LIFETIME_S
+    assert machine.body(reader, "absent") is None
+    assert machine.body(reader) == b"new"
+
+
+def test_a_leader_that_lacks_an_acknowledged_write_is_not_believed(machine: Machine) -> None:
+    """It has been deposed without knowing, or is new and still applies its log."""
+    reader, position = machine.reader(), {"values": machine.rig.client.query(NEWEST, {})}
+    machine.writer().put(machine.bucket, "k", inline(b"new"))
+    stale = json.dumps({"results": [position, {"values": []}, position]}).encode()
+    fault = machine.rig.proxy.add(Fault(answer(200, stale), contains=(LEADER,)))
+    assert machine.body(reader) == b"new"
+    assert fault.met == 1
+
+
+def test_after_the_metadata_has_gone_back_the_cache_is_discarded_and_works_again(machine: Machine) -> None:
+    machine.writer().put(machine.bucket, "other")
+    reader = machine.reader()
+    machine.rig.client.execute([("DELETE FROM versions", {}), ("DELETE FROM operations WHERE number > 1", {})])
+    assert machine.body(reader, "other") is None
+    assert machine.body(reader) is None
+    assert machine.queries(lambda: machine.body(reader)) == (0, 1)
+
+
+def test_a_process_that_cannot_use_the_file_waits_until_the_others_ask_a_quorum(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def sleep(seconds: float) -> None:
+        machine.now_s += seconds
+
+    def refuse(*_: object) -> None:
+        raise PermissionError
+
+    reader = machine.reader()
+    monkeypatch.setattr(runtime, "sleep", sleep)
+    with monkeypatch.context() as patch:
+        patch.setattr(rqlite_machine.os, "open", refuse)
+        writer = machine.writer()
+    writer.put(machine.bucket, "k", inline(b"new"))
+    assert machine.body(reader) == b"new"
+
+
+def test_a_commit_is_not_acknowledged_while_a_suspended_process_has_the_lock(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reader, writer = machine.reader(), machine.writer()
+    monkeypatch.setattr(rqlite_machine, "LOCK_MAX_S", 0.0)
+    hold = "import fcntl, sys; f = open(sys.argv[1], 'r+'); fcntl.lockf(f, fcntl.LOCK_EX); print(flush=True); input()"
+    command = [sys.executable, "-c", hold, str(machine.directory / "voters.slots")]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        holder.stdout.readline()
+        with pytest.raises(OutcomeUnknown):
+            writer.put(machine.bucket, "k", inline(b"new"))
+        holder.kill()
+    assert machine.body(machine.process()) == machine.body(reader) == b"new"
