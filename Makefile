@@ -94,7 +94,7 @@ bench: $(VENV)/.dev ## Benchmark the server with a few object sizes and operatio
 	@exec $(BIN)/python -m loadtests.bench $(ARGS)
 
 .PHONY: compare
-compare: $(VENV)/.dev ## Benchmark the server against MinIO as deployed (MINIO_BIN), or other stores with --setup plain
+compare: $(VENV)/.dev ## Benchmark the server against MinIO (MINIO_BIN) on one disk, four disks and four nodes (as root)
 	@exec $(BIN)/python -m loadtests.compare $(ARGS)
 
 .PHONY: compare-applications
@@ -104,6 +104,10 @@ compare-applications: $(VENV)/.dev ## Benchmark whole jobs of six applications a
 .PHONY: compare-cluster
 compare-cluster: $(VENV)/.dev ## Benchmark three nodes against three Garage nodes: GARAGE_BIN
 	@exec $(BIN)/python -m loadtests.clusters.cluster $(ARGS)
+
+.PHONY: compare-idle
+compare-idle: $(VENV)/.dev ## Measure the first start and the cost of an idle store, beside MinIO: MINIO_BIN
+	@exec $(BIN)/python -m loadtests.idle $(ARGS)
 
 .PHONY: compare-events
 compare-events: $(VENV)/.dev ## Measure the cost and the delay of a webhook, beside MinIO: MINIO_BIN

@@ -14,16 +14,13 @@ from __future__ import annotations
 import argparse
 import os
 import re
-import shlex
-import signal
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -31,13 +28,14 @@ import pytest
 
 from loadtests.support import interrupts, peers, report
 from loadtests.support.peers import OURS, PeerFailed, Server
+from loadtests.support.profiler import profiling
 from loadtests.support.setups import Setup
 from tests import ROOT
 from tests.applications import clickhouse, hadoop, mountpoint, pgbackrest, registry, s5cmd
 from tests.applications.workspace import Application, prepared
 from tests.support.components import require
 from tests.support.namespaces import own_network
-from tests.support.process_tree import exact_cpu_s, tree
+from tests.support.process_tree import exact_cpu_s
 
 JOBS = {
     each.APPLICATION.name: each.APPLICATION for each in (pgbackrest, s5cmd, hadoop, mountpoint, clickhouse, registry)
@@ -116,28 +114,14 @@ def _start(stack: ExitStack, name: str, directory: Path, options: argparse.Names
 def _measure(job: Application, server: Server, profiler: str) -> Run:
     pid = server.target.pid
     assert pid is not None
-    names = {"job": job.name, "server": server.name, "pid": pid, "pids": ",".join(map(str, tree(pid)))}
     with prepared(job, server) as work:
         os.sync()  # otherwise the server's first flush would also write the files of the preparation
-        with _profiling(shlex.split(profiler.format(**names))):
+        with profiling(profiler, [pid], job=job.name, server=server.name):
             connections, cpu_s, began_s = _accepted_connections(), exact_cpu_s(pid), time.monotonic()
             job.life_cycle(work)
             wall_s, cpu_s = time.monotonic() - began_s, exact_cpu_s(pid) - cpu_s
             connections = _accepted_connections() - connections
     return Run(wall_s, cpu_s, connections, _logged_requests(server, user=work.bucket))
-
-
-@contextmanager
-def _profiling(command: Sequence[str]) -> Iterator[None]:
-    """Run a profiler during the block, if there is one. SIGINT then makes it write its profile."""
-    if not command:
-        yield
-        return
-    with subprocess.Popen(command, stdout=sys.stderr) as process:
-        try:
-            yield
-        finally:
-            process.send_signal(signal.SIGINT)
 
 
 def _accepted_connections() -> int:

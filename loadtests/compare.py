@@ -29,7 +29,6 @@ from loadtests.support import (
     checks,
     conditions,
     interrupts,
-    network,
     peers,
     redundant,
     report,
@@ -90,7 +89,7 @@ def _compare(options: argparse.Namespace) -> dict[Path, Comparison]:
     path.parent.mkdir(parents=True, exist_ok=True)
     comparisons: dict[Path, Comparison] = {}
     for setup, its_cases in chosen.items():
-        own = path.with_stem(f"{path.stem}-{setup.name.replace(',', '-')}") if len(options.setups) > 1 else path
+        own = path.with_stem(f"{path.stem}-{setup.title.replace(',', '-')}") if len(options.setups) > 1 else path
         is_short = setup.sse and bool(comparisons) and not (options.cases or options.all)
         wanted = [case for case in its_cases if not (is_short and case.kind in NOT_REPEATED_WITH_SSE)]
         comparisons[own] = _measure(setup, wanted, own, others, options)
@@ -98,15 +97,8 @@ def _compare(options: argparse.Namespace) -> dict[Path, Comparison]:
 
 
 def _can_run(setup: Setup, options: argparse.Namespace) -> bool:
-    lacking = network.lacks(delayed=setup.latency) if setup.nodes else ""
-    if (
-        setup.is_redundant
-        and options.only != "minio"
-        and not shutil.which("rqlited", path=redundant.bleepstore().environ["PATH"])
-    ):
-        lacking = "the program rqlited"
-    if lacking:
-        _say(f"warning: the setup {setup.name} is left out, because it needs {lacking}")
+    if lacking := redundant.lacks(setup, [options.only or OURS]):
+        _say(f"warning: the setup {setup.title} is left out, because it needs {lacking}")
     return not lacking
 
 
@@ -132,7 +124,7 @@ def _wrk(setup: Setup, options: argparse.Namespace) -> str | None:
 def _measure(
     setup: Setup, chosen: Sequence[Case], path: Path, others: float, options: argparse.Namespace
 ) -> Comparison:
-    _say(f"setup: {setup.name}")
+    _say(f"setup: {setup.title}")
     with ExitStack() as stack:
         directory = Path(tempfile.mkdtemp(prefix="compare-", dir=options.data_dir)).resolve()
         stack.callback(shutil.rmtree, directory, ignore_errors=True)
@@ -151,7 +143,7 @@ def _measure(
         where["measured for"] = f"{options.duration:g} s each, {CLIENT_PROCESSES} threads or processes of clients"
         base = options.base or next((server.name for server in servers if server.name != OURS), OURS)
         comparison = Comparison(base, conditions.cores(), where, facts)
-        turns = Turns(options.rounds, options.duration, program, _say, directory, settles=not options.quick)
+        turns = Turns(options.rounds, options.duration, program, _say, directory, not options.quick, options.profile)
         turns.take(servers, chosen, comparison, path)
     return comparison
 
@@ -185,8 +177,11 @@ def _server(
 ) -> AbstractContextManager[Server]:
     if setup.is_redundant:
         hosts = links.add_nodes(redundant.COUNT) if links else ()
-        return redundant.running(_program(name, options), directory, setup, hosts)
-    if name in (checkouts := _checkouts(options)):
+        return redundant.running(
+            redundant.named(name, options.checkout, options.server_flags, OUR_CLEANUP), directory, setup, hosts
+        )
+    checkouts = {OURS: ROOT} | {each.name: each for each in options.checkout}
+    if name in checkouts:
         return peers.bleepstore(
             directory, options.server_flags, environ=OUR_CLEANUP, setup=setup, checkout=checkouts[name]
         )
@@ -198,18 +193,6 @@ def _server(
     if name == "minio":
         return peers.minio(directory, program, setup=setup)
     return peers.PEERS[name](directory, program)
-
-
-def _program(name: str, options: argparse.Namespace) -> redundant.Program:
-    if name in (checkouts := _checkouts(options)):
-        return redundant.bleepstore(checkouts[name], options.server_flags, OUR_CLEANUP)
-    if name == "minio" and (program := peers.find(name)):
-        return redundant.minio(program)
-    raise PeerFailed(f"{name} cannot run on several disks or nodes. Only checkouts can, and MinIO with MINIO_BIN")
-
-
-def _checkouts(options: argparse.Namespace) -> dict[str, Path]:
-    return {OURS: ROOT} | {each.name: each for each in options.checkout}
 
 
 def _facts(server: Server) -> ServerFacts:
@@ -312,6 +295,13 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         default=[],
         metavar="NAME=URL,ACCESS,SECRET[,PID]",
         help="a server that is already running",
+    )
+    parser.add_argument(
+        "--profile",
+        default="",
+        metavar="COMMAND",
+        help="runs during each measurement, and then gets SIGINT. It may contain {case}, {server}, {pid} for the main "
+        "process of the first node, and {pids} for all of the server's processes",
     )
     parser.add_argument("--base", default="", metavar="NAME", help="the peer that ratios refer to; default: the first")
     parser.add_argument("--region", default=peers.REGION, help="region of peers that are already running")

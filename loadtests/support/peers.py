@@ -64,7 +64,7 @@ class Server:
     directory: Path | None = None  # holds all of the server's files
     root: Signer | None = None  # set if `signer` is another user
     certificate: Path | None = None  # set if BleepStore or MinIO uses TLS
-    first_put_s: float | None = None  # from the start of its processes, if that was measured
+    first_put_s: float = 0.0  # from the start of its processes; only redundant.py measures it
 
     def empty_trash(self) -> None:
         """Remove the data of the objects that MinIO has deleted. It would keep them for five minutes."""

@@ -14,6 +14,7 @@ from loadtests.support.checks import StageFailed
 from loadtests.support.client import Target
 from loadtests.support.measure import Answers, Beside, Job, run_clients, watched
 from loadtests.support.peers import FLOOR, Server
+from loadtests.support.profiler import profiling
 from loadtests.support.results import Cell, Comparison, Round
 from loadtests.support.stage import Prepared, Stage
 
@@ -32,6 +33,7 @@ class Turns:
     say: Callable[[str], None]
     directory: Path  # on the servers' disk
     settles: bool = True  # wait for an idle machine before each measurement
+    profiler: str = ""  # a command that runs during each measurement
 
     def take(self, servers: Sequence[Server], chosen: Sequence[Case], comparison: Comparison, path: Path) -> None:
         """Measure the cases, and add the results to `comparison`, which has the same servers in the same order.
@@ -87,7 +89,8 @@ class Turns:
                 stage.evict()
             if self.settles:
                 conditions.settle()
-            result, answers = watched(stage.server.target, lambda: self._answers(stage, case, prepared))
+            with profiling(self.profiler, stage.server.target.pids, case=case.name, server=stage.server.name):
+                result, answers = watched(stage.server.target, lambda: self._answers(stage, case, prepared))
             stage.finish(case, prepared, answers)
         except (StageFailed, RuntimeError, OSError) as error:
             return Round(0, 1, str(error), 0.0, 0.0, 0.0, 0.0, None, 0.0, None, None, 0.0, 0, ran_out=False)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -47,6 +48,13 @@ def pss_mb(pids: Iterable[int]) -> float:
         with suppress(FileNotFoundError, ProcessLookupError):
             total_kib += int(Path(f"/proc/{each}/smaps_rollup").read_text().partition("\nPss:")[2].split()[0])
     return total_kib * 1_024 / 1e6
+
+
+def device_written_bytes(path: Path) -> int | None:
+    """Return what anybody has written to the block device that holds `path`, or None if there is no such device."""
+    device = path.stat().st_dev
+    counters = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+    return int(counters.read_text().split()[6]) * 512 if counters.exists() else None
 
 
 def _cpu_s(pid: int) -> float:
