@@ -386,7 +386,7 @@ def _counters(requests: Iterable[Request]) -> list[int]:
 
 def _is_supervised(config: Config) -> bool:
     """Return whether `serve` runs this rqlite. `manages_rqlite` is false once managed_rqlite.py has set the URLs."""
-    return os.path.dirname(config.metadata.raft.ca_file) == os.path.join(config.cluster.data_dir, "tls")
+    return os.path.dirname(config.metadata.raft.ca_file) == os.path.abspath(f"{config.cluster.data_dir}/tls")
 
 
 def _rows(sql: str, found: list[Any]) -> list[Any]:

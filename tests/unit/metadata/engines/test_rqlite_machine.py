@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 from collections.abc import Callable
@@ -44,7 +45,8 @@ class Machine:
         self.rig.scene.put(self.bucket, "k", inline(b"old"))
 
     def process(self) -> RqliteStore:
-        settings = {"cluster.data_dir": str(self.directory), "metadata.raft.ca_file": str(self.directory / "tls/ca")}
+        relative = os.path.relpath(self.directory)  # as the default is, while the certificate's path is absolute
+        settings = {"cluster.data_dir": relative, "metadata.raft.ca_file": str(self.directory / "tls/ca")}
         config = load_config(settings, environ={})
         store = self.rig.another(url=self.rig.proxy.url, cache_max_bytes=1 << 20, config=config)
         if store._machine is not None:
