@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Protocol, TypedDict, Unpack
 from bleepstore import runtime
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.clock.store_clock import StoreClock
-from bleepstore.core.leases import LEASE_EVERY_S, TaskLease, renewing
+from bleepstore.core.leases import LEASE_EVERY_S, TaskLease, renewing, upkeep_of
 from bleepstore.core.retirement import Retired
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
@@ -26,6 +26,9 @@ BATCH_PAUSE_S = 0.020  # between the batches of a step, so that requests take pr
 BACKOFF_MIN_S = 5.0
 BACKOFF_MAX_S = 300.0
 READ_ONLY_POLL_S = 1.0
+BUSY_AFTER_S = 1.0  # a step that has run for this long has found work, so the lease is renewed early
+REST_AFTER_S = 60.0
+REST_MAX_S = 55.0
 
 
 class StepObserver(Protocol):
@@ -45,6 +48,27 @@ class Options(TypedDict, total=False):
 
 
 @dataclass(slots=True)
+class Rest:
+    """Lets a step skip its runs, for REST_MAX_S at a time, once the metadata has not changed for REST_AFTER_S.
+
+    `has_news` looks for work that no commit announces. Only an engine that numbers its commits lets steps rest.
+    """
+
+    has_news: Callable[[], bool] = lambda: False
+    _last_change: int | None = None
+    _changed_s: float = 0.0
+    _ran_s: float = 0.0
+
+    def skips(self, last_change: int | None, now_s: float) -> bool:
+        if last_change is None or last_change != self._last_change:
+            self._last_change, self._changed_s = last_change, now_s
+        elif self._ran_s - self._changed_s >= REST_AFTER_S and now_s - self._ran_s < REST_MAX_S and not self.has_news():
+            return True
+        self._ran_s = now_s
+        return False
+
+
+@dataclass(slots=True)
 class Step:
     """A periodic step of background work. `run(now)` processes one batch, and returns whether more may remain."""
 
@@ -52,6 +76,7 @@ class Step:
     run: Callable[[Moment], bool]
     every_s: float
     duration_s: Callable[[], float] = lambda: 0.0  # returns the least time from the last batch's start to the next
+    rest: Rest | None = None
     due_s: float = 0.0
     failures: int = 0
     before: dict[str, int] | None = None  # the report's counters at the start of the current run
@@ -82,7 +107,9 @@ class Background:
         self._log = logging.getLogger(f"bleepstore.{name}")
         self._store = store
         self._lease = lease
-        self._lease_step = Step("lease", self._take_lease, LEASE_EVERY_S if lease is None else lease.every_s)
+        self._lease_every_s = LEASE_EVERY_S if lease is None else lease.every_s
+        self._lease_step = Step("lease", self._keep_lease, self._lease_every_s)
+        self._was_idle = False  # when the loop last asked for the lease
         self._holds_lease = False
         self._is_in_batch = False
         self._counts = report
@@ -91,6 +118,7 @@ class Background:
         self._sleep = options.get("sleep", runtime.sleep)
         self._watch = options.get("watch")
         self._clock = StoreClock(store)
+        self._upkeep = upkeep_of(store)
 
     def run_forever(self, stop: Callable[[], bool] = lambda: False) -> None:
         """Run the task's periodic steps until `stop()` returns True or the worker retires. A failed step is retried.
@@ -106,6 +134,9 @@ class Background:
                 continue
             now_s = self._monotonic()
             step = lease
+            is_near = lease.due_s - now_s <= self._lease_every_s / 100  # not worth a wake-up of its own
+            if is_near or (self._holds_lease and self._was_idle and self._is_busy(now_s)):
+                lease.due_s = now_s
             if self._holds_lease and now_s < lease.due_s:
                 step = min(self.steps, key=lambda each: each.due_s)
             wait_s = min(step.due_s, lease.due_s) - now_s
@@ -129,7 +160,7 @@ class Background:
         """Keep renewing the lease during a long batch, so that no other process starts the same work."""
         if not self._holds_lease:
             return nullcontext()
-        return renewing(lambda: self._take_lease(self._current_moment()), self._lease_step.every_s)
+        return renewing(lambda: self._take_lease(self._current_moment()), self._lease_every_s / 4)
 
     def _retire(self) -> None:
         """Give up the lease. During a batch, `run_forever` does that afterwards."""
@@ -147,10 +178,17 @@ class Background:
 
         Return True if more work may remain. Return False if the work is done, or if the batch raised an exception.
         """
+        is_new_run = step.before is None
         if step.before is None:
             step.before, step.began_s = asdict(self._counts), now_s
         try:
-            result = step.run(self._current_moment())
+            if is_new_run and step.rest is not None and step.rest.skips(self._upkeep.last_change(), now_s):
+                step.before, step.due_s = None, now_s + step.every_s
+                return False
+            is_lease = step is self._lease_step
+            result = step.run(
+                self._upkeep.shared("clock", self._current_moment) if is_lease else self._current_moment()
+            )
         except Retired:
             return False
         except Exception as error:
@@ -192,8 +230,18 @@ class Background:
         """Return the time to pass to `Step.run`."""
         return self._clock.read()
 
-    def _take_lease(self, now: Moment) -> bool:
-        holds_lease = self._lease is None or self._lease.take(now)
+    def _is_busy(self, now_s: float) -> bool:
+        return any(each.before is not None and now_s - each.began_s >= BUSY_AFTER_S for each in self.steps)
+
+    def _keep_lease(self, now: Moment) -> bool:
+        self._was_idle = not self._is_busy(self._monotonic())
+        holds_lease = self._take_lease(now, is_idle=self._was_idle)
+        if self._lease is not None:
+            self._lease_step.every_s = min(self._lease_every_s, self._lease.again_s)
+        return holds_lease
+
+    def _take_lease(self, now: Moment, *, is_idle: bool = False) -> bool:
+        holds_lease = self._lease is None or self._lease.take(now, is_idle=is_idle)
         if not holds_lease:
             self._lost()
         return holds_lease

@@ -12,10 +12,13 @@ from typing import Final, Protocol
 
 from bleepstore import runtime
 from bleepstore.core.clock.moment import Moment
-from bleepstore.core.clock.store_clock import boot_id
+from bleepstore.core.clock.store_clock import StoreClock, boot_id
+from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
+from bleepstore.core.upkeep import Upkeep
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
+from bleepstore.metadata.features.upkeep import Renewal
 from bleepstore.util import file_modes
 
 LEASE_TTL_MS = 60_000
@@ -29,9 +32,13 @@ class TaskLease(Protocol):
     """A lease that `Background` holds for as long as it can."""
 
     every_s: float  # how often to call `take`
+    again_s: float  # how soon after its last call, if that is sooner
 
-    def take(self, now: Moment) -> bool:
-        """Acquire or renew the lease, and return whether this process holds it."""
+    def take(self, now: Moment, *, is_idle: bool = False) -> bool:
+        """Acquire or renew the lease, and return whether this process holds it.
+
+        If the task `is_idle`, the renewal may wait until little of the lease is left.
+        """
 
     def release(self, now: Moment) -> None:
         """Give up the lease, so that another process can take it at once."""
@@ -45,18 +52,27 @@ class ExpiringLease:
     """
 
     def __init__(self, store: Store, name: str, holder: str, *, writes_dates: bool = False) -> None:
-        self.every_s = LEASE_EVERY_S
+        self.every_s = self.again_s = LEASE_EVERY_S
+        self._upkeep = upkeep_of(store)
+        self._upkeep.clock = StoreClock(store)
+        store.retirement.callbacks.append(lambda: self._upkeep.withdraw(name, holder))
         self._store = store
         self._name = name
         self._holder = holder
         self._writes_dates = writes_dates
 
-    def take(self, now: Moment) -> bool:
+    def take(self, now: Moment, *, is_idle: bool = False) -> bool:
         if self._writes_dates and now.is_ahead:
+            self._upkeep.withdraw(self._name, self._holder)
+            self.again_s = self.every_s
             return False
-        return self._store.metadata.lease(self._name, self._holder, now.steady_ms, LEASE_TTL_MS)
+        spare_s = self.every_s / 2 if is_idle else LEASE_TTL_MS / 1_000 - self.every_s
+        answer = self._upkeep.keep(Renewal(self._name, self._holder, now.steady_ms, LEASE_TTL_MS), spare_s)
+        self.again_s = answer.again_s
+        return answer.is_held
 
     def release(self, now: Moment) -> None:
+        self._upkeep.withdraw(self._name, self._holder)
         self._store.metadata.lease(self._name, self._holder, now.steady_ms, 0)
 
 
@@ -64,11 +80,11 @@ class FileLease:
     """A lock on the file `.lock` in a directory, once that exists. The kernel releases it when its holder ends."""
 
     def __init__(self, directory: str, every_s: float) -> None:
-        self.every_s = min(every_s, LEASE_EVERY_S)
+        self.every_s = self.again_s = min(every_s, LEASE_EVERY_S)
         self._directory = directory
         self._held_fd: int | None = None
 
-    def take(self, now: Moment) -> bool:
+    def take(self, now: Moment, *, is_idle: bool = False) -> bool:
         if self._held_fd is None and os.path.isdir(self._directory):
             fd = file_modes.open_file(os.path.join(self._directory, ".lock"), os.O_RDWR)
             try:
@@ -152,6 +168,12 @@ class HeartbeatLease:
             return True
         machine, pid, _ = holder
         return machine == self._holder[0] and not os.path.exists(f"/proc/{pid}")
+
+
+def upkeep_of(store: Store) -> Upkeep:
+    """Return the object that keeps this process's expiring leases. Without an ownership monitor, each has its own."""
+    gate = store.delete_gate
+    return gate.upkeep if isinstance(gate, OwnershipMonitor) else Upkeep(store.metadata, store.monotonic)
 
 
 @contextmanager

@@ -50,7 +50,7 @@ class Peers:
         before = ticks.read()
         for _ in range(round(SILENCE_S / POLL_S)):
             self._sleep(POLL_S)
-            self._lease(LEASE_TTL_MS)
+            self._lease(LEASE_TTL_MS)  # this commit also makes an idle server advance the counter
             if ticks.read() != before:
                 return True
         return False

@@ -66,10 +66,22 @@ def start_when_announced(store: Store, tasks: Mapping[str, Callable[[], object]]
 
 
 def _watch(store: Store) -> None:
+    from bleepstore.core.leases import upkeep_of  # imported late: commands that only record a task do without it
+
+    upkeep, seen = upkeep_of(store), -1
+
+    def check() -> None:
+        nonlocal seen
+        last_change = upkeep.last_change()
+        if store.unstarted_tasks and last_change != seen:
+            with suppress(S3Error):  # the metadata may be unavailable
+                for name in properties.TASKS.read(store.metadata).split():
+                    _start(store, name)
+                seen = -1 if last_change is None else last_change
+
+    upkeep.listeners.append(check)
     while store.unstarted_tasks:
-        with suppress(S3Error):  # the metadata may be unavailable
-            for name in properties.TASKS.read(store.metadata).split():
-                _start(store, name)
+        check()
         runtime.sleep(CHECK_EVERY_S)
 
 

@@ -3,6 +3,8 @@
 A disk that was restored from a snapshot looks intact. To reveal it, a counter is regularly written to each disk, as the
 field `tick` of the record (records.py) in the document `tick`, and then to the survey's state. The two differ by at
 most one, unless the disk or the metadata was rolled back.
+
+With rqlite, the counter rests while nothing is committed, because whatever stores a fragment also makes a commit.
 """
 
 from __future__ import annotations
@@ -19,11 +21,12 @@ from bleepstore.healing.fenced_disks import FencedDisks
 from bleepstore.healing.repairs import BATCH_BLOBS_MAX, Repairs
 from bleepstore.healing.status import pool_status
 from bleepstore.healing.survey_state import SurveyState
-from bleepstore.storage.erasure.disk import is_full
+from bleepstore.storage.erasure.disk import Disk, is_full
 from bleepstore.storage.erasure.layout import SETS, Member
 
 DOCUMENT: Final = "tick"
 TICK_EVERY_MS: Final = 60_000
+IDLE_TICK_EVERY_MS: Final = 3_600_000  # for a healer that was killed between its writes and its commit
 
 _log = logging.getLogger("bleepstore.survey")
 
@@ -32,6 +35,12 @@ class DiskWatch:
     def __init__(self, repairs: Repairs) -> None:
         self._repairs = repairs
         self._ticked_ms: int | None = None
+        self._ticked_at: int | None = None  # the number that the last tick's commit had, unless another came first
+        self._texts: Mapping[Member, bytes | None] | None = None  # the disks' documents at the last look
+
+    def has_news(self) -> bool:
+        """Return whether a disk has come, gone or changed its counter. This does not read the metadata."""
+        return self._repairs.glance(self._repairs.pool.layout.disks, _read_document) != self._texts
 
     def run(self, now: Moment) -> bool:
         """Look at every disk once. Always return False, because no work remains."""
@@ -45,10 +54,9 @@ class DiskWatch:
     def _notice_returns(self, disks: FencedDisks, now: Moment) -> SurveyState:
         pool_id, metadata = disks.layout.pool, self._repairs.metadata
         before = survey_state.read(metadata, disks.layout)
-        texts = disks.ask(disks.ready, lambda disk: disk.read_document(DOCUMENT))
+        texts = self._texts = disks.ask(disks.ready, _read_document)
         found: dict[str, int] = {each.id: records.load(pool_id, text).get("tick", 0) for each, text in texts.items()}
         changed = {disk for disk, tick in found.items() if not 0 <= tick - before.ticks.get(disk, tick) <= 1}
-        is_due = self._ticked_ms is None or not 0 <= now.steady_ms - self._ticked_ms < TICK_EVERY_MS
         # The survey is restarted before the counters are overwritten, so that a crash cannot hide a rollback.
         state = survey_state.update(metadata, disks.layout, lambda state: _observed(state, found, changed))
         for member in disks.layout.disks:
@@ -57,15 +65,27 @@ class DiskWatch:
                 _log.warning("survey.disk_missing", extra=fields)
             elif member.id in found and member.id in {*before.absent, *changed}:
                 _log.warning("survey.disk_returned", extra=fields | {"rolled_back": member.id in changed})
-        if not is_due and found.keys() <= state.ticks.keys():
+        if found.keys() <= state.ticks.keys() and not self._is_due(now):
             return state
+        position = self._repairs.position()
         written = disks.ask(
             texts,
             lambda disk: disk.write_document(DOCUMENT, records.dump(pool_id, {"tick": found[disk.id] + 1}).encode()),
         )
         ticks = {each.id: found[each.id] + 1 for each in written}
-        self._ticked_ms = now.steady_ms
-        return survey_state.update(metadata, disks.layout, lambda state: replace(state, ticks={**state.ticks, **ticks}))
+        self._ticked_ms, self._ticked_at = now.steady_ms, None
+        state = survey_state.update(metadata, disks.layout, lambda old: replace(old, ticks={**old.ticks, **ticks}))
+        if position is not None and written and len(written) == len(texts):
+            self._ticked_at = position.number + 1
+        return state
+
+    def _is_due(self, now: Moment) -> bool:
+        if self._ticked_ms is None or not 0 <= now.steady_ms - self._ticked_ms < IDLE_TICK_EVERY_MS:
+            return True
+        if now.steady_ms - self._ticked_ms < TICK_EVERY_MS:
+            return False
+        position = self._repairs.position()
+        return position is None or position.last_change != self._ticked_at
 
     def _remove_drained(self, disks: FencedDisks, state: SurveyState) -> None:
         """Remove the draining disks that no blob needs. The caller has checked that the survey is settled."""
@@ -107,6 +127,10 @@ class DiskWatch:
                     return False
                 after = page[-1].ref if is_full(page) else None
         return True
+
+
+def _read_document(disk: Disk) -> bytes | None:
+    return disk.read_document(DOCUMENT)
 
 
 def _observed(state: SurveyState, found: Mapping[str, int], changed: set[str]) -> SurveyState:

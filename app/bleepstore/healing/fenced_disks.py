@@ -51,22 +51,7 @@ class FencedDisks:
         return list(answers)
 
     def ask(self, members: Iterable[Member], call: Callable[[Disk], R]) -> dict[Member, R]:
-        """Call several disks in parallel, and return the results of those that are neither unavailable nor full."""
-        answers: dict[Member, R] = {}
-        batch = Batch[R](self.calls)
-        for member in members:
-            batch.start(member, call)
-        while batch.running:
-            found = batch.next(SILENCE_MAX_S)
-            if found is None:
-                batch.give_up(batch.running)
-                break
-            member, result = found
-            if not isinstance(result, Exception):
-                answers[member] = result
-            elif not isinstance(result, DiskUnavailable | SlowDown):
-                raise result
-        return answers
+        return ask(self.calls, members, call)
 
     def listing(self, member: Member, set_number: int, after: str) -> Sequence[Listed] | None:
         """Return the result of `Disk.fragments`, or None if the disk does not answer."""
@@ -93,6 +78,25 @@ class FencedDisks:
             disk.write_document(LAYOUT, self._text)  # the disk refuses to replace a layout of a newer format
             found = _parsed(disk.read_document(LAYOUT))
         return found == self.layout
+
+
+def ask(calls: DiskCalls, members: Iterable[Member], call: Callable[[Disk], R]) -> dict[Member, R]:
+    """Call several disks in parallel, and return the results of those that are neither unavailable nor full."""
+    answers: dict[Member, R] = {}
+    batch = Batch[R](calls)
+    for member in members:
+        batch.start(member, call)
+    while batch.running:
+        found = batch.next(SILENCE_MAX_S)
+        if found is None:
+            batch.give_up(batch.running)
+            break
+        member, result = found
+        if not isinstance(result, Exception):
+            answers[member] = result
+        elif not isinstance(result, DiskUnavailable | SlowDown):
+            raise result
+    return answers
 
 
 def _parsed(text: bytes | None) -> Layout | None:

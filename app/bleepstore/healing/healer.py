@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, Unpack
 
 from bleepstore import runtime
-from bleepstore.core.background import Background, Options, Step
+from bleepstore.core.background import Background, Options, Rest, Step
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.leases import ExpiringLease
 from bleepstore.core.retirement import Retired
@@ -56,17 +56,19 @@ def tasks(config: Config, store: Store, pool: Pool, holder: str, counters: Metri
     def task(name: str, lease: str) -> tuple[Task, Repairs]:
         repairs = Repairs(store, pool, calls, Pace(settings.heal_bytes_per_s, sleep=sleep))
         watch = None if counters is None else counters.background(name)
-        result.append(Task(name, lease, store, holder, repairs.report, watch=watch))
+        result.append(Task(name, lease, store, holder, repairs.report, watch=watch, monotonic=store.monotonic))
         return result[-1], repairs
 
     healer, repairs = task("heal", f"heal:{pool.node}")
-    healer.add("pending", PendingBlobs(repairs).run, LOOK_EVERY_S)
+    pending = PendingBlobs(repairs)
+    healer.add("pending", pending.run, LOOK_EVERY_S, rest=healer.rest_until(pending.has_news))
     surveyor, repairs = task("survey", "survey")
-    surveyor.add("disks", DiskWatch(repairs).run, LOOK_EVERY_S)
+    disks = DiskWatch(repairs)
+    surveyor.add("disks", disks.run, LOOK_EVERY_S, rest=surveyor.rest_until(disks.has_news))
     if settings.heal_bytes_per_s:
         # One blob may now take hours, and the disks must be watched meanwhile. Both tasks hold the same lease.
         surveyor, repairs = task("survey", "survey")
-    surveyor.add("sets", Survey(repairs, store.limits.orphan_grace_s).run, LOOK_EVERY_S)
+    surveyor.add("sets", Survey(repairs, store.limits.orphan_grace_s).run, LOOK_EVERY_S, rest=Rest())
     if settings.scrub_every_days:
         scrubber, repairs = task("scrub", f"scrub:{pool.node}")
         scrub = Scrub(repairs, settings.scrub_every_days, settings.scrub_bytes_per_s)
@@ -86,9 +88,26 @@ class Task(Background):
         self._publish_counters(with_zeros=True)
 
     def add(
-        self, name: str, run: Callable[[Moment], bool], every_s: float, duration_s: Callable[[], float] = lambda: 0.0
+        self,
+        name: str,
+        run: Callable[[Moment], bool],
+        every_s: float,
+        duration_s: Callable[[], float] = lambda: 0.0,
+        rest: Rest | None = None,
     ) -> None:
-        self.steps.append(Step(name, partial(self._run, run), every_s, duration_s))
+        self.steps.append(Step(name, partial(self._run, run), every_s, duration_s, rest))
+
+    def rest_until(self, has_news: Callable[[], bool]) -> Rest:
+        """Return a `Rest` that calls the blocking function `has_news` in the task's thread."""
+
+        def look() -> bool:
+            with self.renewing():
+                try:
+                    return self._thread.offload(has_news)
+                except (StaleLayout, PoolMissing):
+                    return True
+
+        return Rest(look)
 
     def _run(self, run: Callable[[Moment], bool], now: Moment) -> bool:
         with self.renewing():

@@ -60,6 +60,12 @@ class PendingBlobs:
             self._after, self._has_wrapped = None if self._has_wrapped else "", True
         return self._after is not None
 
+    def has_news(self) -> bool:
+        """Return whether a local disk lists a blob. This does not read the metadata."""
+        pool = self._repairs.pool
+        local = [each for each in pool.layout.disks if each.node == pool.node]
+        return any(self._repairs.glance(local, partial(_page, "")).values())
+
     def retry_now(self) -> None:
         """Let the next pass include the blobs whose last attempt failed."""
         self._postponed.clear()

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 from bleepstore.core.gc.delete_guard import DeleteGuard
 from bleepstore.core.store import Store
@@ -14,14 +14,20 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BlobRef
 from bleepstore.healing import survey_state
 from bleepstore.healing.blob import Files, Outcome, Result, heal
-from bleepstore.healing.fenced_disks import FencedDisks, StaleLayout
+from bleepstore.healing.fenced_disks import FencedDisks, StaleLayout, ask
 from bleepstore.healing.layout_changes import reconcile, synchronise
 from bleepstore.healing.pace import Pace
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
+from bleepstore.metadata.features.upkeep import Position
+from bleepstore.metadata.features.upkeep_engines import upkeep_tables
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.base import MAIN
 from bleepstore.storage.erasure.calls import DiskCalls
+from bleepstore.storage.erasure.disk import Disk
+from bleepstore.storage.erasure.layout import Member
 from bleepstore.storage.erasure.pool import Pool
+
+R = TypeVar("R")
 
 BLOBS_AT_ONCE: Final = 8
 BATCH_BLOBS_MAX: Final = 128
@@ -47,6 +53,7 @@ class Repairs:
         self._calls = calls
         self._guard = DeleteGuard(store)
         self._tiered = store.tiered
+        self._tables = upkeep_tables(store.metadata)
 
     def disks(self) -> FencedDisks:
         """Begin a batch: find the newest layout, and bring it to every disk that answers."""
@@ -54,6 +61,14 @@ class Repairs:
             return FencedDisks(self._calls, synchronise(self.metadata, self.pool))
         except StaleLayout:
             return FencedDisks(self._calls, reconcile(self.metadata, self.pool))
+
+    def glance(self, members: Iterable[Member], read: Callable[[Disk], R]) -> dict[Member, R]:
+        """Read from the disks that answer, without fencing them. Use the result only to decide on beginning a batch."""
+        return ask(self._calls, members, read)
+
+    def position(self) -> Position | None:
+        """Return the metadata's newest commit, or None if the engine does not number its commits."""
+        return None if self._tables is None else self._tables.position()
 
     def heal(
         self, disks: FencedDisks, blobs: Mapping[BlobRef, Files | None], *, may_stop: bool = False
@@ -77,6 +92,8 @@ class Repairs:
             self.report.blobs_healed += bool(result.written)
             self.report.bytes_written += result.written_bytes
             self.report.fragments_damaged += result.replaced
+        if self._tables is not None and any(result.written for result in results.values()):
+            self._beat(disks)  # the disks' counters advance only after commits (disk_watch.py)
         return {ref: result.outcome for ref, result in results.items()}
 
     def heal_or_queue(self, disks: FencedDisks, blobs: Mapping[BlobRef, Files | None]) -> None:
@@ -104,7 +121,7 @@ class Repairs:
         return found | self._evicted(refs)
 
     def _beat(self, disks: FencedDisks) -> None:
-        """Show a command that waits for the healer that it is slow because of its rate limit, and not stuck."""
+        """Show a command that waits for the healer that it is working, however slowly."""
         with suppress(S3Error):  # the blob can be healed without the metadata
             survey_state.update(self.metadata, disks.layout, lambda state: replace(state, beats=state.beats + 1))
 

@@ -27,6 +27,7 @@ from bleepstore.core.clock.moment import JUMP_MIN_MS, UNWATCHED_MAX_MS, Moment, 
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error, SlowDown
 from bleepstore.metadata import properties
+from bleepstore.metadata.features.upkeep import Proposal, Swap
 from bleepstore.util import syscalls
 
 SAVE_EVERY_MS: Final = 60_000
@@ -138,7 +139,7 @@ class StoreClock:
         """
         for _ in range(TRIES_MAX):
             text, previous, state = self._load()
-            if text is not None and previous is not None and not _must_be_saved(previous, state):
+            if text is not None and previous is not None and not _must_be_saved(previous, state, SAVE_EVERY_MS):
                 break
             try:
                 if self._save(state, text):
@@ -148,6 +149,13 @@ class StoreClock:
                 break  # a full disk must not stop the sweep from freeing space; the next reading saves the state
         self._update_local_clock(state)
         return state.moment()
+
+    def propose(self) -> Proposal | None:
+        """Return a reading to save along with another commit, or None if this machine's last one is recent."""
+        text, previous, state = self._load()
+        if previous is not None and not _must_be_saved(previous, state, SAVE_EVERY_MS // 2):
+            return None
+        return Proposal(Swap(properties.CLOCK.name, dumped(state), text), lambda: _warn(previous, state))
 
     def peek(self) -> State:
         """Return the clock's state, advanced to the present time, without saving it in the metadata."""
@@ -279,10 +287,10 @@ def _bounded(spans: tuple[Span, ...]) -> tuple[Span, ...]:
     return spans
 
 
-def _must_be_saved(previous: State, now: State) -> bool:
+def _must_be_saved(previous: State, now: State, every_ms: int) -> bool:
     mine = now.machines[-1]
     saved = next((each for each in previous.machines if each.reading.boot == mine.reading.boot), None)
-    return saved is None or previous.spans != now.spans or mine.steady_ms - saved.steady_ms >= SAVE_EVERY_MS
+    return saved is None or previous.spans != now.spans or mine.steady_ms - saved.steady_ms >= every_ms
 
 
 def _warn(previous: State | None, now: State) -> None:

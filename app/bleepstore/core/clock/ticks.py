@@ -9,17 +9,24 @@ A single count for all sessions would not be enough. A server that started on th
 back up to 120 and hide the rollback. With separate counts, the old session's count stays at 100, so the rollback can
 still be detected.
 
+With rqlite, the counter rests while nothing else is committed, because a rollback then has nothing to lose. The next
+increment makes up for the rounds that were skipped. A process that starts on rolled-back metadata therefore needs as
+long to reach the lost count as if the counter had never rested.
+
 The counts of the last SESSIONS_MAX sessions are stored in ascending order under the name "ticks" (see
 `MetadataStore.note`). Engines that implement `MetadataStore.progress` do not need this counter.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from bleepstore.core.ownership.marker import OwnershipMarker
 from bleepstore.metadata import properties
-from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.base import MetadataStore, attempts_at
+from bleepstore.metadata.features.upkeep import Position, Proposal, Swap
+from bleepstore.metadata.features.upkeep_engines import upkeep_tables
 from bleepstore.metadata.system_property import Property
 
 _COUNTS: Final[Property[dict[str, int]]] = properties.TICKS.as_json()
@@ -35,12 +42,17 @@ class Ticks:
 
     The attribute `is_needed` is False if the engine needs no such counter, because it reports its own progress
     (`MetadataStore.progress`) or keeps its data only in memory.
+
+    The attribute `position` is the newest commit at the last call of `advance`, if the engine numbers its commits.
     """
 
     def __init__(self, metadata: MetadataStore) -> None:
         self.went_back = False
         self._metadata = metadata
         self.is_needed = type(metadata).progress is MetadataStore.progress and not metadata.is_volatile
+        self.position: Position | None = None
+        self._tables = upkeep_tables(metadata)
+        self._skipped = 0  # the rounds since the counter last changed
         self._seen: dict[str, int] = {}
         self._after_last_advance: dict[str, int] | None = None
 
@@ -54,27 +66,60 @@ class Ticks:
 
         Return 0 if the metadata engine needs no such counter. Raises: SlowDown.
         """
+        for _ in attempts_at(_COUNTS.subject):
+            if (tick := self.propose(lambda: session)) is None:
+                break
+            if self._tables is None:
+                is_stored = self._metadata.put_note(*tick.swap)
+            else:
+                is_stored = bool(self._tables.commit((), [tick.swap], tick.after).notes)
+            if is_stored:
+                tick.confirm()
+                return _COUNTS.load(tick.swap.text)[session]
+        return 0
+
+    def propose(self, session: Callable[[], str]) -> Proposal | None:
+        """Return an increment that can share a commit, or None if the engine needs no counter."""
         if not self.is_needed:
-            return 0
-        seen = self._seen
+            return None
+        name, after, seen = session(), self.newest(), self._seen
+        text = _COUNTS.text(self._metadata)
+        counts = self._compared(seen, _COUNTS.load(text))
+        others = [item for item in counts.items() if item[0] != name]
+        new = dict([*others, (name, max(counts.values(), default=0) + 1 + self._skipped)][-SESSIONS_MAX:])
 
-        def incremented(counts: dict[str, int]) -> dict[str, int]:
-            nonlocal seen
-            seen = self._compared(seen, counts)
-            others = [item for item in counts.items() if item[0] != session]
-            return dict([*others, (session, max(counts.values(), default=0) + 1)][-SESSIONS_MAX:])
+        def confirm() -> None:
+            self._seen, self._skipped = new, 0
 
-        self._seen = counts = _COUNTS.update(self._metadata, incremented)
-        return counts[session]
+        return Proposal(Swap(_COUNTS.name, _COUNTS.dump(new), text), confirm, after)
 
-    def advance(self, session: str) -> None:
+    def covering(self, session: str) -> int:
+        """Return a count of `session` that was reached after all commits so far. Increment the counter if necessary."""
+        if (position := self.newest()) is not None and position.is_counted:
+            for name, count in list(self.read().items())[-1:]:
+                if name == session:
+                    return count
+        return self.count(session)
+
+    def newest(self) -> Position | None:
+        """Return the newest commit, or None if the engine does not number its commits."""
+        return None if self._tables is None else self._tables.position()
+
+    def advance(self, session: Callable[[], str]) -> None:
         """Increment the rollback-detection counter, unless another worker has done so since this worker's last call.
 
         With a remote metadata engine, every worker calls this once per TICK_S. The first worker increments the counter,
         and the others see the change and skip their write. This results in about one write per TICK_S in total.
+        Nothing is written if the engine shows that the last increment is its newest commit.
         """
-        if self.read() == self._after_last_advance:
-            self.count(session)
+        position = self.newest()
+        counts = self._seen if position is not None and position == self.position else self.read()
+        self.position = position
+        if counts == self._after_last_advance:
+            if position is not None and position.is_counted:
+                self._skipped += 1
+            else:
+                self.count(session())
         self._after_last_advance = self._seen
 
     def is_behind(self, marker: OwnershipMarker) -> bool:
@@ -92,6 +137,8 @@ class Ticks:
         """Check for a rollback. Take `seen` before reading `counts`, because another thread may see later counts."""
         if any(_lacks(counts, session, count) for session, count in list(seen.items())[-1:]):
             self.went_back = True
+        if counts != seen:
+            self._skipped = 0
         self._seen = counts
         return counts
 

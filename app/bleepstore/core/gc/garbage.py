@@ -69,6 +69,7 @@ class GarbageCollector:
         self._left = Counter[str]()  # by backend name, this batch's blobs on backends that are not configured
         self._names = frozenset(backends_of(store.storage))
         self._batch_rows = SINGLES_MAX
+        self._may_exist = True
 
     def run(self, now: Moment) -> bool:
         """Delete one batch of the blobs that have been unreferenced for the grace period.
@@ -79,6 +80,7 @@ class GarbageCollector:
         first error is saved. A later call to `run()` raises it, once the garbage on the working backends has been
         deleted.
         """
+        self._may_exist = True
         if is_pinned(self._store.metadata, self._store.now_ms()):
             return False  # a backup is running
         # Read extra rows to skip the deferred ones, so that they do not block the garbage after them.
@@ -100,6 +102,11 @@ class GarbageCollector:
         while self._left:
             quarantine.expect(self._store.metadata, *self._left.popitem(), now)
         return bool(waiting)
+
+    def exists(self) -> bool:
+        """Return whether there is any garbage, however young. Once there is none, only `run` looks again."""
+        self._may_exist = self._may_exist and bool(self._store.metadata.garbage(FAR_FUTURE_MS, 1))
+        return self._may_exist
 
     def _is_still_refused(self) -> bool:
         return all(self._guard.rejection(name) is not None for name in self._refused)

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Unpack
 
-from bleepstore.core.background import Background, Options, Step
+from bleepstore.core.background import Background, Options, Rest, Step
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.gc.delete_guard import DeleteGuard, backends_of
 from bleepstore.core.gc.garbage import GarbageCollector
@@ -49,15 +49,15 @@ class Sweeper(Background):
         # "condemned" comes before "orphans", so that a run never expires the records of orphans that it condemned
         # itself.
         self.steps = (
-            Step("permission", self._check_guard, GUARD_CHECK_EVERY_S),
+            Step("permission", self._check_guard, GUARD_CHECK_EVERY_S, rest=Rest()),
             *(
                 Step(_step("temporary", name), partial(self._clean_up, name, each), 600)
                 for name, each in backends.items()
             ),
             Step("condemned", expiry.expire_condemned, every_s=3_600),
             Step("uploads", expiry.expire_uploads, every_s=600),
-            Step("garbage", garbage.run, every_s=5),
-            Step("space", lambda _: store.metadata.release_space(), every_s=5, duration_s=lambda: SPACE_STEP_S),
+            Step("garbage", garbage.run, every_s=5, rest=Rest(garbage.exists)),
+            Step("space", lambda _: store.metadata.release_space(), 5, duration_s=lambda: SPACE_STEP_S, rest=Rest()),
             Step("annotations", self._drop_annotations, every_s=600),
             *(
                 Step(_step("orphans", name), partial(self._scan_orphans, scanner), 3_600)

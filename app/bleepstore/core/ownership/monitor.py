@@ -34,13 +34,15 @@ from bleepstore.core.clock.ticks import TICK_S, Ticks
 from bleepstore.core.ownership.check import Claim, OwnershipCheck, PlaceMissing, StorageLocation, advice_for, token_of
 from bleepstore.core.ownership.marker import OwnershipMarker, OwnershipRecord, ServerRun, UnreadableMark
 from bleepstore.core.ownership.marker_store import HEARTBEATS_MIN, MarkerStore
+from bleepstore.core.ownership.renewals import Renewals
+from bleepstore.core.upkeep import Upkeep
 from bleepstore.domain.errors import S3Error, SlowDown
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.features.upkeep import Renewal
 from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.storage.base import MAIN, ObjectStorage, PlaceUnavailable
 
 HEARTBEAT_S: Final = 20.0
-REWRITE_EVERY_S: Final = 600.0  # a marker is rewritten at least this often, even if only its timestamp changes
 HEARTBEAT_REMOTE_S: Final = 300.0
 ALLOWED_TTL_S: Final = 10.0  # how long the result "deletes allowed" is cached
 ALLOWED_REMOTE_TTL_S: Final = 60.0  # how long that result is cached for a remote backend
@@ -98,7 +100,8 @@ class OwnershipMonitor:
         self._locations: dict[str, StorageLocation] = {}
         self._results: dict[str, tuple[float, str | None]] = {}  # by backend: expiry time and result of `rejection`
         self._due_s: dict[str, float] = {}  # when each location's next heartbeat is due
-        self._written_s: dict[str, float] = {}  # when each location's marker was last written
+        self._renewals = Renewals(metadata, self._ticks, monotonic)
+        self.upkeep = Upkeep(metadata, monotonic, self._ticks, self._session)
 
     def add(self, name: str, storage: ObjectStorage, location: str, why_read_only: Callable[[], str] = str) -> None:
         """Add a storage backend to the set of backends whose ownership is monitored.
@@ -322,13 +325,17 @@ class OwnershipMonitor:
             runtime.spawn(self._tick_forever)
         while True:
             try:
-                if not self.why_read_only() and self._metadata.lease(LEASE, holder, self._now_ms(), LEASE_TTL_MS):
+                lease = Renewal(LEASE, holder, self._now_ms(), LEASE_TTL_MS)
+                if not self.why_read_only() and self.upkeep.keep(lease, 1.5 * LEASE_EVERY_S).is_held:
                     self.heartbeat()
             except Exception as error:
                 # This loop must not end. If another server takes over a location meanwhile, the next heartbeat detects
                 # it.
                 _log.warning("places.failed", extra={"error": type(error).__name__}, exc_info=True)
             self._sleep(LEASE_EVERY_S)
+
+    def _session(self) -> str:
+        return self._markers.run().session
 
     def _tick_forever(self) -> None:
         while True:
@@ -347,7 +354,7 @@ class OwnershipMonitor:
         earlier reveals a rollback. The method then suspends deletes in all storage locations, and sets the attribute
         `is_outdated`.
         """
-        self._ticks.advance(self._markers.run().session)
+        self.upkeep.tick()
         if not self._ticks.went_back or self.is_outdated:
             return
         records = [(location, self._markers.record(name)) for name, location in self._locations.items()]
@@ -401,8 +408,7 @@ class OwnershipMonitor:
             return
         if (is_last and (record.unsettled or not marker.is_disputed)) or (is_ours and record.is_late(marker)):
             beats = marker.beats + 1 if is_last else 0
-            is_current = not self._ticks.is_needed and marker.progress == self._metadata.progress()
-            if beats > HEARTBEATS_MIN and is_current and not self._is_old(location):
+            if beats > HEARTBEATS_MIN and not self._renewals.is_due(location.name, marker):
                 return
             self._write(location, record, beats=beats, is_disputed=marker.is_disputed and beats < HEARTBEATS_MIN)
             return
@@ -410,15 +416,11 @@ class OwnershipMonitor:
             record = self._suspend_deletes(location, record, _used_by_another(marker))
         self._write(location, record, beats=0, is_disputed=True)
 
-    def _is_old(self, location: StorageLocation) -> bool:
-        return self._monotonic() - self._written_s.get(location.name, -REWRITE_EVERY_S) >= REWRITE_EVERY_S
-
     def _write(
         self, location: StorageLocation, record: OwnershipRecord, *, beats: int, is_disputed: bool = False
     ) -> None:
-        ticks = self._ticks.count(record.session)
-        self._markers.write(location, record, beats=beats, is_disputed=is_disputed, ticks=ticks)
-        self._written_s[location.name] = self._monotonic()
+        with self._renewals.writing(location.name, record.session) as ticks:
+            self._markers.write(location, record, beats=beats, is_disputed=is_disputed, ticks=ticks)
 
     # -- taking over locations -------------------------------------------------------------------------------------
 

@@ -1,0 +1,15 @@
+"""Finds an engine's `UpkeepTables`, which are not part of the interface that plug-ins implement."""
+
+from __future__ import annotations
+
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.features.upkeep import UpkeepTables
+
+
+def upkeep_tables(metadata: MetadataStore) -> UpkeepTables | None:
+    """Return the tables of SQLite or rqlite, or None for any other engine."""
+    if not hasattr(metadata, "rows"):
+        return None
+    from bleepstore.metadata.sql import upkeep  # imported late: key-value engines do without its memory
+
+    return upkeep.tables_of(metadata)
