@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import itertools
 import os
 import shutil
 import stat
@@ -17,7 +18,8 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage.erasure.code import COPY
+from bleepstore.storage.erasure import codec
+from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY
 from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable, FragmentDamaged
 from bleepstore.storage.erasure.disks import local
 from tests.contract.disk_contract import CODE, CONTENT, OTHER, REF, SET, DiskContract, read_whole
@@ -72,6 +74,25 @@ class TestLocalDisk(DiskContract):
         put_fragment(disk, REF, b"x", CODE)
         (file,) = disks.files(0, REF)
         assert {each.stat().st_ino for each in (file, *file.parents[:4])} <= set(synced)
+
+    def test_a_fragment_in_a_known_directory_takes_two_syncs_and_two_writes_from_the_encoder_s_memory(
+        self, disk: Disk, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        put_fragment(disk, OTHER, b"x", CODE)
+        piece = codec.encode(CODE, CONTENT[: 8 * BLOCK_BYTES])[0]
+        synced, written, write = [], [], os.write
+        monkeypatch.setattr(os, "fsync", synced.append)
+        monkeypatch.setattr(os, "write", lambda fd, data: written.append(data.obj is piece.obj) or write(fd, data))
+        put_fragment(disk, REF, piece, CODE)
+        assert (len(synced), written) == (2, [True, False])
+        assert read_whole(disk, REF, CODE) == piece
+
+    def test_a_commit_reports_a_layout_that_changed_after_a_long_time(self, disks: Disks) -> None:
+        disk = local.LocalDisk(str(disks.path(0)), disks.member(0).id, monotonic=itertools.count(0, 10).__next__)
+        for version in (2, 3):
+            disks.disk(0).write_document(LAYOUT, replace(disks.pool.layout, version=version).dump())
+            assert [put_fragment(disk, REF, b"x") for _ in range(4)] == [version] * 4
+        disk.close()
 
     def test_an_unreadable_sector_damages_one_fragment_and_a_failed_sync_fails_the_disk(
         self, disk: Disk, monkeypatch: pytest.MonkeyPatch

@@ -49,6 +49,7 @@ _RESOLVE_CACHED: Final = 0x20
 _RESOLVE_BELOW: Final = 0x01 | 0x04 | 0x08  # RESOLVE_NO_XDEV, RESOLVE_NO_SYMLINKS and RESOLVE_BENEATH
 _STATX_FLAGS: Final = 0x1000 | 0x4000  # AT_EMPTY_PATH and AT_STATX_DONT_SYNC
 _STATX_INO: Final = 0x100
+_STATX_CTIME: Final = 0x80
 _FALLOC_FL_KEEP_SIZE: Final = 1
 _MFD_CLOEXEC: Final = 1
 _M_ARENA_MAX: Final = -8
@@ -130,6 +131,17 @@ def open_cached_below(directory_fd: int, path: bytes) -> int | None:
     """Like `open_cached`, for a relative path without NUL that stays in the directory and passes no link or mount."""
     calls = _cached_opener_below()
     return None if calls is None else calls[1](directory_fd, path)
+
+
+def stamp_cached(path: str) -> tuple[int, int, int] | None:
+    """Return a file's device, inode and change time in ns, if the kernel's cache has them. This keeps the GIL."""
+    call = _cached_stamper()
+    return None if call is None else call(os.fsencode(path))
+
+
+def set_flags_at_once(fd: int, flags: int) -> bool:
+    """Replace the status flags of an open file, if that is possible without releasing the GIL. Return whether it was."""
+    return IS_LINUX and _libc_with_gil().fcntl(fd, fcntl.F_SETFL, flags) == 0
 
 
 def read_cached(fd: int, buffers: Sequence[bytearray | memoryview], offset: int) -> int:
@@ -320,6 +332,14 @@ def _libc(name: str) -> Any:
 
 
 @cache
+def _libc_with_gil() -> Any:
+    """Return the C library for calls that never block, and are shorter than a hand-over of the GIL."""
+    import ctypes
+
+    return ctypes.PyDLL(None)
+
+
+@cache
 def _cached_opener() -> Callable[[bytes], int | None] | None:
     """Return a function that calls openat2(2) with RESOLVE_CACHED (Linux 5.12), or None if that is unavailable."""
     if not IS_LINUX or os.uname().machine == "alpha":
@@ -350,7 +370,7 @@ def _cached_opener_below() -> tuple[Callable[..., int | None], Callable[..., int
     import ctypes
     import struct
 
-    libc, long, how = ctypes.PyDLL(None), ctypes.c_long, ctypes.c_uint64 * 3
+    libc, long, how = _libc_with_gil(), ctypes.c_long, ctypes.c_uint64 * 3
     syscall, statx, close = libc.syscall, libc.statx, libc.close
     as_root = how(os.O_PATH | os.O_CLOEXEC, 0, _RESOLVE_CACHED)
     as_file = how(os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY, 0, _RESOLVE_CACHED | _RESOLVE_BELOW)
@@ -373,6 +393,29 @@ def _cached_opener_below() -> tuple[Callable[..., int | None], Callable[..., int
         return fd if fd >= 0 else None
 
     return open_directory, open_below
+
+
+@cache
+def _cached_stamper() -> Callable[[bytes], tuple[int, int, int] | None] | None:
+    if _cached_opener_below() is None:
+        return None
+    import ctypes
+    import struct
+
+    libc, how = _libc_with_gil(), (ctypes.c_uint64 * 3)(os.O_PATH | os.O_CLOEXEC, 0, _RESOLVE_CACHED)
+    number, directory, size = ctypes.c_long(_OPENAT2), ctypes.c_long(_AT_FDCWD), ctypes.c_size_t(ctypes.sizeof(how))
+    new_status, fields = ctypes.c_char * 256, struct.Struct("32xQ56xqI28xII").unpack_from  # struct statx
+
+    def stamp(path: bytes) -> tuple[int, int, int] | None:
+        fd: int = libc.syscall(number, directory, path, how, size)
+        if fd < 0:
+            return None
+        has_failed = libc.statx(fd, b"", _STATX_FLAGS, _STATX_INO | _STATX_CTIME, status := new_status())
+        libc.close(fd)
+        inode, changed_s, changed_ns, major, minor = fields(status)
+        return None if has_failed else (os.makedev(major, minor), inode, changed_s * 10**9 + changed_ns)
+
+    return stamp
 
 
 def _sysctl_text(name: bytes) -> str | None:

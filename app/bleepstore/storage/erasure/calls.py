@@ -103,6 +103,8 @@ class Batch(Generic[R]):
         self._calls = calls
         self._done: SimpleQueue[tuple[Member, R | Exception]] = SimpleQueue()
         self._running: dict[Member, Callable[[], None]] = {}
+        self._unfinished: set[Member] = set()
+        self._finished: SimpleQueue[None] = SimpleQueue()  # gets an item whenever `_unfinished` becomes empty
 
     @property
     def running(self) -> Collection[Member]:
@@ -110,14 +112,18 @@ class Batch(Generic[R]):
         return self._running.keys()
 
     def start(self, member: Member, work: Callable[[Disk], R], *, even_if_down: bool = False) -> None:
-        calls, done = self._calls, self._done
+        calls, done, unfinished, finished = self._calls, self._done, self._unfinished, self._finished
         pending = [work]  # the job lets go of its data, because a paused upload collects the result much later
 
         def job() -> None:
             done.put((member, calls.attempt(member, pending.pop())))
+            unfinished.discard(member)
+            if not unfinished:
+                finished.put(None)
 
         self._running[member] = job
         if even_if_down or calls.pool.is_up(member):
+            unfinished.add(member)
             calls.threads_of(member).put(job)
         else:
             done.put((member, DiskUnavailable("A disk is not available.")))
@@ -146,7 +152,15 @@ class Batch(Generic[R]):
         get more time.
         """
         results: dict[Member, R | Exception] = {}
+        with contextlib.suppress(Empty):
+            while self._unfinished or not self._finished.empty():  # one wake-up costs less than one for each disk
+                self._finished.get(timeout=STEP_S)
         while self._running:
+            if not self._done.empty():
+                member, result = self._done.get()
+                results[member] = result
+                del self._running[member]
+                continue
             answered = [member for member, result in results.items() if has_answered(result)]
             found = self.next(WAIT_MAX_S if not answered else HUNG_S if is_enough(answered) else NEEDED_HUNG_S)
             if found is None:
@@ -171,6 +185,7 @@ class Batch(Generic[R]):
                 errors[member] = DiskUnavailable("A disk does not respond.")
                 self._calls.pool.failed(member, errors[member])
         self._running = {}
+        self._unfinished.clear()
         return errors
 
 

@@ -1,5 +1,8 @@
 """Computes parity and recovers lost blocks, with the Cauchy Reed-Solomon code of ISA-L. code.py draws the stripes.
 
+The arithmetic runs in ISA-L directly (isa_l.py), with factors that PyECLib has computed. PyECLib does all the work only
+if that library is not found.
+
 PyECLib puts a header in front of each block that it returns, and expects that header on each block that it is given.
 The disks store bare blocks, so the stored format depends only on the code's arithmetic. A header depends only on the
 code, the position and the block's length, so this module obtains it by encoding a stripe of zeros.
@@ -10,10 +13,11 @@ All functions are thread-safe. Copies do not need PyECLib.
 from __future__ import annotations
 
 import functools
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import ConfigError
+from bleepstore.storage.erasure import isa_l, memory
 from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
 from bleepstore.util import syscalls
 
@@ -32,22 +36,25 @@ def require(code: Code) -> None:
         _driver(code)
 
 
-def encode(code: Code, data: bytes | memoryview) -> list[bytes]:
-    """Return, for each position of `code`, its blocks of the stripes in `data`.
+def encode(code: Code, data: bytes | memoryview) -> list[memoryview]:
+    """Return, for each position of `code`, its blocks of the stripes in `data`: read-only, and aligned for direct I/O.
 
     `data` must start at a stripe, and must end at a stripe or at the end of the blob.
     """
+    view, size_bytes = memoryview(data), code.fragment_bytes(len(data))
     if code.data == 1:
-        return [bytes(data)] * code.width
-    driver, view, stripe_bytes = _driver(code), memoryview(data), code.data * BLOCK_BYTES
-    blocks: list[list[memoryview]] = [[] for _ in range(code.width)]
-    for start in range(0, len(view), stripe_bytes):
-        stripe = view[start : start + stripe_bytes]
-        block_bytes = code.fragment_bytes(len(stripe))
-        encoded = driver.encode(bytes(stripe).ljust(block_bytes * code.data, b"\0"))
-        for position, block in enumerate(encoded):
-            blocks[position].append(memoryview(block)[-block_bytes:])
-    return [b"".join(each) for each in blocks]
+        copy = memory.aligned(size_bytes)
+        copy[:] = view
+        return [copy.toreadonly()] * code.width
+    pieces, at = [memory.aligned(size_bytes) for _ in range(code.width)], 0
+    for start in range(0, size_bytes, BLOCK_BYTES):
+        block_bytes = min(BLOCK_BYTES, size_bytes - start)
+        for piece in pieces[: code.data]:
+            block, at = view[at : at + block_bytes], at + block_bytes
+            padded = block if len(block) == block_bytes else bytes(block).ljust(block_bytes, b"\0")
+            piece[start : start + block_bytes] = padded
+    compute(code, dict(enumerate(pieces[: code.data])), dict(enumerate(pieces[code.data :], code.data)))
+    return [piece.toreadonly() for piece in pieces]
 
 
 def decode(code: Code, blocks: Mapping[int, bytes], size_bytes: int) -> bytes:
@@ -57,9 +64,18 @@ def decode(code: Code, blocks: Mapping[int, bytes], size_bytes: int) -> bytes:
     """
     if code.data == 1:
         return next(iter(blocks.values()))[:size_bytes]
-    driver, chosen = _driver(code), _choose(code, blocks)
-    stripes = [driver.decode(_with_headers(code, chosen, start)) for start in _block_starts(chosen)]
-    return b"".join(stripes)[:size_bytes]
+    chosen = _choose(code, blocks)
+    piece_bytes = len(chosen[min(chosen)])
+    lost = {position: memory.aligned(piece_bytes) for position in range(code.data) if position not in chosen}
+    compute(code, chosen, lost)
+    pieces = [lost[position] if position in lost else chosen[position] for position in range(code.data)]
+    return interleave(pieces)[:size_bytes]
+
+
+def interleave(pieces: Sequence[memoryview]) -> bytes:
+    """Return the first block of each piece, then the second of each, and so on."""
+    starts = range(0, len(pieces[0]), BLOCK_BYTES)
+    return b"".join([piece[start : start + BLOCK_BYTES] for start in starts for piece in pieces])
 
 
 def rebuild(code: Code, blocks: Mapping[int, bytes | memoryview], position: int) -> bytes:
@@ -67,11 +83,18 @@ def rebuild(code: Code, blocks: Mapping[int, bytes | memoryview], position: int)
 
     `blocks` maps at least `code.data` other positions to their blocks of these stripes. `code` must not be copies.
     """
-    from bleepstore.storage.erasure import isa_l  # ctypes costs half a megabyte
+    chosen = _choose(code, blocks)
+    rebuilt = memory.blank(len(chosen[min(chosen)]))
+    compute(code, chosen, {position: rebuilt.getbuffer()})
+    return rebuilt.getvalue()
 
-    chosen = tuple(_choose(code, blocks))
-    rebuilt = isa_l.combine(_factors(code, chosen, position), [blocks[each] for each in chosen])
-    return _reconstruct(code, blocks, position) if rebuilt is None else rebuilt
+
+def compute(code: Code, sources: Mapping[int, memoryview], results: Mapping[int, memoryview]) -> None:
+    """Fill the buffers of some positions, given the same stripes of exactly `code.data` other positions."""
+    factors = b"".join([_factors(code, tuple(sources), position) for position in results])
+    if not isa_l.combine(factors, list(sources.values()), list(results.values())):
+        for position, result in results.items():
+            result[:] = _reconstruct(code, sources, position)
 
 
 @functools.lru_cache(FACTORS_CACHED)

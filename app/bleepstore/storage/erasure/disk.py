@@ -84,7 +84,7 @@ class FragmentWriter(ABC):
 
     @abstractmethod
     def write(self, chunk: bytes | memoryview) -> None:
-        """Append bytes to the fragment. The writer does not use `chunk` after it has returned."""
+        """Append bytes to the fragment. The writer may keep a read-only `chunk`, which must then never change."""
 
     @abstractmethod
     def finish(self, blob_bytes: int) -> None:

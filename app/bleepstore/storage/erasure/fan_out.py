@@ -54,7 +54,7 @@ class FanOut:
         self._send(data, is_last=True)
         return self.wait()
 
-    def send_pieces(self, pieces: Mapping[int, Sequence[bytes]], blob_bytes: int | None = None) -> None:
+    def send_pieces(self, pieces: Mapping[int, Sequence[bytes | memoryview]], blob_bytes: int | None = None) -> None:
         """Start to append encoded blocks, given by position. If `blob_bytes` is given, also start to commit."""
         self.wait()
         for member, position in self.targets.items():
@@ -137,15 +137,16 @@ class _Stream:
     def is_open(self) -> bool:
         return self._writer is not None
 
-    def write(self, pieces: Sequence[bytes], blob_bytes: int | None, disk: Disk) -> int:
+    def write(self, pieces: Sequence[bytes | memoryview], blob_bytes: int | None, disk: Disk) -> int:
         """Append to the fragment. If `blob_bytes` is given, also commit it and return the disk's layout version."""
         with self._lock:
             if self.is_dropped:
                 return 0
             try:
                 writer = self._writer = self._writer or disk.create(*self._arguments)
-                for piece in filter(None, pieces):
-                    writer.write(piece)
+                for piece in pieces:
+                    if piece:
+                        writer.write(piece)
                 if blob_bytes is None or self.is_dropped:
                     return 0
                 writer.finish(blob_bytes)

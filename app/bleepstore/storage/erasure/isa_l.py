@@ -1,51 +1,82 @@
-"""Calls the copy of ISA-L that PyECLib has loaded.
+"""Calls the copies of ISA-L that PyECLib and the package `isal` have loaded.
 
-To rebuild a block, PyECLib copies every source, inverts a matrix and holds the GIL. That takes several times as long as
+For each stripe, PyECLib copies every block several times, and may invert a matrix. That takes several times as long as
 the arithmetic, which this module applies to the caller's own buffers.
+
+Short calls keep the GIL. With several threads, getting it back costs more than the call.
 """
 
 from __future__ import annotations
 
 import ctypes
 import functools
-import io
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
+from bleepstore.domain.digests import crc_function
+from bleepstore.storage.erasure.memory import address
+
 LIBRARIES: Final = ("libisal-pyeclib.so.2", "libisal.so.2")  # in PyECLib's wheels, and in other builds
 TABLE_BYTES: Final = 32  # for each factor
+TABLES_CACHED: Final = 64
+SHORT_PRODUCTS: Final = 2 << 20  # this many multiplications take about 0.1 ms
+
+_ONES: Final = 0xFFFF_FFFF
 
 
-def combine(factors: bytes, sources: Sequence[bytes | memoryview]) -> bytes | None:
-    """Multiply each source by its factor in GF(2^8), and return the sum. Return None if ISA-L was not found.
+def combine(factors: bytes, sources: Sequence[bytes | memoryview], results: Sequence[memoryview]) -> bool:
+    """Fill each result with the sum of the sources, each times its factor in GF(2^8). Return False without ISA-L.
 
-    A source that is a view must be writable, because ctypes does not give the address of any other.
+    `factors` has one row for each result.
     """
-    library, count, size_bytes = _library(), len(sources), len(sources[0])
-    if len(factors) != count or any(len(each) != size_bytes for each in sources):
-        raise ValueError("the sources must have equal lengths, and one factor each")
-    if library is None or not size_bytes:
-        return None
-    tables = ctypes.create_string_buffer(TABLE_BYTES * count)
-    library.ec_init_tables(count, 1, factors, tables)
-    result = io.BytesIO(bytes(size_bytes))  # unlike a bytearray, this yields its bytes without a copy
-    with result.getbuffer() as buffer:
-        library.ec_encode_data(size_bytes, count, 1, tables, _pointers(sources), _pointers([buffer]))
-    return result.getvalue()
+    libraries, count, size_bytes = _library(), len(sources), len(sources[0])
+    if len(factors) != count * len(results) or any(len(each) != size_bytes for each in (*sources, *results)):
+        raise ValueError("the buffers must have equal lengths, and each pair must have one factor")
+    if any(each.readonly for each in results):
+        raise ValueError("the results must be writable")
+    if libraries is None:
+        return False
+    if size_bytes and results:
+        library, tables = libraries[len(factors) * size_bytes > SHORT_PRODUCTS], _tables(libraries[0], factors, count)
+        library.ec_encode_data(size_bytes, count, len(results), tables, _pointers(sources), _pointers(results))
+    return True
 
 
-def _pointers(buffers: Sequence[bytes | memoryview]) -> ctypes.Array[ctypes.c_char_p]:
-    starts = [
-        each if isinstance(each, bytes) else ctypes.addressof(ctypes.c_char.from_buffer(each)) for each in buffers
-    ]
-    return (ctypes.c_char_p * len(starts))(*map(ctypes.c_char_p, starts))
+def crc32c(block: memoryview, previous: int) -> int:
+    """Continue a CRC-32C over a short block. Unlike awscrt's function, this keeps the GIL."""
+    call = _crc32_iscsi()
+    if call is None:
+        return crc_function("CRC32C")(block, previous)
+    return call(address(block), len(block), previous ^ _ONES) ^ _ONES
+
+
+def _pointers(buffers: Sequence[bytes | memoryview]) -> ctypes.Array[ctypes.c_void_p]:
+    return (ctypes.c_void_p * len(buffers))(*map(address, buffers))
+
+
+@functools.lru_cache(TABLES_CACHED)
+def _tables(library: ctypes.CDLL, factors: bytes, count: int) -> ctypes.Array[ctypes.c_char]:
+    tables = ctypes.create_string_buffer(TABLE_BYTES * len(factors))
+    library.ec_init_tables(count, len(factors) // count, factors, tables)
+    return tables
 
 
 @functools.cache
-def _library() -> ctypes.CDLL | None:
+def _library() -> tuple[ctypes.CDLL, ctypes.CDLL] | None:
+    """Return the library twice: for calls that keep the GIL, and for calls that release it."""
     for name in LIBRARIES:
         with suppress(OSError):
-            return ctypes.CDLL(name, os.RTLD_NOLOAD)
+            return ctypes.PyDLL(name, os.RTLD_NOLOAD), ctypes.CDLL(name, os.RTLD_NOLOAD)
+    return None
+
+
+@functools.cache
+def _crc32_iscsi() -> Callable[[int, int, int], int] | None:
+    from isal import isal_zlib
+
+    with suppress(OSError, AttributeError):  # another build may hide the name
+        signature = ctypes.PYFUNCTYPE(ctypes.c_uint, ctypes.c_void_p, ctypes.c_int, ctypes.c_uint)
+        return signature(("crc32_iscsi", ctypes.PyDLL(isal_zlib.__file__, os.RTLD_NOLOAD)))
     return None

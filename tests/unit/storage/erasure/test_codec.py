@@ -62,13 +62,16 @@ def test_any_data_positions_give_the_blob(code: Code, stripes: int, rest: int) -
 @pytest.mark.parametrize("libraries", [isa_l.LIBRARIES, ()], ids=["directly", "through PyECLib"])
 def test_the_widest_code_is_rebuilt_whether_or_not_isa_l_is_found(monkeypatch, request, libraries) -> None:
     code = Code(16, 8)
-    fragments = codec.encode(code, Random(3).randbytes(code.data * (BLOCK_BYTES + 33)))
+    blob = Random(3).randbytes(code.data * (BLOCK_BYTES + 33))
+    fragments = codec.encode(code, blob)
     monkeypatch.setattr(isa_l, "LIBRARIES", libraries)
     isa_l._library.cache_clear()
     request.addfinalizer(isa_l._library.cache_clear)
-    assert isa_l.combine(b"\1", [b"x"]) == (b"x" if libraries else None)
+    assert isa_l.combine(b"\1", [b"x"], [memoryview(bytearray(1))]) == bool(libraries)
+    assert codec.encode(code, blob) == fragments
     left = {at: memoryview(bytearray(fragments[at])) for at in range(code.width) if at % 3}
     assert [codec.rebuild(code, left, lost) for lost in range(0, code.width, 3)] == fragments[::3]
+    assert codec.decode(code, left, len(blob)) == blob
 
 
 @pytest.mark.parametrize("blocks", [{0: b"ab"}, {0: b"ab", 2: b"a"}], ids=["too few", "unequal"])
@@ -84,7 +87,7 @@ import sys
 sys.modules["pyeclib"] = None
 from bleepstore.storage.erasure.codec import Code, encode, require
 require(Code(1, 2))
-print(encode(Code(1, 1), b"a"))
+print([bytes(each) for each in encode(Code(1, 1), b"a")])
 require(Code(4, 2))
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)

@@ -14,7 +14,6 @@ can then tell a newer format from damage.
 
 from __future__ import annotations
 
-import io
 import os
 import struct
 from collections.abc import Sequence
@@ -22,6 +21,7 @@ from typing import Final
 
 from bleepstore.domain.digests import combine_function, crc_function
 from bleepstore.domain.types import BlobRef
+from bleepstore.storage.erasure import isa_l, memory
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, Fragment, FragmentDamaged
 from bleepstore.util import syscalls
@@ -49,7 +49,7 @@ class Trailer:
         left = memoryview(chunk)
         while left:
             part = left[: BLOCK_BYTES - self._size_bytes % BLOCK_BYTES]
-            self._crc = self._crc32c(part, self._crc)
+            self._crc = isa_l.crc32c(part, self._crc)
             self._size_bytes += len(part)
             left = left[len(part) :]
             if self._size_bytes % BLOCK_BYTES == 0:
@@ -181,7 +181,7 @@ def _read_exactly(fd: int, start: int, length: int) -> bytes:
 
 
 def _read_cached(fd: int, start: int, length: int) -> bytes:
-    content = io.BytesIO(bytes(length))  # unlike a bytearray, this yields its bytes without a copy
+    content = memory.blank(length)
     with content.getbuffer() as buffer:
         if syscalls.read_cached(fd, [buffer], start) != length:
             raise BlockingIOError

@@ -36,16 +36,17 @@ from bleepstore.storage.erasure.disk import (
 )
 from bleepstore.storage.erasure.disks import fragment
 from bleepstore.storage.erasure.disks.directory import locked, read_small
+from bleepstore.storage.erasure.disks.file_writer import FileWriter
 from bleepstore.storage.erasure.disks.tree import DiskFiles, references
 from bleepstore.storage.erasure.layout import SETS, Layout, NewerLayout, UnreadableLayout
 from bleepstore.storage.local import files
 from bleepstore.storage.local.temp_dir import remove_dead
-from bleepstore.storage.local.writer import LocalWriter
-from bleepstore.util.syscalls import open_cached
+from bleepstore.util.syscalls import open_cached, stamp_cached
 
 R = TypeVar("R")
 
 HUNG_S: Final = 10.0  # a disk on which a call has taken this long counts as hung
+SETTLED_S: Final = 2.0  # longer than a step of any file system's timestamps
 DELETE_MAX_S: Final = 0.2  # for one call of `delete_some`
 
 # Errors that concern one file. Linux file systems report corrupt metadata as EBADMSG or as EUCLEAN (117).
@@ -75,6 +76,9 @@ class LocalDisk(Disk):
         self._writes_directly = writes_directly
         self._files = DiskFiles(self.path, disk_id, monotonic)
         self._space = files.Space(self.path, reserve_bytes, monotonic)
+        self._monotonic = monotonic
+        # The stamp of the layout's file, when that stamp was first seen, and the version once it may be reused.
+        self._layout_seen: tuple[object, float, int | None] = None, 0.0, None
 
     def close(self) -> None:
         """Remove this process's temporary files. The disk can still be used afterwards."""
@@ -118,11 +122,11 @@ class LocalDisk(Disk):
             raise ValueError(f"the code {code} has no fragment {position}")
         size_bytes = fragment.file_bytes(size_hint) if size_hint else 0
         with self._files.call(is_write=True):
-            self._files.require()
+            self._files.require_for_write()
             self._space.require(size_bytes)
             target = _Destination(self._buffers, self._writes_directly, self._space, self._files, code)
-            file = LocalWriter(target, ref, *self._files.create_temporary(), size_bytes)
-        return _Writer(self._files, file, fragment.Trailer(ref, code, position), self._layout_version)
+            file = FileWriter(target, ref, *self._files.create_temporary(), size_bytes)
+        return _Writer(self._files, file, fragment.Trailer(ref, code, position), self._current_version)
 
     def read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes]:
         if first_block < 0 or not 0 <= count <= READ_BLOCKS_MAX:
@@ -243,6 +247,22 @@ class LocalDisk(Disk):
             return 0
         return layout.version if layout else 0
 
+    def _current_version(self) -> int:
+        """Like `_layout_version`, without reading a file that has not changed.
+
+        A later file could have the same inode and change time, but only if it follows within a step of the timestamps.
+        """
+        stamp, now_s = stamp_cached(self._files.document_path(LAYOUT)), self._monotonic()
+        known, since_s, version = self._layout_seen
+        if stamp is None or stamp != known:
+            self._layout_seen = stamp, now_s, None
+            return self._layout_version()
+        if version is None:
+            version = self._layout_version()
+            if now_s - since_s >= SETTLED_S:
+                self._layout_seen = stamp, since_s, version
+        return version
+
     def _accepts(self, content: bytes) -> bool:
         """Return whether `content` is a newer layout than the disk's. Raises: DiskUnavailable if it is unsuitable."""
         try:
@@ -312,7 +332,7 @@ class LocalDisk(Disk):
 
 @dataclass(slots=True)
 class _Destination:
-    """Tells a `LocalWriter` where its file belongs."""
+    """Tells a `FileWriter` where its file belongs."""
 
     buffers: Buffers
     writes_directly: bool
@@ -331,7 +351,7 @@ class _Destination:
 
 class _Writer(FragmentWriter):
     def __init__(
-        self, disk_files: DiskFiles, file: LocalWriter, trailer: fragment.Trailer, layout_version: Callable[[], int]
+        self, disk_files: DiskFiles, file: FileWriter, trailer: fragment.Trailer, layout_version: Callable[[], int]
     ) -> None:
         self._files, self._file, self._trailer = disk_files, file, trailer
         self._layout_version = layout_version

@@ -166,7 +166,7 @@ class _Writer(FragmentWriter):
 
     def write(self, chunk: bytes | memoryview) -> None:
         rest = memoryview(chunk)
-        is_immutable = isinstance(rest.obj, bytes)
+        is_immutable = rest.readonly
         while rest:
             if self._piece_bytes == DATA_MAX_BYTES:
                 self._send({})

@@ -6,8 +6,8 @@ directory.py shows the tree.
 from __future__ import annotations
 
 import errno
+import itertools
 import os
-import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
@@ -28,7 +28,7 @@ from bleepstore.storage.erasure.disks.directory import (
 )
 from bleepstore.storage.local import files
 from bleepstore.storage.local.directories import LocalDirectories
-from bleepstore.util import durable_files, syscalls
+from bleepstore.util import durable_files, file_modes, syscalls
 
 _FOLDERS: Final = {COPY: "copies"} | {
     Code(data, parity): f"{data}+{parity}" for data in range(2, DATA_MAX + 1) for parity in range(PARITY_MAX + 1)
@@ -47,6 +47,8 @@ class DiskFiles(LocalDirectories):
         self._id = disk_id
         self._monotonic = monotonic
         self._verified: tuple[int, int, int] | None = None  # device, inode and change time of `disk.json`
+        self._numbers = itertools.count()
+        self._new_files = "", 0, False  # a temporary directory, the mode of its files, and whether they need `chown`
         self._calls: dict[object, float] = {}  # the start time of each call in progress
 
     # -- identity and errors -------------------------------------------------------------------------------------
@@ -67,6 +69,11 @@ class DiskFiles(LocalDirectories):
     def require(self) -> None:
         if not self.is_current():
             raise DiskUnavailable("A disk is gone or has been exchanged. Is it mounted?")
+
+    def require_for_write(self) -> None:
+        """Like `require`, but ask the kernel's cache first. If the disk has failed, the write itself finds that out."""
+        if self._verified is None or syscalls.stamp_cached(f"{self.root}/{IDENTITY}") != self._verified:
+            self.require()
 
     @contextmanager
     def errors(self, *, is_write: bool = False) -> Iterator[None]:
@@ -109,7 +116,19 @@ class DiskFiles(LocalDirectories):
 
     def create_temporary(self) -> tuple[str, int]:
         """Like `create`, with a name of its own, because two threads may write the same fragment."""
-        return self.create(secrets.token_hex(16))
+        return self.create(f"{next(self._numbers):032x}")
+
+    def _create(self, directory: str, name: str) -> tuple[str, int]:
+        known, mode, needs_owner = self._new_files
+        if known != directory:
+            status = os.stat(directory)
+            mode, needs_owner = file_modes.file_mode(directory), bool(status.st_uid or status.st_gid)
+            self._new_files = directory, mode, needs_owner
+        path = f"{directory}/{name}"
+        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, mode)
+        if needs_owner:
+            file_modes.inherit_owner(fd, directory)
+        return path, fd
 
     def replace(self, path: str, content: bytes) -> None:
         """Replace a small file durably. The write may use the reserve, so that a full disk can still be managed."""
@@ -127,11 +146,11 @@ class DiskFiles(LocalDirectories):
             raise
 
     def move_in(self, temporary: str, path: str) -> None:
-        self.require()
+        self.require_for_write()
         super().move_in(temporary, path)
 
     def _created_on_demand(self, directory: str) -> tuple[str, ...]:
-        parent = os.path.dirname(directory)
+        parent = directory.rpartition("/")[0] or "/"
         return () if parent == self.root else (*self._created_on_demand(parent), directory)
 
     # -- paths ---------------------------------------------------------------------------------------------------
