@@ -197,6 +197,12 @@ def chosen(patterns: Sequence[str] = (), *, everything: bool = False, default: I
     return [case for case in cases if _fits(case, patterns)]
 
 
+def place_in_turn(number: int, objects: int, nodes: int) -> int:
+    """Return the object that a request reads, modulo `objects`. Each node reads them all in turn, from its own start."""
+    step, node = divmod(number, nodes)
+    return step + node * objects // nodes
+
+
 def _deployed() -> Iterator[Case]:
     for clients in _clients(PART_BYTES):
         yield from (Case("GET", "4KiB", clients, kind) for kind in SDK_KINDS)

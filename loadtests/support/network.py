@@ -62,8 +62,8 @@ class Network:
     def __init__(self, stack: ExitStack, *, delayed: bool) -> None:
         self._stack, self._delayed = stack, delayed
         self._groups: list[list[Host]] = []
-        self._clients = self._host(CLIENTS)
-        stack.enter_context(self._clients.entered())
+        self.clients = self._host(CLIENTS)
+        stack.enter_context(self.clients.entered())
         _run("ip link add bridge0 type bridge", f"ip address add {CLIENTS}/16 dev bridge0", "ip link set bridge0 up")
 
     def add_nodes(self, count: int) -> list[Host]:
@@ -86,7 +86,7 @@ class Network:
         between = [round_trip_s(hosts[0], hosts[-1]) for hosts in self._groups]
         if self._delayed and min(between) < DELAY_S:
             raise ValueError(f"the delay is not in force: a round trip between nodes takes {min(between) * 1e3:.2f} ms")
-        to_node_ms = round_trip_s(self._clients, self._groups[0][0]) * 1e3
+        to_node_ms = round_trip_s(self.clients, self._groups[0][0]) * 1e3
         between_ms = " and ".join(f"{each * 1e3:.2f}" for each in between)
         return f"{between_ms} ms between the nodes of each server, {to_node_ms:.2f} ms from a client to a node"
 

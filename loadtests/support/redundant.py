@@ -6,6 +6,7 @@ import contextlib
 import http.client
 import os
 import secrets
+import select
 import shutil
 import signal
 import sys
@@ -174,5 +175,6 @@ def _has_exited(pid: int) -> bool:
 def _kill(pid: int) -> None:
     """Kill a node with its rqlited, which has its own process group. An orderly stop would wait for the other nodes."""
     for each in tree(pid):
-        with contextlib.suppress(ProcessLookupError):
+        with contextlib.suppress(ProcessLookupError), open(os.pidfd_open(each), "rb") as exited:
             os.kill(each, signal.SIGKILL)
+            select.select([exited], [], [], peers.STOP_TIMEOUT_S)

@@ -91,6 +91,8 @@ def _figure(cell: Cell | None, figure: str) -> str:
     value = cell.median(figure)
     rqlited = cell.median("rqlited_cpu_us") if figure == "server_cpu_us" else None
     part = f" (rqlited {number(rqlited)})" if rqlited else ""
+    if figure == "written_kb" and (device_bytes := cell.median("device_bytes")) is not None:
+        part = f" (device {number(device_bytes / 1e3)})"
     return "failed" if cell.errors else number(value, 1 if (value or 0) < 100 else 0) + part
 
 

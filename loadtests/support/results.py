@@ -23,6 +23,7 @@ class Round(Result):
     bytes: int
     ran_out: bool  # the prepared requests ran out before the time was up, so the rate covers a shorter time
     closed: int = 0  # connections that the server closed after a response, so that our own client had to reconnect
+    device_bytes: float | None = None  # per request: what the disk received, from all programs
 
     @property
     def bytes_per_s(self) -> float:

@@ -36,6 +36,7 @@ from loadtests.support.cases import (
     UNCACHED,
     Case,
     Kind,
+    place_in_turn,
 )
 from loadtests.support.checks import Answer, StageFailed, ask, check_deny, check_object
 from loadtests.support.measure import Answers, Beside, Job, Work, run_clients
@@ -252,7 +253,7 @@ class Stage:
         closes = case.kind in HANDSHAKE_KINDS + RESUMED_KINDS
         requests, began_s = [], time.time()
         for number in range(min(count, len(keys)) if case.kind == Kind.COLD else count):
-            passes, place = divmod(number // nodes + number % nodes * len(keys) // nodes, len(keys))
+            passes, place = divmod(place_in_turn(number, len(keys), nodes), len(keys))
             start = _range_start(number)
             headers = [("range", f"bytes={start}-{start + RANGE_BYTES - 1}")] if case.operation == "RANGE" else []
             path, age_s = f"/{bucket}/{keys[place]}", time.time() - began_s + passes % FRESH_AGE_MAX_S
@@ -363,7 +364,9 @@ class Stage:
         bucket, keys = self._stored(name, count, size_bytes, has_checksums=has_checksums)
         if is_new:
             random.Random(0).shuffle(keys)
-            self._send_each("GET", [(f"/{bucket}/{key}", []) for key in keys])
+            nodes = len(self.server.target.hosts)  # each now caches the objects that it will be asked for last
+            order = [(place_in_turn(number, count, nodes) - count // nodes) % count for number in range(count)]
+            self._send_each("GET", [(f"/{bucket}/{keys[place]}", []) for place in order])
         return bucket, keys
 
     def _stored(self, name: str, count: int, size_bytes: int, *, has_checksums: bool = False) -> tuple[str, list[str]]:

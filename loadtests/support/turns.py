@@ -89,14 +89,24 @@ class Turns:
                 stage.evict()
             if self.settles:
                 conditions.settle()
+            device_before = usage.device_written_bytes(self.directory)
             with profiling(self.profiler, stage.server.target.pids, case=case.name, server=stage.server.name):
                 result, answers = watched(stage.server.target, lambda: self._answers(stage, case, prepared))
+            device_after = usage.device_written_bytes(self.directory)
             stage.finish(case, prepared, answers)
         except (StageFailed, RuntimeError, OSError) as error:
             return Round(0, 1, str(error), 0.0, 0.0, 0.0, 0.0, None, 0.0, None, None, 0.0, 0, ran_out=False)
         moved = answers.requests * case.moved_bytes + answers.beside_bytes
+        device_bytes = None
+        if device_before is not None and device_after is not None and stage.server.directory:
+            device_bytes = (device_after - device_before) / max(1, answers.requests + answers.errors)
         return Round(
-            **vars(result), elapsed_s=answers.elapsed_s, bytes=moved, ran_out=answers.ran_out, closed=answers.closed
+            **vars(result),
+            elapsed_s=answers.elapsed_s,
+            bytes=moved,
+            ran_out=answers.ran_out,
+            closed=answers.closed,
+            device_bytes=device_bytes,
         )
 
     def _clean(self, stages: Sequence[Stage], free_bytes: int) -> None:

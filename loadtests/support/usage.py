@@ -17,7 +17,7 @@ ATTEMPTS = 5
 class Usage:
     cpu_s: float
     rqlited_cpu_s: float  # a part of `cpu_s`
-    written_bytes: int  # in whole pages, and without the file system's journal
+    written_bytes: int  # in whole units of the page cache, and without the file system's journal
 
     @classmethod
     def of(cls, pids: Iterable[int]) -> Usage:

@@ -5,12 +5,9 @@ from __future__ import annotations
 import hashlib
 import http.client
 import io
-import os
 import random
 import socket
 import ssl
-import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
@@ -20,21 +17,12 @@ import pytest
 from loadtests.support import cases, checks, peers, results, sdk, setups
 from loadtests.support.prepare import Signer
 from loadtests.support.stage import Stage
-from tests import ROOT
+from tests.server.benchmarks.short_run import compared
 from tests.support import components
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, boto_client
 from tests.support.waiting import PATIENCE_S
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1_800)]
-
-
-def compared(tmp_path: Path, *flags: str, **environ: str) -> None:
-    """Run a short comparison, in which no check and no request may fail."""
-    places = ["--data-dir", str(tmp_path / "work"), "--output", str(tmp_path / "all.json")]
-    command = [sys.executable, "-m", "loadtests.compare", "--quick", "--rounds=1", "--duration=0.1", *places, *flags]
-    done = subprocess.run(command, cwd=ROOT, env=os.environ | environ, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert list((tmp_path / "work").iterdir()) == []
 
 
 def test_every_default_case_runs_with_all_features_and_on_the_floor(tmp_path: Path) -> None:
