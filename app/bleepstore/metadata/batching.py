@@ -85,7 +85,9 @@ class Batcher(Generic[T, R]):
     def _started(self) -> runtime.SerialThread[T, R]:
         if self._cooperates and (hub := runtime.own_hub()) is not None:
             if self._greenlet is None:
-                self._greenlet = SerialGreenlet(hub, self._process, group_max=self._batch_max, prepare=self._linger)
+                self._greenlet = SerialGreenlet(
+                    hub, self._process, group_max=self._batch_max, prepare=self._linger_on_hub
+                )
             return self._greenlet
         thread = self._thread
         if thread is not None and self._pid == os.getpid():
@@ -106,9 +108,21 @@ class Batcher(Generic[T, R]):
         """Wait for the callers of the previous batch, most of whom are about to call again."""
         if self._lingers:
             until_s = time.monotonic() + self._linger_s
-            step_s = LINGER_STEP_S if runtime.own_hub() is None else HUB_LINGER_STEP_S
-            while self._depth() < self._expected and time.monotonic() < until_s - step_s + LINGER_STEP_S:
-                runtime.sleep(step_s)
+            while self._depth() < self._expected and time.monotonic() < until_s:
+                time.sleep(LINGER_STEP_S)
+
+    def _linger_on_hub(self) -> None:
+        """Like `_linger`, but first let the hub answer the previous batch and read its sockets, while that adds calls."""
+        if self._lingers:
+            until_s, before = time.monotonic() + self._linger_s, -1
+            while (depth := self._depth()) < self._expected:
+                if depth > before:
+                    runtime.yield_now()
+                elif time.monotonic() + HUB_LINGER_STEP_S / 2 < until_s:
+                    runtime.sleep(HUB_LINGER_STEP_S)
+                else:
+                    break
+                before = depth
 
     def _process(self, tickets: list[runtime.Ticket[T, R]]) -> None:
         if not tickets:

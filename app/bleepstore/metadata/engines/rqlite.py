@@ -58,6 +58,7 @@ _LEADER_LEVELS: Final = {"leader": "weak", "linearizable": "linearizable", "stro
 _CACHED_LEVELS: Final = ("bounded", "eventual")
 _CURRENT_LEVELS: Final = ("linearizable", "strong")
 _POSITION: Final[Query] = (NEWEST, {})
+_POSITION_ROW: Final = f" UNION ALL SELECT NULL, coalesce(({NEWEST}), 0), NULL, NULL"  # follows the rows of look-ups
 _VIEWS: Final = f"SELECT name FROM sqlite_master WHERE type = 'view' AND name GLOB '{triggers.PREFIX}*'"  # noqa: S608
 
 # Those on `tier_hot` stay, because they add up its size, and other nodes go on evicting during a migration.
@@ -260,8 +261,12 @@ class RqliteStore(RemoteSqlStore):
         return None if self._cache is None else self._cache.known(bucket, key, inline)
 
     def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | Exception]:
-        last_write = 0 if self._recent is None else max(map(self._recent.last_write, wanted))
-        found = look_up_all(partial(self._read_at_level, last_write=last_write), wanted)
+        if self._machine is not None and self._consistency == "linearizable":
+            read = partial(self._read_above_floor, self._machine)
+        else:
+            last_write = 0 if self._recent is None else max(map(self._recent.last_write, wanted))
+            read = partial(self._read_at_level, last_write=last_write)
+        found = look_up_all(read, wanted)
         if any(isinstance(each, ValueError) for each in found):  # a row cannot be decoded
             self.suspect_damage()
         return found
@@ -289,14 +294,12 @@ class RqliteStore(RemoteSqlStore):
         return _rows(sql, rows_in(found))
 
     def _read_above_floor(self, machine: MachineReads, sql: str, named: Params) -> list[Any]:
-        """Read from the leader without a quorum. Ask one if the leader lacks what this machine has already seen."""
+        """Run look-ups on the leader without a quorum. Ask one if the leader lacks what this machine has already seen."""
         if machine.is_confirmed:
             floor = machine.floor
-            before, found, after = map(
-                rows_in, self._client.query_all([_POSITION, _bound(sql, named), _POSITION], "weak")
-            )
-            if (before[0][0] or 0) >= floor:
-                machine.note_read(after[0][0] or 0)
+            *found, (_, position, _, _) = self._client.query(*_bound(sql + _POSITION_ROW, named), "weak")
+            if position >= floor:
+                machine.note_read(position)
                 return _rows(sql, found)
         return self.query(sql, named)
 
@@ -307,9 +310,9 @@ class RqliteStore(RemoteSqlStore):
 
     def _read_at_level(self, sql: str, named: Params, last_write: int = 0) -> list[Any]:
         """Read at the configured level. Prefer the leader to a node that lacks the operation number `last_write`."""
-        if self._machine is not None and self._consistency == "linearizable":
-            return self._read_above_floor(self._machine, sql, named)
         level = _LEADER_LEVELS.get(self._consistency)
+        if level == "linearizable":
+            return self.query(sql, named)
         if level is not None:
             return _rows(sql, self._client.query(*_bound(sql, named), level))
         if self._consistency == "session":

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
+from functools import lru_cache
 from itertools import product
 from typing import Any, Final, NamedTuple
 
@@ -12,6 +13,8 @@ from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata.sql import rows
 from bleepstore.metadata.sql.mutation import Params
 from bleepstore.metadata.sql.rows import BUCKET_COLUMNS, VERSION_COLUMNS, newest_of
+
+BUCKETS_DECODED_MAX: Final = 32
 
 
 class Wanted(NamedTuple):
@@ -45,6 +48,7 @@ def look_up_all(read: Callable[[str, Params], list[Any]], wanted: Sequence[Wante
     return [results.get(each) or NoSuchBucket(BucketName=each.bucket) for each in wanted]
 
 
+@lru_cache(BUCKETS_DECODED_MAX)
 def _bucket(text: str) -> Bucket:
     *columns, documents = json.loads(text)
     return rows.bucket(columns, documents)

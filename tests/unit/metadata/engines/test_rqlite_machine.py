@@ -86,7 +86,6 @@ def test_a_process_asks_a_quorum_at_its_first_read_and_then_once_a_second(machin
     store = machine.process()
     assert machine.queries(lambda: machine.body(store, "a")) == (1, 0)
     assert machine.queries(lambda: machine.body(store, "b")) == (0, 1)
-    assert machine.queries(lambda: store.list_current(ListQuery(machine.bucket)))[0] == 0
     assert machine.queries(lambda: [machine.body(store) for _ in range(5)]) == (0, 1)
     machine.now_s += LIFETIME_S
     assert machine.queries(lambda: [machine.body(store) for _ in range(5)]) == (1, 0)
@@ -136,9 +135,9 @@ def test_a_write_by_an_earlier_release_is_seen_within_a_second(machine: Machine)
 
 def test_a_leader_that_lacks_an_acknowledged_write_is_not_believed(machine: Machine) -> None:
     """It has been deposed without knowing, or is new and still applies its log."""
-    reader, position = machine.reader(), {"values": machine.rig.client.query(NEWEST, {})}
+    reader, position = machine.reader(), machine.rig.client.query(NEWEST, {})[0][0]
     machine.writer().put(machine.bucket, "k", inline(b"new"))
-    stale = json.dumps({"results": [position, {"values": []}, position]}).encode()
+    stale = json.dumps({"results": [{"values": [[None, position, None, None]]}]}).encode()
     fault = machine.rig.proxy.add(Fault(answer(200, stale), contains=(LEADER,)))
     assert machine.body(reader) == b"new"
     assert fault.met == 1
