@@ -1,7 +1,7 @@
 """Tells a metadata engine whether a read may return stale data, as `cluster.read_consistency` allows.
 
 Only an S3 client's GET or HEAD may. A write depends on what its request has read before the commit, such as the
-bucket's policy or the source of a copy, and the commit does not check those again. Background work is no different: a
+bucket's policy or the source of a copy, and the commit may not check those again. Background work is no different: a
 stale lifecycle rule would delete objects, and a stale listing would leave objects out of an export.
 """
 
