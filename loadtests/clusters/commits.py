@@ -14,6 +14,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -32,7 +33,6 @@ from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 SIZE_BYTES = 4_096
-GROUP = 8
 
 
 @contextmanager
@@ -55,7 +55,7 @@ def cases_of(client: RqliteClient) -> dict[str, Callable[[], object]]:
     store, at_leader = RqliteStore(client), RqliteStore(client, "leader")
     store.migrate()
     NEEDS_CURRENT.set(False)
-    scene = Scene(store)
+    scene, pool = Scene(store), ThreadPoolExecutor(16)
     bucket = scene.bucket(Versioning.ENABLED)
     client.execute([("CREATE TABLE floor (x)", {})])
 
@@ -69,7 +69,9 @@ def cases_of(client: RqliteClient) -> dict[str, Callable[[], object]]:
         "floor": lambda: client.execute([("INSERT INTO floor VALUES (1)", {})]),
         "put": lambda: store.publish(new(), None, new_op_id()),
         "put-blob": lambda: store.publish(new(is_inline=False), None, new_op_id()),
-        "put-group": lambda: store.publish_all([new() for _ in range(GROUP)]),
+        "put-16": lambda: list(
+            pool.map(lambda each: store.publish(each, None, new_op_id()), [new() for _ in range(16)])
+        ),
         "read-floor": lambda: client.query("SELECT 1", {}, "weak"),
         "read-leader": lambda: at_leader.look_up(bucket, first.key, inline=True),
         "read": lambda: store.look_up(bucket, first.key, inline=True),

@@ -127,11 +127,14 @@ class PublishRequest(Request):
         self._columns = values.columns_of(new) if is_simple else None
 
     @property
-    def is_simple_by_root(self) -> bool:
-        """Whether root writes inline bytes or one blob, without a condition, guard or lock, and not as a replica."""
+    def is_plain(self) -> bool:
+        """Whether this writes inline bytes or one blob, without a condition, guard or lock, and not as a replica."""
         new = self._new
-        is_plain = self._columns is not None and new.lock is None and new.guard is None and not new.is_replica
-        return is_plain and quotas.counted(new.writer, new.owner_id) is None
+        return self._columns is not None and new.lock is None and new.guard is None and not new.is_replica
+
+    @property
+    def is_by_root(self) -> bool:
+        return quotas.counted(self._new.writer, self._new.owner_id) is None
 
     def execute_simple(self, writer: SimpleWrites) -> object | None:
         return None if self._columns is None else writer.publish(self._new, self._columns, self.op_id)

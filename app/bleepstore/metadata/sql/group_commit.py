@@ -20,6 +20,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from bleepstore import runtime
 from bleepstore.domain.errors import S3Error
+from bleepstore.domain.types import Versioning
 from bleepstore.metadata.base import OutcomeUnknown, after_commit
 from bleepstore.metadata.batching import Batcher, copy_of
 from bleepstore.metadata.sql import triggers
@@ -34,6 +35,7 @@ GROUP_MAX_BYTES: Final = 256 * 1_024
 HOUSEKEEPING_EVERY: Final = 64  # rows of `operations`
 BUCKETS_MAX: Final = 1_024  # buckets remembered as having versioning or a quota
 
+_SHARED_CHARACTERS: Final = 12
 _OF_GROUP: Final = "(SELECT number FROM operations WHERE op_id = :op_id)"
 _MEMBERS: Final = f"number BETWEEN {_OF_GROUP} + 1 AND {_OF_GROUP} + :count"
 # The results are read with UPDATE ... RETURNING, because rqlite returns rows only for simple statements.
@@ -73,7 +75,7 @@ class GroupWriter:
         self._batcher: Batcher[_Write, Outcome] = Batcher(
             "metadata-writer", self._perform, lingers=True, cooperates=cooperates
         )
-        self._not_simple: set[object] = set()  # names of buckets
+        self._best_views: dict[object, View] = {}  # for plain puts, by the name of the bucket
         self._untidied = 0  # rows added since the last housekeeping
 
     @staticmethod
@@ -83,16 +85,20 @@ class GroupWriter:
 
     def commit(self, request: Request, view: View) -> Outcome:
         """Commit a write with the next group. Raises: SlowDown, MetadataUnavailable, OutcomeUnknown."""
+        if not (isinstance(request, PublishRequest) and request.is_plain):
+            return self._batcher.call(_Write(request, view))
         bucket = request.params["bucket"]
-        if isinstance(request, PublishRequest) and request.is_simple_by_root and bucket not in self._not_simple:
-            outcome = self._batcher.call(_Write(request, triggers.SIMPLE_PUBLISH))
-            if outcome.rejection == triggers.BUCKET_NOT_SIMPLE:
-                if len(self._not_simple) >= BUCKETS_MAX:
-                    self._not_simple.clear()
-                self._not_simple.add(bucket)
-            elif outcome.rejection != triggers.NOT_SIMPLE:
-                return outcome
-        return self._batcher.call(_Write(request, view))
+        known = self._best_views.get(bucket)
+        outcome = self._batcher.call(
+            _Write(request, known or (triggers.SIMPLE_PUBLISH if request.is_by_root else view))
+        )
+        if known is None and outcome.found is not None and outcome.found.versioning == Versioning.ENABLED.value:
+            self._remember(bucket, triggers.VERSIONED_PUBLISH)
+        elif outcome.rejection == triggers.BUCKET_NOT_SIMPLE:
+            self._remember(bucket, view)
+        if outcome.rejection in (triggers.BUCKET_NOT_SIMPLE, triggers.NOT_SIMPLE):
+            return self._batcher.call(_Write(request, view))
+        return outcome
 
     def commit_all(self, requests: Sequence[Request], view: View) -> list[Outcome | BaseException]:
         """Commit writes in order. Return the outcome or the error of each."""
@@ -105,10 +111,15 @@ class GroupWriter:
     def stop(self) -> None:
         self._batcher.stop()
 
+    def _remember(self, bucket: object, view: View) -> None:
+        if len(self._best_views) >= BUCKETS_MAX:
+            self._best_views.clear()
+        self._best_views[bucket] = view
+
     def _perform(self, writes: list[_Write]) -> list[Outcome | Exception]:
         if any(write.view is triggers.PUBLISH for write in writes):  # compiling one trigger is cheaper than two
             writes = [
-                write._replace(view=triggers.PUBLISH) if write.view is triggers.SIMPLE_PUBLISH else write
+                write._replace(view=triggers.PUBLISH) if write.view in triggers.SHORT_VIEWS else write
                 for write in writes
             ]
         results: list[Outcome | Exception] = []
@@ -124,7 +135,8 @@ class GroupWriter:
         by_view: dict[View, list[int]] = {}
         for position, write in enumerate(group):
             by_view.setdefault(write.view, []).append(position)
-        now_ms, group_id = runtime.now_ms(), secrets.token_hex(16)
+        # With this prefix, the group's id goes to a page of the index that the commit changes anyway.
+        now_ms, group_id = runtime.now_ms(), group[0].request.op_id[:_SHARED_CHARACTERS] + secrets.token_hex(12)
         named: Params = {"op_id": group_id, "group_id": group_id, "committed_ms": now_ms, "count": len(group)}
         statements = [*self._housekeeping(len(group) + 1, now_ms), Statement(MARK, named)]
         for view, positions in by_view.items():

@@ -147,9 +147,12 @@ DROP_DOOMED: Final = (
 )
 
 
+FOUND_FOR_PUBLISH: Final = f"SELECT {FOUND}, {earlier_attempt(':version_id')} AS same_id FROM {BUCKET} {NEWEST}"  # noqa: S608
+
+
 def _publish_plan(extra: str) -> str:
     return plan(
-        f"SELECT {FOUND}, {earlier_attempt(':version_id')} AS same_id FROM {BUCKET} {NEWEST}",  # noqa: S608 - constants
+        FOUND_FOR_PUBLISH,
         rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
             {ASSUMED}

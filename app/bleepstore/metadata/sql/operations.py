@@ -36,7 +36,6 @@ CREATE: Final = (
         committed_ms INTEGER NOT NULL
     )
     """,
-    "CREATE INDEX operations_by_age ON operations (committed_ms)",
 )
 # A later release that changes the schema sets this system property to the oldest schema whose code may still use the
 # database. Servers can then be upgraded one at a time. Code that is too old violates the constraint TOO_OLD.

@@ -114,12 +114,32 @@ COUNT_PUBLISHED: Final = _quota_steps(_new_version(":size_bytes", _WRITER))
 COUNT_REPLICA: Final = _quota_steps(
     f" UNION ALL SELECT target IS NULL AND NOT :is_marker, :size_bytes, {_WRITER} FROM plan"  # noqa: S608 - constants
 )
+# Has the effect of COUNT_PUBLISHED if no quota applies and no row is deleted.
+COUNT_UNLIMITED: Final = tuple(
+    Step(
+        f"""
+        INSERT INTO user_usage (user_id, objects, size_bytes) {change} IS NOT NULL
+        ON CONFLICT (user_id) DO UPDATE SET objects = objects + excluded.objects,
+            size_bytes = size_bytes + excluded.size_bytes
+        """
+    )
+    for change in (
+        f"""
+        SELECT {COUNTED_WRITER}, -1, 0 FROM versions WHERE sequence = (SELECT superseded FROM plan) AND {LISTED}
+            AND {COUNTED_WRITER}
+        """,  # noqa: S608 - constants
+        f"SELECT {_WRITER}, 1, :size_bytes WHERE {_WRITER}",
+    )
+)
 COUNT_APPENDED: Final = _quota_steps(_new_version(":size_bytes", _APPENDER))
 COUNT_RENAMED: Final = _quota_steps(_new_version("source.size_bytes", _SOURCE_WRITER), _SOURCE_REMOVED)
 
-# The rest of this module builds expressions for the plan's `is_counted` column. `newest_writer` is a column of
-# objects.FOUND.
+# The rest of this module builds expressions for a plan. `newest_writer` is a column of objects.FOUND.
 _HAS_QUOTA: Final = "EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = found.bucket_id AND kind = 'quota')"
+# Whether the bucket or the writer of a new version has a quota.
+IS_LIMITED: Final = f"""
+{_HAS_QUOTA} OR EXISTS (SELECT 1 FROM user_usage WHERE user_id = {_WRITER} AND coalesce(max_bytes, max_objects) NOT NULL)
+"""  # noqa: S608 - constants
 
 
 def is_new_version_counted(user_id: str = _WRITER) -> str:

@@ -1,7 +1,7 @@
 """Turns a mutation into a view whose trigger runs the mutation for each row that is inserted into the view.
 
-rqlite compiles every statement of a commit anew, on every node, and that costs far more than running it. One INSERT
-into such a view compiles a mutation once for a whole group of writes (group_commit.py).
+Every statement of a commit has a cost on every node, and a stock rqlite even compiles it anew. One INSERT into such a
+view runs a mutation for a whole group of writes (group_commit.py).
 
 For each row, the trigger does the following:
 
@@ -25,12 +25,14 @@ from typing import Final
 
 from bleepstore.metadata.sql import objects, replicas, uploads
 from bleepstore.metadata.sql.mutation import BUCKET, COLUMNS, LOG_CHANGE, Mutation, Step, plan
+from bleepstore.metadata.sql.quota_steps import COUNT_UNLIMITED, IS_LIMITED
 from bleepstore.metadata.sql.schema import HIDDEN, ROOT_ID
 from bleepstore.metadata.sql.usage import COUNT_NEW_VERSION, COUNT_OLD_ROWS
+from bleepstore.metadata.sql.version_ids import after_newest
 
 PREFIX: Final = "group_"  # of the name of every view
 REJECTED: Final = "!"
-# The reasons for which SIMPLE_PUBLISH leaves a write to PUBLISH.
+# The reasons for which SIMPLE_PUBLISH and VERSIONED_PUBLISH leave a write to PUBLISH.
 BUCKET_NOT_SIMPLE: Final = "bucket_not_simple"
 NOT_SIMPLE: Final = "not_simple"
 
@@ -77,7 +79,9 @@ class View:
             f"CREATE TRIGGER {name}_insert INSTEAD OF INSERT ON {name} BEGIN {body}; END",
         )
         # rqlite compresses the whole commit if a statement has 1,024 characters or more, which is slow.
-        self.insert = f"INSERT INTO {name} SELECT {','.join(values.values())} FROM json_each(:rows)"  # noqa: S608
+        # Without the OFFSET, SQLite would flatten the subquery, and render a row's JSON again for each of its values.
+        rows = "(SELECT value FROM json_each(:rows) LIMIT -1 OFFSET 0)"
+        self.insert = f"INSERT INTO {name} SELECT {','.join(values.values())} FROM {rows}"  # noqa: S608
 
 
 def _statements(mutation: Mutation) -> list[str]:
@@ -128,7 +132,7 @@ SIMPLE_PUBLISH: Final = View(
                     THEN '{NOT_SIMPLE}'
             END""",  # noqa: S608 - constants
             bucket_id="found.bucket_id",
-            versioning="''",
+            versioning="found.versioning",
             version_id="'null'",
             modified_ms=objects.MODIFIED_MS,
             doomed="replaced",
@@ -142,6 +146,38 @@ SIMPLE_PUBLISH: Final = View(
     )
 )
 
+# Has the effect of PUBLISH at half the cost, but only for an unconditional write to a bucket with versioning enabled.
+# Neither the bucket nor the writer may have a quota.
+VERSIONED_PUBLISH: Final = View(
+    Mutation(
+        "publish",
+        plan(
+            objects.FOUND_FOR_PUBLISH,
+            rejection=f"""CASE
+                WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+                {objects.ASSUMED}
+                {objects.read_only_check()}
+                WHEN found.versioning <> 'Enabled' OR {IS_LIMITED} THEN '{BUCKET_NOT_SIMPLE}'
+                {objects.BLOB_CONDEMNED}
+                WHEN same_id IS NOT NULL THEN 'repeated'
+            END""",
+            bucket_id="found.bucket_id",
+            versioning="found.versioning",
+            version_id=after_newest(":version_id"),
+            modified_ms=f"COALESCE(:modified_ms, {objects.MODIFIED_MS})",
+            superseded="newest",
+        ),
+        (
+            *COUNT_UNLIMITED,
+            *(step for step in (*COUNT_OLD_ROWS, *objects.DROP_DOOMED) if step.needs == "superseded"),
+            COUNT_NEW_VERSION,
+            objects.INSERT_VERSION,
+            _INSERT_ANY_BYTES,
+        ),
+    )
+)
+SHORT_VIEWS: Final = (SIMPLE_PUBLISH, VERSIONED_PUBLISH)
+
 # The view of each mutation that can join a group, by the `id` of the mutation. Hashing a mutation would be slow.
 VIEWS: Final = {
     id(objects.PUBLISH_INLINE): PUBLISH,
@@ -150,4 +186,4 @@ VIEWS: Final = {
     id(replicas.ADD_OBJECT): View(replicas.ADD_OBJECT),
     id(uploads.PUT_PART): View(uploads.PUT_PART),
 }
-ALL_VIEWS: Final = tuple(dict.fromkeys((SIMPLE_PUBLISH, *VIEWS.values())))
+ALL_VIEWS: Final = tuple(dict.fromkeys((*SHORT_VIEWS, *VIEWS.values())))

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.domain import errors, quotas
+from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.quotas import ROOT_ID, Limits
@@ -25,7 +26,7 @@ from bleepstore.metadata.sql import group_commit, operations, triggers
 from bleepstore.metadata.sql.execution import PublishRequest, RemoveRequest, Request
 from bleepstore.metadata.sql.mutation import Outcome
 from bleepstore.metadata.sql.schema import SCHEMA_VERSION
-from tests.contract.metadata.scene import OWNER, START_MS, Scene, inline
+from tests.contract.metadata.scene import OTHER, OWNER, START_MS, Scene, inline
 from tests.support.databases import drop_tables
 from tests.support.fault_proxy import Action, Exchange, Fault, answer, passing, receive_all, swallow
 from tests.unit.metadata.engines.rqlite_scenes import EXECUTE, Rig, node, rig  # noqa: F401 - fixtures
@@ -129,14 +130,69 @@ def random_history(scene: Scene, seed: int) -> list[object]:
     return [*results, *contents, store.usage(10), store.user_quota(OWNER)]
 
 
+def versioned_history(scene: Scene, seed: int) -> list[object]:
+    """Apply seeded writes by several users to versioned buckets, and return everything that can be observed."""
+    dice, store = random.Random(seed), scene.store
+    buckets = [scene.bucket(Versioning.ENABLED) for _ in range(4)]
+    store.condemn_orphans([condemned := scene.blob()], START_MS)
+    results: list[object] = []
+    sent: list[NewVersion] = []
+    for step in range(120):
+        scene.later(dice.choice([-500, 1_000]))
+        if step == 40:
+            scene.suspend(buckets[0])
+            store.put_document(buckets[1], quotas.DOCUMENT, quotas.dump(Limits(15, None)), scene.op())
+            store.put_document(buckets[2], READ_ONLY, "1", scene.op())
+        if step == 80:
+            store.limit_user(OTHER, Limits(1, None))
+        content = dice.choice([None, None, inline(dice.randbytes(dice.randrange(3))), Content(condemned)])
+        new = scene.new(dice.choice([*buckets, buckets[3]]), dice.choice("ab"), content)
+        sent.append(new._replace(owner_id=dice.choice([ROOT_ID, OWNER]), writer=dice.choice([None, OTHER])))
+        try:
+            if step % 8 == 7:
+                results.append(scene.delete(new.bucket, new.key))
+            else:
+                results.append(store.publish(dice.choice(sent[-3:]), None, scene.op()))
+        except S3Error as error:
+            results.append(type(error))
+    assert store.verify() == []
+    return [
+        *results,
+        *store.scan_versions(0, 1_000, inline=True),
+        store.usage(10),
+        *map(store.user_quota, (OWNER, OTHER)),
+    ]
+
+
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(1, 6))])
-def test_groups_and_simple_writes_have_the_same_effect_as_in_sqlite(rig: Rig, tmp_path: Path, seed: int) -> None:
-    """Fails if SIMPLE_PUBLISH ignores versioning, a quota, a lock, a user's object or a condemned blob."""
+@pytest.mark.parametrize("history", [random_history, versioned_history])
+def test_groups_and_simple_writes_have_the_same_effect_as_in_sqlite(
+    rig: Rig, tmp_path: Path, history: Callable[[Scene, int], list[object]], seed: int
+) -> None:
+    """Fails if a short trigger ignores versioning, a quota, a lock, a user's object or a condemned blob."""
     with closing(made_store(tmp_path)) as embedded:
         embedded.open()
         embedded.delete_bucket("bucket", "setup", START_MS)
         rig.client.execute([("UPDATE plan SET sequence = :last", {"last": embedded.progress()})])
-        assert random_history(Scene(rig.another()), seed) == random_history(Scene(embedded), seed)
+        assert history(Scene(rig.another()), seed) == history(Scene(embedded), seed)
+
+
+def test_a_versioned_bucket_gets_the_short_trigger_until_a_quota_applies(rig: Rig) -> None:
+    scene = rig.scene
+    bucket = scene.bucket(Versioning.ENABLED)
+
+    def commits_of_a_put() -> int:
+        before = rig.store.newest
+        scene.put(bucket, "k")
+        return (rig.store.newest - before) // 2
+
+    assert commits_of_a_put() == 1
+    rig.client.execute([(triggers.PUBLISH.create[0], {})])
+    assert commits_of_a_put() == 1
+    assert not rig.store.query("SELECT 1 FROM sqlite_master WHERE name = :name", {"name": triggers.PUBLISH.name})
+    rig.store.migrate()
+    rig.store.limit_user(OWNER, Limits(1_000, None))
+    assert [commits_of_a_put() for _ in range(3)] == [2, 1, 1]
 
 
 def twice(exchange: Exchange) -> None:
