@@ -183,6 +183,13 @@ PATCHES: dict[str, tuple[Check, str]] = {
     "vote-order": (cuts_in_a_vote, "without its commits"),
     "heartbeat-term": (a_heartbeat_during_a_write, "deposed in mid-write"),
     "statement-cache": (savings.statements_are_compiled_once, "compiled again"),
+    "sqlite-memory": (savings.a_large_statement_needs_no_file, "temporary file"),
+    "log-free-pages": (savings.the_log_stores_no_free_pages, "writes its free pages"),
+    "quiet-leader": (savings.an_idle_leader_repeats_little, "repeats itself"),
+    "first-election": (savings.a_founder_does_not_wait, "waits for a leader"),
+    "plain-results": (savings.results_have_a_length, "in chunks"),
+    "usual-requests": (savings.usual_requests_take_the_short_way, "general parser"),
+    "calm-monitor": (savings.only_one_thread_has_lax_timers, "timer slack"),
 }
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
@@ -16,7 +17,7 @@ from bleepstore.domain.types import Versioning
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from tests.contract.metadata.scene import Scene, inline
-from tests.support.components import require_stock_rqlited
+from tests.support.components import require_database, require_stock_rqlited
 from tests.support.databases import Rqlite
 from tests.support.ports import free_port
 from tests.support.waiting import PATIENCE_S, wait_until
@@ -64,14 +65,21 @@ def started(stack: ExitStack, node: Rqlite, *flags: str) -> Rqlite:
 
 
 def post(node: Rqlite, target: str, statements: object) -> Any:
-    request = urllib.request.Request(node.url + target, json.dumps(statements).encode())
-    with urllib.request.urlopen(request, timeout=PATIENCE_S) as response:
-        return json.load(response)
+    body = statements if isinstance(statements, bytes) else json.dumps(statements).encode()
+    try:
+        with urllib.request.urlopen(node.url + target, body, PATIENCE_S) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as error:
+        with error:
+            return error.code, error.read()
+
+
+def builds() -> dict[str, str]:
+    return {"ours": require_database("rqlited"), "stock": require_stock_rqlited()}
 
 
 def test_cached_statements_give_the_results_of_fresh_ones(tmp_path: Path, stack: ExitStack) -> None:
-    ours = started(stack, Rqlite(tmp_path, "ours"))
-    stock = started(stack, Rqlite(tmp_path, "stock", program=require_stock_rqlited()))
+    ours, stock = (started(stack, Rqlite(tmp_path, name, program=program)) for name, program in builds().items())
 
     def compare(*requests: tuple[str, object]) -> None:
         for request in requests:
@@ -87,6 +95,39 @@ def test_cached_statements_give_the_results_of_fresh_ones(tmp_path: Path, stack:
         compare(*USES)
 
 
+def test_requests_are_parsed_as_by_a_stock_build(tmp_path: Path, stack: ExitStack) -> None:
+    nodes = [started(stack, Rqlite(tmp_path, name, program=program)) for name, program in builds().items()]
+    values = [
+        *(b"1", b"-0", b"1.5e3", b"9" * 20, b"1e999", b"01", b"-", b"null", b"nul", b"true", b"false", b"[1]", b"{}"),
+        *(
+            b'""',
+            b'"<\\"\\\\"',
+            b'"\\u0000\\ud800"',
+            b'"\\x"',
+            b'"\xc3\xa9\xff"',
+            b'"\n"',
+            b"\"x'00ff'\"",
+            b'1,"a":2',
+            b"",
+        ),
+    ]
+    bodies = [b'[["SELECT quote(:a), :a", {"a": %b}], ["SELECT 2"]]' % value for value in values]
+    whole = b' [ [ "SELECT :a, :b" ,\t{ "a" : 1 , "b":"c" } ] ]'
+    bodies += [whole[:at] + inserted + whole[at + 1 :] for at in range(len(whole)) for inserted in (b"", b",", b'"')]
+    for body in [*bodies, *(whole[:at] for at in range(len(whole))), whole + b"rest", b"[]", b"[[]]"]:
+        ours, stock = (post(node, READ, body) for node in nodes)
+        assert ours == stock, body
+
+
+def test_each_build_opens_the_files_of_the_other(tmp_path: Path, stack: ExitStack) -> None:
+    address = f"127.0.0.1:{free_port()}"
+    for count, program in enumerate([*builds().values()] * 2, start=1):
+        node = started(stack, Rqlite(tmp_path, raft=address, program=program))
+        post(node, WRITE, ["CREATE TABLE IF NOT EXISTS t (a)", "INSERT INTO t VALUES (1)"])
+        assert post(node, READ, ["SELECT count(*) FROM t"])["results"][0]["values"] == [[count]]
+        node.kill9()
+
+
 def test_a_replaced_database_is_closed(tmp_path: Path, stack: ExitStack) -> None:
     ours = started(stack, Rqlite(tmp_path))
     for request in [(WRITE, CHANGES[1]), *USES]:
@@ -98,7 +139,7 @@ def test_a_replaced_database_is_closed(tmp_path: Path, stack: ExitStack) -> None
 
 @pytest.mark.parametrize("leader_is_stock", [False, True])
 def test_both_builds_hold_the_same_rows_in_one_cluster(tmp_path: Path, stack: ExitStack, leader_is_stock: bool) -> None:
-    first, second = sorted(["", require_stock_rqlited()], reverse=leader_is_stock)
+    first, second = [*builds().values()][:: -1 if leader_is_stock else 1]
     address = f"127.0.0.1:{free_port()}"
     leader = started(stack, Rqlite(tmp_path, "leader", address, program=first))
     follower = started(stack, Rqlite(tmp_path, "follower", program=second), "-join", address)

@@ -27,6 +27,7 @@ from bleepstore.runtime.back_off import STABLE_S, BackOff
 from bleepstore.runtime.lifetime import bound_to_caller
 from bleepstore.storage.peers import credentials
 from bleepstore.util.sqlite_files import has_bytes
+from bleepstore.util.syscalls import usable_cpus
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -37,6 +38,8 @@ VERSION_MAX_S: Final = 30.0
 STOP_MAX_S: Final = 10.0  # how long rqlited may take to hand over the leadership and exit
 SILENCE_MAX_S: Final = 60.0  # a process that does not respond for this long is restarted
 SOURCE_LOG_ENTRIES: Final = 512  # what the leader keeps of its log before it sends a member the database
+SNAPSHOT_WAL_BYTES: Final = 16 << 20  # voter_space.py takes snapshots earlier if room is short
+FEW_CPUS: Final = 2
 
 _ADVICE: Final = (
     f"Build it with {build.command()}, and put it on PATH or name it in cluster.rqlited. In a container, use the image "
@@ -130,7 +133,7 @@ class Process:
         command = [self._program, "-node-id", raft_id, *self._common_flags(), *flags, self.directory]
         # With its own process group, rqlited does not get a terminal's Ctrl-C before the workers have finished.
         self._process = process = subprocess.Popen(
-            bound_to_caller(command), env={"SQLITE_TMPDIR": self.directory, **os.environ},
+            bound_to_caller(command), env={"SQLITE_TMPDIR": self.directory, **_go_settings(), **os.environ},
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, process_group=0, umask=0o007,
         )  # fmt: skip
         assert process.stderr is not None
@@ -201,7 +204,13 @@ class Process:
             "-node-cert", tls.cert, "-node-key", tls.key, "-node-ca-cert", tls.ca,
             "-node-verify-client", "-node-verify-server-name", credentials.SERVER_NAME,
             "-auto-optimize-int", "0h",  # ANALYZE would bypass the log, and give each node its own query plans
+            "-raft-snap-wal-size", str(SNAPSHOT_WAL_BYTES),
         ]  # fmt: skip
+
+
+def _go_settings() -> dict[str, str]:
+    """With few cores, a second thread of Go finds none free, and waking it adds a tenth to each call's CPU time."""
+    return {"GOMAXPROCS": "1"} if usable_cpus() <= FEW_CPUS else {}
 
 
 def join_flags(addresses: Sequence[str], *, is_voter: bool = True) -> list[str]:
