@@ -137,9 +137,10 @@ class TwoTiers(Wrapper):
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
         body = self._below.read_at_once(ref, start, length)
-        if body is not None:
-            self._note_read(ref)
-        return body
+        if body is None:
+            return None
+        self._note_read(ref)
+        return body if isinstance(body, bytes | FileSpan) else self._outlasting_eviction(body, ref, start, length)
 
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
         try:

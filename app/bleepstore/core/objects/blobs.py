@@ -27,6 +27,10 @@ STRIPES_BYTES: Final = 512 << 10  # about what waits to be decrypted when a blob
 WAIT_POLL_S: Final = 0.02
 
 
+def _needs_thread() -> None:
+    return None
+
+
 class OpenBody(NamedTuple):
     """A response body that is ready to be read, together with the thread pool in which its blocking reads run.
 
@@ -39,7 +43,7 @@ class OpenBody(NamedTuple):
     threads: runtime.Threads = runtime.DISK
     is_slow: bool = False
     on_damage: Callable[[DamagedData], object] = lambda _: None
-    next_at_once: Callable[[], bytes | None] = lambda: None
+    next_at_once: Callable[[], bytes | None] = _needs_thread
     extra_bytes: int = 0
 
 
@@ -111,7 +115,8 @@ class StoredBlob:
                 body = threads.offload(self._verifying, body)
         elif body is None:
             body = threads.offload(storage.read, ref, start, length)
-        return OpenBody(body, threads, storage.reads_ahead, self._repair_or_report)
+        next_at_once = getattr(body, "next_at_once", _needs_thread)
+        return OpenBody(body, threads, storage.reads_ahead, self._repair_or_report, next_at_once)
 
     def _verifying(self, opened: Body | None) -> Body:
         body = self._storage.read(self._ref, 0, self._row.size_bytes) if opened is None else opened

@@ -81,7 +81,7 @@ class TlsTransport(Transport):
         """OpenSSL makes one system call for each record. The cork has the kernel join them, which halves the cost."""
         if more or len(data) > RECORD_BYTES:
             self._cork(True)
-            data = memoryview(data)[:WRITE_BYTES]
+            data, more = memoryview(data)[:WRITE_BYTES], more or len(data) > WRITE_BYTES
         try:
             sent = self._sock.write(data)
         except SSLWantWriteError:

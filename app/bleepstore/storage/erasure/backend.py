@@ -14,11 +14,12 @@ from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.erasure import codec, marker
 from bleepstore.storage.erasure.calls import Batch, DiskCalls, successes
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
-from bleepstore.storage.erasure.disk import DELETES_MAX, LAYOUT, PIECE_MIN_BYTES, READ_BLOCKS_MAX, REFERENCE, Disk
+from bleepstore.storage.erasure.disk import DELETES_MAX, LAYOUT, PIECE_MIN_BYTES, REFERENCE, Disk
 from bleepstore.storage.erasure.disks.local import LocalDisk
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
 from bleepstore.storage.erasure.node_watch import NodeWatch
 from bleepstore.storage.erasure.pool import Pool
+from bleepstore.storage.erasure.quick_reader import QuickReader
 from bleepstore.storage.erasure.reader import BlobReader
 from bleepstore.storage.erasure.scan import scan
 from bleepstore.storage.erasure.writer import ErasureWriter, plan_for
@@ -114,21 +115,20 @@ class ErasureStorage(ObjectStorage):
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
         if self.pool.known_layout() is None and not self.pool.node:
             raise PlaceGone("No disk of the storage pool is available.")
-        reader = BlobReader(self.calls, _checked(ref), start, length)
+        is_long = length is None or length > CHUNK_MAX_BYTES  # for a short range, `read_at_once` has just failed
+        quick = QuickReader(self.calls, _checked(ref)) if is_long else None
+        reader = BlobReader(self.calls, _checked(ref), start, length, quick=quick)
         return next(reader, b"") if reader.has_one_chunk else reader
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
-        """Return a short range of a local copy, if it is in the page cache."""
-        layout, (first, skipped) = self.pool.layout, divmod(start, BLOCK_BYTES)
-        if layout.target.data > 1 or length is None or not 0 < length <= CHUNK_MAX_BYTES or start < 0:
+        """Return a range whose local fragments are in the page cache. A short one may wait briefly for other nodes."""
+        if length is None:
             return None
-        count = COPY.blocks(skipped + length)
-        # Only the copy that `read` would choose is tried, so that `read` gets to see its damage and reports it.
-        member = next((each for each in layout.disks_of(set_of(_checked(ref))) if each.node == self.pool.node), None)
-        if member is None or count > READ_BLOCKS_MAX:
-            return None
-        found = self.pool.disk(member).read_at_once(ref, COPY, first, count)
-        return found[1][skipped : skipped + length] if found and len(found[1]) >= skipped + length else None
+        quick = QuickReader(self.calls, _checked(ref))
+        first = quick.read(start, start + length) if quick.is_local or length <= CHUNK_MAX_BYTES else None
+        if first is None or len(first) == length:
+            return first
+        return BlobReader(self.calls, ref, start, length, quick=quick, first=first)
 
     def delete(self, ref: BlobRef) -> None:
         self.delete_many([ref])

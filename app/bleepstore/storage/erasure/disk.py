@@ -103,6 +103,22 @@ class FragmentWriter(ABC):
         """Release the writer, and remove the fragment unless it was committed. Never raises."""
 
 
+class StartedRead(ABC):
+    """A request that is on its way to another node. The caller must call either `finish` or `abandon`."""
+
+    @abstractmethod
+    def is_answered(self, until_s: float) -> bool:
+        """Wait for the answer to begin, at most until that monotonic time. This does not block the hub."""
+
+    @abstractmethod
+    def finish(self, wait_max_s: float) -> tuple[Fragment, bytes] | None:
+        """Return what `Disk.read` would, or None for any failure. This does not block the hub."""
+
+    @abstractmethod
+    def abandon(self, disk: Disk) -> None:
+        """Wait for the answer, and drop it."""
+
+
 class Disk(ABC):
     """One disk of a pool. All `code` arguments and results are stored codes (`Code.stored`)."""
 
@@ -129,12 +145,18 @@ class Disk(ABC):
         """Read like `read`, but return None if the read would block or fail. The caller then uses `read`."""
         return None
 
-    def read_at_once_into(self, ref: BlobRef, expected: Fragment, first_block: int, buffer: memoryview) -> bool:
-        """Like `read_at_once`, but fill `buffer`, which must end with a block. Return whether that succeeded.
+    def read_at_once_into(
+        self, ref: BlobRef, expected: Fragment, first_block: int, blocks: memoryview | Sequence[memoryview]
+    ) -> bool:
+        """Like `read_at_once`, but fill one buffer, which must end with a block, or a buffer for each block.
 
-        `expected` comes from `find` or `read`. The blocks of any other fragment fail their verification.
+        Return whether that succeeded. It does not if the fragment differs from `expected`.
         """
         return False
+
+    def start_read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> StartedRead | None:
+        """Ask another node for what `read` returns, unless that needs a new connection. This does not block the hub."""
+        return None
 
     @abstractmethod
     def find(self, ref: BlobRef) -> Sequence[Fragment]:

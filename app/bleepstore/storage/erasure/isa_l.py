@@ -44,12 +44,16 @@ def combine(factors: bytes, sources: Sequence[bytes | memoryview], results: Sequ
     return True
 
 
-def crc32c(block: memoryview, previous: int) -> int:
-    """Continue a CRC-32C over a short block. Unlike awscrt's function, this keeps the GIL."""
+def crc32c_of(chunk: memoryview) -> Callable[[int, int, int], int]:
+    """Return a function that continues a CRC-32C over a short part of `chunk`. Unlike awscrt's, it keeps the GIL.
+
+    Its arguments are the part's start and end, which must be within the chunk, and the CRC so far.
+    """
     call = _crc32_iscsi()
     if call is None:
-        return crc_function("CRC32C")(block, previous)
-    return call(address(block), len(block), previous ^ _ONES) ^ _ONES
+        return lambda start, end, crc: crc_function("CRC32C")(chunk[start:end], crc)
+    base = address(chunk)
+    return lambda start, end, crc: call(base + start, len(chunk[start:end]), crc ^ _ONES) ^ _ONES
 
 
 def _pointers(buffers: Sequence[bytes | memoryview]) -> ctypes.Array[ctypes.c_void_p]:

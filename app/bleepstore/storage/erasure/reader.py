@@ -1,7 +1,7 @@
 """Reads a range of a blob from its fragments, and decodes around those that are missing, damaged or slow.
 
 The reader works through *windows*. A window is either several whole stripes, or the part of one stripe that the range
-covers. While all disks work, the reader fetches only the data blocks of the window, and decodes nothing.
+covers. While all disks work, the reader fetches only the data blocks of the window, or local parity in their place.
 
 Between two chunks, the reader holds no thread and no open file. It can therefore continue from other fragments if the
 healer moves or re-encodes the blob.
@@ -24,6 +24,7 @@ from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
 from bleepstore.storage.erasure.disk import Fragment, FragmentDamaged
 from bleepstore.storage.erasure.layout import Member, set_of
 from bleepstore.storage.erasure.locate import Found, Located, locate, read_blocks
+from bleepstore.storage.erasure.quick_reader import QuickReader
 
 # The pool is refreshed after the first search. A search can miss a fragment that the healer moves meanwhile. The next
 # one finds it, because the healer deletes the old fragment only after the new one is durable.
@@ -55,6 +56,8 @@ class BlobReader(Iterator[bytes]):
     If `sources` is given, the reader uses only those fragments. Otherwise it starts with the disks that the layout
     names, searches all disks if those do not suffice, and records a blob that needs healing in the pending lists.
 
+    A `quick` reader is used until it first fails. `first` is a chunk that it has already read.
+
     The constructor and the iteration raise:
 
     * ServiceUnavailable if the bytes cannot be read and a disk has not answered.
@@ -69,6 +72,9 @@ class BlobReader(Iterator[bytes]):
         start: int = 0,
         length: int | None = None,
         sources: Sequence[Located] | None = None,
+        *,
+        quick: QuickReader | None = None,
+        first: bytes = b"",
     ) -> None:
         self.blob_bytes = UNKNOWN
         self.damaged: set[Located] = set()  # the sources that were damaged or missing, or had another position
@@ -83,7 +89,8 @@ class BlobReader(Iterator[bytes]):
         self._is_reported = sources is not None
         if not 0 <= start <= self._end:
             raise InternalError(f"blob {ref} has no range [{start}, {self._end})")
-        self._first = self._read()
+        self._quick = quick
+        self._first = self._took(first) if first else self._read()
 
     @property
     def has_one_chunk(self) -> bool:
@@ -96,6 +103,24 @@ class BlobReader(Iterator[bytes]):
             raise StopIteration
         return chunk or self._read()
 
+    def next_at_once(self) -> bytes | None:
+        """Return the next chunk, or b"" at the end, unless that needs another node or a thread."""
+        if self._first or self._at == self._end:
+            return next(self, b"")
+        return self._read_quickly() if self._quick and self._quick.is_local else None
+
+    def _read_quickly(self) -> bytes | None:
+        if self._quick and (chunk := self._quick.read(self._at, None if self._end == UNKNOWN else self._end)):
+            return self._took(chunk)
+        self._quick = None
+        return None
+
+    def _took(self, chunk: bytes) -> bytes:
+        if self._quick and self._quick.blob_bytes is not None:
+            self._set_size(self._quick.blob_bytes)
+        self._at += len(chunk)
+        return chunk
+
     def _expected(self) -> list[Located]:
         layout = self._calls.pool.layout
         code = layout.target.stored
@@ -104,6 +129,8 @@ class BlobReader(Iterator[bytes]):
 
     def _read(self) -> bytes:
         """Return the next chunk, from the fragments of any code that has enough of them."""
+        if (chunk := self._read_quickly()) is not None:
+            return chunk
         for searches in range(SEARCHES_MAX + 1):
             if searches and self._given is None:
                 if searches == 2:
@@ -160,9 +187,7 @@ class BlobReader(Iterator[bytes]):
         elif len(wanted) == 1:
             data, start = blocks[wanted[0]], start + wanted[0] * self._block_bytes(window)
         else:
-            views = [memoryview(blocks[position]) for position in wanted]
-            offsets = range(0, len(views[0]), BLOCK_BYTES)
-            data = b"".join([view[offset : offset + BLOCK_BYTES] for offset in offsets for view in views])
+            data = codec.interleave([memoryview(blocks[position]) for position in wanted])
             start += wanted[0] * self._block_bytes(window)
         return data[self._at - start : self._end - start]
 
@@ -209,7 +234,9 @@ class BlobReader(Iterator[bytes]):
         if self._is_enough(window, coming):
             return None
         useful, wanted = [each for each in untried if each.fragment.position not in coming], self._wanted(window)
-        preferred = (source for source in useful if source.fragment.position in wanted)
+        # To decode local parity costs less than to fetch data from another node.
+        near = self._calls.pool.node if self._calls.pool.node and len(wanted) == window.code.data else None
+        preferred = (source for source in useful if source.fragment.position in wanted or source.member.node == near)
         return next(preferred, useful[0] if useful else None)
 
     def _accept(self, source: Located, result: Blocks | Exception, window: _Window, blocks: dict[int, bytes]) -> None:

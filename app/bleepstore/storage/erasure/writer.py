@@ -14,7 +14,7 @@ from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
 from bleepstore.storage.erasure.calls import DiskCalls, successes
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
 from bleepstore.storage.erasure.fan_out import FanOut, Targets, too_few_disks
-from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
+from bleepstore.storage.erasure.layout import Layout, Member, set_of
 from bleepstore.storage.erasure.placement import survives_loss, survives_zone_loss
 
 ATTEMPTS_MAX: Final = 3  # each attempt to begin a blob leaves out the disks that failed in the earlier ones
@@ -48,15 +48,15 @@ def plan_for(layout: Layout, set_number: int, usable: Collection[Member]) -> Pla
 
 def new_reference(layout: Layout, writable: set[Member]) -> BlobRef:
     """Return a random reference, in a set that has as many `writable` disks as a few tries can find."""
+    random = secrets.token_bytes(15 + SET_CHOICES_MAX)  # in one call, because each releases the GIL
     best, best_count = 0, -1
-    for _ in range(SET_CHOICES_MAX):
-        number = secrets.randbelow(SETS)
+    for number in random[15:]:  # there is a set for each value of a byte
         count = len(writable.intersection(layout.disks_of(number)))
         if count > best_count:
             best, best_count = number, count
         if count == min(layout.target.width, len(writable)):
             break
-    return BlobRef(f"{best:02x}{secrets.token_hex(15)}")
+    return BlobRef(f"{best:02x}{random[:15].hex()}")
 
 
 class ErasureWriter(RoomWriter):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import select
 import socket
@@ -12,6 +13,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
+from bleepstore import runtime
 from bleepstore.config.kinds import host_and_port
 from bleepstore.config.model import Config
 from bleepstore.storage.peers import credentials, handshake, wire
@@ -29,7 +31,7 @@ _ANY_NODE: Final = Identity()
 
 
 class Peer:
-    """Another node. Thread-safe and fork-safe. Calls block, so they belong in native threads.
+    """Another node. Thread-safe and fork-safe. Connecting blocks, so calls belong in native threads.
 
     `identity` returns this node's identity, and must be cheap. The other node must match `expected`.
     """
@@ -129,6 +131,20 @@ class Channel:
         self._repeat: tuple[bytes, Fields, Sequence[Chunk]] | None = None
         self._has_ended = False
 
+    def take_idle(self) -> bool:
+        """Use an open connection, and return whether there is one. Unless repeatable, the channel then suits the hub."""
+        self._connection = self._peer._take()
+        return self._connection is not None
+
+    def is_readable(self, wait_max_s: float) -> bool:
+        """Wait until the response to the only request begins, or the connection ends. Return False on timeout."""
+        try:
+            if self._connection is not None:
+                runtime.wait_for_socket(self._connection.socket.fileno(), wait_max_s, is_write=False)
+        except TimeoutError:
+            return False
+        return True
+
     def send(self, name: str, fields: Fields, data: Sequence[Chunk] = ()) -> None:
         """Send a request without waiting for its response. Raises: PeerUnavailable, PeerRejected."""
         if self._has_ended:
@@ -148,11 +164,15 @@ class Channel:
         except (OSError, PeerRejected) as error:
             raise self._failure(error) from error
 
-    def receive(self, timeout_s: float) -> tuple[Fields, bytes]:
-        """Return the fields and data of the next response. Raises: as `Peer.call`."""
+    def receive(self, timeout_s: float, *, is_strict: bool = False) -> tuple[Fields, bytes]:
+        """Return the fields and data of the next response. Raises: as `Peer.call`.
+
+        If `is_strict`, `timeout_s` also limits the transfer of the response.
+        """
         if self._connection is None:
             raise PeerUnavailable(f"The connection to {self._peer} has ended.")
         deadline_s = time.monotonic() + timeout_s
+        self._connection.stream.deadline_s = deadline_s if is_strict else math.inf
         try:
             try:
                 head = self._connection.read_head()
@@ -164,6 +184,7 @@ class Channel:
                     raise ConnectionAbortedError(f"it did not complete the request within {timeout_s:g} s")
                 head = self._connection.read_head()
             fields, data = self._connection.read_body(head)
+            self._connection.stream.deadline_s = math.inf
             error_received = None if head.first_line == wire.OK else rebuild(fields, self._errors)
             if "closing" in fields and error_received:
                 raise error_received if isinstance(error_received, PeerRejected) else BadMessage(str(error_received))
@@ -207,7 +228,7 @@ class Channel:
 
 class _Connection(Wire):
     def __init__(self, connected: socket.socket, own: Identity) -> None:
-        super().__init__(connected)
+        super().__init__(connected, SILENCE_MAX_S)
         self.own = own  # what this node said about itself in the handshake
         self.idle_since_s = 0.0
         self._pid = os.getpid()

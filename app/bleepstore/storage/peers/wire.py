@@ -14,16 +14,20 @@ A server that is still working on a request sends HEARTBEAT ahead of the respons
 
 from __future__ import annotations
 
+import io
 import json
+import math
 import re
 import socket
 import ssl
+import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from awscrt.checksums import crc32c
 
+from bleepstore import runtime
 from bleepstore.util import syscalls
 
 HEAD_MAX_BYTES: Final = 1 << 10
@@ -35,8 +39,10 @@ OK: Final = b"HTTP/1.1 200 OK"
 ERROR: Final = b"HTTP/1.1 500 Error"
 HEARTBEAT: Final = b"HTTP/1.1 102 Processing"
 
-_JOIN_MAX_BYTES: Final = 1 << 15  # copying this much is cheaper than another system call
+_JOIN_MAX_BYTES: Final = 1 << 17  # copying this much is cheaper than another system call and hand-over of the GIL
+_CORKED_ABOVE_BYTES: Final = 1 << 15
 _CHUNKS_MAX: Final = 64  # more chunks than this are joined too
+_NOT_READY: Final = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 _REQUEST: Final = re.compile(rb"POST /([!-~]{1,100}) HTTP/1\.1")
 _encode: Final = json.JSONEncoder(separators=(",", ":")).encode
 
@@ -66,13 +72,56 @@ def route_of(head: Head) -> str:
     return found[1].decode()
 
 
-class Wire:
-    """Sends and receives messages on a connected socket, for one thread at a time. Methods raise OSError."""
+class _Stream(io.RawIOBase):
+    """A socket's bytes. If `silence_max_s` is given, the socket must not block, and this class does the waiting."""
 
-    def __init__(self, connected: socket.socket) -> None:
+    def __init__(self, connected: socket.socket, silence_max_s: float | None) -> None:
+        self.silence_max_s = silence_max_s
+        self.deadline_s = math.inf  # on the monotonic clock
+        self._socket = connected
+        self._is_tls = isinstance(connected, ssl.SSLSocket)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        connected: Any = self._socket
+        while True:
+            try:
+                # With TLS this runs for each record, and `recv_into` would add a call.
+                count: int = connected.read(len(buffer), buffer) if self._is_tls else connected.recv_into(buffer)
+            except _NOT_READY as error:
+                self._wait(error, is_write=isinstance(error, ssl.SSLWantWriteError))
+            else:
+                return count
+
+    def send_some(self, chunks: Sequence[Chunk]) -> int:
+        while True:
+            try:
+                return self._socket.send(chunks[0]) if self._is_tls else self._socket.sendmsg(chunks)
+            except _NOT_READY as error:
+                self._wait(error, is_write=not isinstance(error, ssl.SSLWantReadError))
+
+    def _wait(self, error: OSError, *, is_write: bool) -> None:
+        if self.silence_max_s is None:
+            raise error
+        wait_max_s = max(0.0, min(self.silence_max_s, self.deadline_s - time.monotonic()))
+        runtime.wait_for_socket(self._socket.fileno(), wait_max_s, is_write=is_write)
+
+
+class Wire:
+    """Sends and receives messages on a connected socket, for one thread at a time. Methods raise OSError.
+
+    With `silence_max_s`, the wire waits for the socket in a way that does not block the hub, and at most that long.
+    """
+
+    def __init__(self, connected: socket.socket, silence_max_s: float | None = None) -> None:
         self.socket = connected
         self.is_tls = isinstance(connected, ssl.SSLSocket)
-        self._reader = connected.makefile("rb")
+        if silence_max_s is not None:
+            connected.setblocking(False)
+        self.stream = _Stream(connected, silence_max_s)
+        self._reader = io.BufferedReader(self.stream)
 
     def close(self) -> None:
         with suppress(OSError):
@@ -89,10 +138,15 @@ class Wire:
             head += b"Host: bleepstore-node\r\n"
         if not self.is_tls:
             head += b"Checksum: %d\r\n" % _checksum(first_line, text, *data)
+        chunks = [b"".join((head, b"\r\n", text)), *filter(len, data)]
         if data_bytes <= _JOIN_MAX_BYTES or len(data) > _CHUNKS_MAX:
-            self._send(b"".join((head, b"\r\n", text, *data)))
-        else:
-            self._send(b"".join((head, b"\r\n", text)), *filter(len, data))
+            chunks = [b"".join(chunks)]
+        # OpenSSL makes a system call for each record. Without the cork, each would wake the other node.
+        if is_corked := self.is_tls and data_bytes > _CORKED_ABOVE_BYTES:
+            syscalls.set_cork(self.socket, True)
+        self._send(*chunks)
+        if is_corked:
+            syscalls.set_cork(self.socket, False)
 
     def send_heartbeat(self) -> None:
         self._send(HEARTBEAT + b"\r\n\r\n")
@@ -137,7 +191,7 @@ class Wire:
         # `sendall` would apply the socket's timeout to a whole chunk, and so fail on a slow network that works.
         unsent = list(chunks)
         while unsent:
-            sent_bytes = self.socket.send(unsent[0]) if self.is_tls else self.socket.sendmsg(unsent)
+            sent_bytes = self.stream.send_some(unsent)
             while unsent and sent_bytes >= len(unsent[0]):
                 sent_bytes -= len(unsent.pop(0))
             if sent_bytes:

@@ -11,6 +11,7 @@ import pytest
 
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
 from bleepstore.domain.types import BlobRef
+from bleepstore.storage.base import CHUNK_MAX_BYTES
 from bleepstore.storage.erasure import calls
 from bleepstore.storage.erasure.calls import DiskCalls
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
@@ -103,6 +104,7 @@ def blocks_read(array: Array, ref: BlobRef) -> Iterator[list[tuple[int, int]]]:
     with pytest.MonkeyPatch.context() as patch:
         for disk in map(array.pool.disk, array.holders(ref)):
             patch.setattr(disk, "read_at_once", lambda *args: None)
+            patch.setattr(disk, "read_at_once_into", lambda *args: False)
             patch.setattr(disk, "read", recording(disk.read))
         yield seen
 
@@ -126,6 +128,40 @@ def test_a_cached_local_copy_is_read_at_once_unless_it_is_damaged(arrays: Arrays
     assert array.storage.read_at_once(ref, 2, len(SHORT)) is None
     array.corrupt(array.holders(ref)[0], ref)
     assert array.storage.read_at_once(ref, 0, len(SHORT)) is None  # the blocking read reports the damage
+
+
+def cached(array: Array, content: bytes) -> BlobRef:
+    """Store a blob, and bring its fragments into the page cache."""
+    ref = put(array.storage, content)
+    for member in array.holders(ref):
+        array.files(member, ref)[0].read_bytes()
+    if array.storage.read_at_once(ref, 0, 1) is None:
+        pytest.skip("this file system cannot read without blocking: use ext4 or XFS for temporary files")
+    return ref
+
+
+@pytest.mark.parametrize(("data", "parity"), CODES)
+def test_cached_fragments_are_read_without_a_thread(arrays: Arrays, data: int, parity: int) -> None:
+    array, random = arrays(data, parity), Random(data)
+    ref = cached(array, LONG)
+    ranges = [sorted(random.sample(range(len(LONG)), 2)) for _ in range(20)]
+    for start, end in [(0, len(LONG)), (len(LONG) - 1, len(LONG)), (BLOCK_BYTES, 2 * BLOCK_BYTES), *ranges]:
+        body = array.storage.read_at_once(ref, start, end - start)
+        chunks = [body] if isinstance(body, bytes) else [*iter(body.next_at_once, b"")]
+        assert b"".join(chunks) == LONG[start:end]
+        assert max(map(len, chunks)) <= CHUNK_MAX_BYTES
+
+
+@pytest.mark.parametrize("offset", [12 * BLOCK_BYTES, -1], ids=["a later block", "the footer"])
+def test_damage_ends_the_reading_without_a_thread_but_not_the_download(arrays: Arrays, offset: int) -> None:
+    array = arrays(2, 1)
+    ref = cached(array, LONG)
+    body = array.storage.read_at_once(ref, 0, len(LONG))
+    array.corrupt(array.holders(ref)[1], ref, offset)
+    first = body.next_at_once()
+    assert body.next_at_once() is None
+    assert first + read_all(body) == LONG
+    assert eventually(lambda: array.pending(ref) == 2)
 
 
 @pytest.mark.parametrize("fault", ["damaged", "missing"])

@@ -139,8 +139,8 @@ def test_a_silent_node_fails_the_call(listener: Listener, monkeypatch: pytest.Mo
     peer.call("echo", {})
     relay.on_response = lambda _: b""
     monkeypatch.setattr(client, "SILENCE_MAX_S", 0.05)
-    assert peer._idle[0].socket.gettimeout() == NEVER_S  # the connection took the limit that applied when it was opened
-    peer._idle[0].socket.settimeout(0.05)
+    assert peer._idle[0].stream.silence_max_s == NEVER_S  # the limit that applied when the connection was opened
+    peer._idle[0].stream.silence_max_s = 0.05
     for _ in ("on the open connection", "in the handshake"):
         with pytest.raises(PeerUnavailable, match=r"did not respond for 0\.05 s"), takes_at_least(0.05):
             peer.call("echo", {})

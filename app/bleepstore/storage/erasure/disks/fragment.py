@@ -14,9 +14,10 @@ can then tell a newer format from damage.
 
 from __future__ import annotations
 
+import io
 import os
 import struct
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from bleepstore.domain.digests import combine_function, crc_function
@@ -46,12 +47,12 @@ class Trailer:
         self._size_bytes = 0
 
     def update(self, chunk: bytes | memoryview) -> None:
-        left = memoryview(chunk)
-        while left:
-            part = left[: BLOCK_BYTES - self._size_bytes % BLOCK_BYTES]
-            self._crc = isa_l.crc32c(part, self._crc)
-            self._size_bytes += len(part)
-            left = left[len(part) :]
+        crc32c, start = isa_l.crc32c_of(memoryview(chunk)), 0
+        while start < len(chunk):
+            end = min(len(chunk), start + BLOCK_BYTES - self._size_bytes % BLOCK_BYTES)
+            self._crc = crc32c(start, end, self._crc)
+            self._size_bytes += end - start
+            start = end
             if self._size_bytes % BLOCK_BYTES == 0:
                 self._table += self._crc.to_bytes(_CRC_BYTES)
                 self._crc = self._seed ^ (self._size_bytes // BLOCK_BYTES)
@@ -74,22 +75,11 @@ def read(
 
     Raises: FragmentDamaged, OSError; DiskUnavailable if a newer release wrote the fragment.
     """
-    size_bytes = os.fstat(fd).st_size
-    tail_start = max(0, size_bytes - _TAIL_BYTES)
-    read_at = _read_exactly if may_block else _read_cached
-    tail = read_at(fd, tail_start, size_bytes - tail_start)
-    fragment = _parse_footer(tail[-FOOTER_BYTES:], ref, code)
+    fragment, fetch = _open(fd, ref, code, _read_exactly if may_block else _read_cached)
     table_start = code.fragment_bytes(fragment.blob_bytes)
-    if size_bytes != file_bytes(table_start):
-        raise FragmentDamaged(f"the file has {size_bytes} bytes instead of {file_bytes(table_start)}")
     count = min(count, code.blocks(fragment.blob_bytes) - first_block)
     if count <= 0:
         return fragment, b""
-
-    def fetch(start: int, length: int) -> bytes:
-        offset = start - tail_start
-        return tail[offset : offset + length] if offset >= 0 else read_at(fd, start, length)
-
     table = fetch(table_start + first_block * _CRC_BYTES, count * _CRC_BYTES)
     start = first_block * BLOCK_BYTES
     blocks = fetch(start, min(count * BLOCK_BYTES, table_start - start))
@@ -97,21 +87,27 @@ def read(
     return fragment, blocks
 
 
-def read_into(fd: int, ref: BlobRef, fragment: Fragment, first_block: int, buffer: memoryview) -> bool:
-    """Fill `buffer` with verified blocks of a known fragment. Return False if the page cache lacks some of them.
+def read_into(
+    fd: int, ref: BlobRef, expected: Fragment, first_block: int, blocks: memoryview | Sequence[memoryview]
+) -> bool:
+    """Fill one buffer, or one for each block, from the page cache. Return whether that gave verified blocks.
 
-    The footer is not read again, because the checksums hold only for this reference, code and position.
-
-    Raises: FragmentDamaged, OSError.
+    Raises: as `read`.
     """
-    table = bytearray(-(-len(buffer) // BLOCK_BYTES) * _CRC_BYTES)
-    table_start = fragment.code.fragment_bytes(fragment.blob_bytes) + first_block * _CRC_BYTES
-    if syscalls.read_cached(fd, [table], table_start) != len(table):
+    fragment, fetch = _open(fd, ref, expected.code, _read_cached)
+    buffers = [blocks] if isinstance(blocks, memoryview) else blocks
+    start, size_bytes = first_block * BLOCK_BYTES, sum(map(len, buffers))
+    table_start = fragment.code.fragment_bytes(fragment.blob_bytes)
+    if fragment != expected or syscalls.read_cached(fd, buffers, start) != size_bytes:
         return False
-    if syscalls.read_cached(fd, [buffer], first_block * BLOCK_BYTES) != len(buffer):
-        return False
-    _verify(buffer, table, _seed(ref, fragment.code, fragment.position), first_block)
-    return True
+    table = fetch(table_start + first_block * _CRC_BYTES, COPY.blocks(size_bytes) * _CRC_BYTES)
+    seed = _seed(ref, fragment.code, fragment.position)
+    if isinstance(blocks, memoryview):
+        _verify(blocks, table, seed, first_block)
+        return True
+    crc32c = crc_function("CRC32C")
+    found = [crc32c(block, seed ^ number) for number, block in enumerate(blocks, first_block)]
+    return struct.pack(f">{len(found)}I", *found) == table
 
 
 def read_legacy(fd: int, first_block: int, count: int) -> tuple[Fragment, bytes]:
@@ -133,6 +129,24 @@ def content_bytes(size_bytes: int) -> int:
     return max(0, rest - -(-rest // (BLOCK_BYTES + _CRC_BYTES)) * _CRC_BYTES)
 
 
+def _open(
+    fd: int, ref: BlobRef, code: Code, read_at: Callable[[int, int, int], bytes]
+) -> tuple[Fragment, Callable[[int, int], bytes]]:
+    """Check the footer. Return the fragment's description, and a function that takes a start and a length to read."""
+    size_bytes = os.fstat(fd).st_size
+    tail_start = max(0, size_bytes - _TAIL_BYTES)
+    tail = read_at(fd, tail_start, size_bytes - tail_start)
+    fragment = _parse_footer(tail[-FOOTER_BYTES:], ref, code)
+    if size_bytes != (expected_bytes := file_bytes(code.fragment_bytes(fragment.blob_bytes))):
+        raise FragmentDamaged(f"the file has {size_bytes} bytes instead of {expected_bytes}")
+
+    def fetch(start: int, length: int) -> bytes:
+        offset = start - tail_start
+        return tail[offset : offset + length] if offset >= 0 else read_at(fd, start, length)
+
+    return fragment, fetch
+
+
 def _parse_footer(footer: bytes, ref: BlobRef, code: Code) -> Fragment:
     fields, crc = footer[:-_CRC_BYTES], int.from_bytes(footer[-_CRC_BYTES:])
     if len(footer) != FOOTER_BYTES or not fields.startswith(MAGIC) or crc_function("CRC32C")(fields, 0) != crc:
@@ -148,7 +162,7 @@ def _parse_footer(footer: bytes, ref: BlobRef, code: Code) -> Fragment:
     return Fragment(code, position, blob_bytes)
 
 
-def _verify(blocks: memoryview, table: bytes | bytearray, seed: int, first_block: int) -> None:
+def _verify(blocks: memoryview, table: bytes, seed: int, first_block: int) -> None:
     crc32c, entries = crc_function("CRC32C"), struct.unpack(f">{len(table) // _CRC_BYTES}I", table)
     if len(entries) > 1 and crc32c(blocks, 0) == _combined(entries, seed, first_block, len(blocks)):
         return
@@ -181,8 +195,7 @@ def _read_exactly(fd: int, start: int, length: int) -> bytes:
 
 
 def _read_cached(fd: int, start: int, length: int) -> bytes:
-    content = memory.blank(length)
-    with content.getbuffer() as buffer:
-        if syscalls.read_cached(fd, [buffer], start) != length:
-            raise BlockingIOError
+    content = memory.blank(length) if length > _TAIL_BYTES else io.BytesIO(bytes(length))
+    if syscalls.read_cached(fd, [content.getbuffer()], start) != length:
+        raise BlockingIOError
     return content.getvalue()

@@ -141,9 +141,11 @@ class LocalDisk(Disk):
     def read_at_once(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
         return self._if_cached(ref, code, lambda fd: fragment.read(fd, ref, code, first_block, count, may_block=False))
 
-    def read_at_once_into(self, ref: BlobRef, expected: Fragment, first_block: int, buffer: memoryview) -> bool:
+    def read_at_once_into(
+        self, ref: BlobRef, expected: Fragment, first_block: int, blocks: memoryview | Sequence[memoryview]
+    ) -> bool:
         return bool(
-            self._if_cached(ref, expected.code, lambda fd: fragment.read_into(fd, ref, expected, first_block, buffer))
+            self._if_cached(ref, expected.code, lambda fd: fragment.read_into(fd, ref, expected, first_block, blocks))
         )
 
     def find(self, ref: BlobRef) -> Sequence[Fragment]:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
 from bleepstore.config.model import Config
-from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import (
@@ -19,6 +21,7 @@ from bleepstore.storage.erasure.disk import (
     FragmentMissing,
     FragmentWriter,
     Listed,
+    StartedRead,
 )
 from bleepstore.storage.erasure.layout import Layout, Member
 from bleepstore.storage.peers.client import Channel, Peer
@@ -29,6 +32,8 @@ from bleepstore.storage.peers.wire import DATA_MAX_BYTES, Chunk, Fields
 # These limits apply to a node that sends heartbeats while its disk hangs. A silent node fails much sooner.
 READ_MAX_S: Final = 15.0
 WORK_MAX_S: Final = 120.0  # for calls that may sync or list a directory
+
+ABANDONED_MAX_S: Final = 1.0  # for the answer to a read that nobody needs, before its connection is closed
 
 DISK_ERRORS: Final = (FragmentMissing, FragmentDamaged)  # besides S3's errors and ValueError
 
@@ -84,6 +89,15 @@ class RemoteDisk(Disk):
         found, blocks = self._call("read", fields, READ_MAX_S)
         return _fragment(found), blocks
 
+    def start_read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> StartedRead | None:
+        channel = Channel(self._peer, DISK_ERRORS)
+        fields = {"ref": ref, "code": code, "first_block": first_block, "count": count, "disk": self.id}
+        with suppress(PeerUnavailable):
+            if channel.take_idle():
+                channel.send("disk.read", fields)
+                return _StartedRead(channel)
+        return None
+
     def find(self, ref: BlobRef) -> Sequence[Fragment]:
         return [_fragment(each) for each in self._call("find", {"ref": ref}, READ_MAX_S)[0]["fragments"]]
 
@@ -136,11 +150,31 @@ class _DiskChannel(Channel):
         except PeerUnavailable as error:
             raise DiskUnavailable(str(error)) from error
 
-    def receive(self, timeout_s: float) -> tuple[Fields, bytes]:
+    def receive(self, timeout_s: float, *, is_strict: bool = False) -> tuple[Fields, bytes]:
         try:
-            return super().receive(timeout_s)
+            return super().receive(timeout_s, is_strict=is_strict)
         except (ServiceUnavailable, RemoteError) as error:
             raise DiskUnavailable(str(error)) from error
+
+
+class _StartedRead(StartedRead):
+    def __init__(self, channel: Channel) -> None:
+        self._channel = channel
+
+    def is_answered(self, until_s: float) -> bool:
+        return self._channel.is_readable(max(0.0, until_s - time.monotonic()))
+
+    def finish(self, wait_max_s: float) -> tuple[Fragment, bytes] | None:
+        try:
+            found, blocks = self._channel.receive(wait_max_s, is_strict=True)
+        except (S3Error, RemoteError, ValueError, *DISK_ERRORS):
+            return None
+        finally:
+            self._channel.release()
+        return _fragment(found), blocks
+
+    def abandon(self, disk: Disk) -> None:
+        self.finish(ABANDONED_MAX_S)
 
 
 class _Writer(FragmentWriter):
