@@ -116,7 +116,9 @@ def test_a_leader_is_suspended_while_its_block_device_hangs(tmp_path: Path) -> N
         other = next(each for each in cluster.nodes if each is not leader)
         other.store_sample()
         counter = leader.state().counter
-        wait_until(lambda: leader.state().counter > counter + 1, "the supervisor to see all voters")
+        wait_until(
+            lambda: other.is_ready() and leader.state().counter > counter + 1, "the supervisor to see all voters"
+        )
         rqlited = leader.rqlited_pids()
         with frozen_disk(leader):
             other.client().put_object(Bucket="sample", Key="inline", Body=b"small")
@@ -132,11 +134,13 @@ def test_a_leader_whose_disk_hangs_is_killed(formed: Cluster) -> None:
     formed.kill9()
     leader = formed.start().leader()
     (rqlited,), stamp = leader.rqlited_pids(), leader.directory / "raft/stamp"
+    other = next(each for each in formed.nodes if each is not leader)
 
     def hangs() -> bool:
         if not stamp.is_fifo():
             os.mkfifo(pipe := stamp.with_name("pipe"))
             pipe.rename(stamp)
+        other.probe("/healthz")  # without any request, it takes up to a minute
         return have_ended([rqlited])
 
     wait_until(hangs, "rqlited to be killed")

@@ -3,6 +3,7 @@
 A process with threads must not fork, and a new interpreter would neither share memory with the supervisor nor have its
 configuration, which may have come from a pipe or from files that only root can read. The supervisor therefore forks one
 child before it starts any thread. That child, the forker, does nothing but fork Gunicorn's master and wait for it.
+The first master is forked at once, and imports its code while the supervisor is still waiting for a quorum.
 
 All three processes use one socket, with one word in each message:
 
@@ -22,8 +23,10 @@ import socket
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
+from bleepstore.cluster.rest import Activity
 from bleepstore.runtime.fork import fork, wait_for_exit
 
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT)
@@ -37,6 +40,7 @@ class Supervision:
 
     channel: socket.socket
     must_reload: bool  # the supervisor has received SIGHUP since it read the configuration
+    activity: Activity
 
     def take_ports(self) -> None:
         """Return when the supervisor has stopped answering probes on the server's ports."""
@@ -48,13 +52,15 @@ class Supervision:
         self.channel.close()  # the workers must not inherit it
 
 
-def start(run_master: Callable[[Supervision], object]) -> socket.socket:
+def start(
+    run_master: Callable[[Supervision], object], import_code: Callable[[], object], activity: Activity
+) -> socket.socket:
     """Create the forker, and return the supervisor's socket. Call this while the process has only one thread."""
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 
     def serve() -> None:
         ours.close()
-        _serve(theirs, run_master)
+        _serve(theirs, run_master, import_code, activity)
 
     gc.collect()
     gc.freeze()  # a collection would copy the pages that the processes share
@@ -63,21 +69,38 @@ def start(run_master: Callable[[Supervision], object]) -> socket.socket:
     return ours
 
 
-def _serve(channel: socket.socket, run_master: Callable[[Supervision], object]) -> None:
+def _serve(
+    channel: socket.socket,
+    run_master: Callable[[Supervision], object],
+    import_code: Callable[[], object],
+    activity: Activity,
+) -> None:
     for number in (*STOP_SIGNALS, *OTHER_SIGNALS):
         signal.signal(number, signal.SIG_IGN)  # a terminal or a service manager may signal the whole process group
 
-    def master() -> int:
+    def next_start() -> bytes:
+        """Wait until the supervisor asks for a master. Return b"" if it has ended."""
+        with suppress(ConnectionError):
+            while message := channel.recv(MESSAGE_MAX_BYTES):
+                if message in (b"start", b"reload"):  # anything else was meant for a master that has died
+                    return message
+        return b""
+
+    def first_master() -> int:
+        import_code()
+        return master(message) if (message := next_start()) else 0
+
+    def master(message: bytes) -> int:
         for number in STOP_SIGNALS:
             signal.signal(number, signal.SIG_DFL)
         channel.send(b"pid %d" % os.getpid())
         try:
-            run_master(Supervision(channel, must_reload=message == b"reload"))
+            run_master(Supervision(channel, message == b"reload", activity))
         except SystemExit as stop:  # Gunicorn ends its master and its workers in this way
             return stop.code if isinstance(stop.code, int) else int(stop.code is not None)
         return 0
 
     with suppress(ConnectionError):  # the supervisor has ended
-        while message := channel.recv(MESSAGE_MAX_BYTES):
-            if message in (b"start", b"reload"):  # anything else was meant for a master that has died
-                channel.send(b"exit %d" % wait_for_exit(fork(master, ends_with_parent=True)))
+        channel.send(b"exit %d" % wait_for_exit(fork(first_master, ends_with_parent=True)))
+        while message := next_start():
+            channel.send(b"exit %d" % wait_for_exit(fork(partial(master, message), ends_with_parent=True)))

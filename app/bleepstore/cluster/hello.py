@@ -70,6 +70,10 @@ class Hello:
     cold_tier_error: str = ""  # why the node cannot read from the cold tier; see tiering/raft/read_check.py
     outsiders: str = ""  # the addresses, separated by spaces, of the nodes in its URLs that are not members
     code_objection: str = "it runs a release before 0.27"  # see founding.py; only an empty node has one
+    has_clients: bool = True  # whether the node has just had requests; see rest.py
+
+    def to_json(self) -> dict[str, Any]:
+        return {name: getattr(self, name) for name in self.__slots__}  # `asdict` would copy every value
 
     @classmethod
     def parse(cls, found: Any) -> Hello:

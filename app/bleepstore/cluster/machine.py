@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster import hello, own_pool, recovery_flag, state
+from bleepstore.cluster.rest import Activity, Rest, WritePace
 from bleepstore.cluster.state import Refusal, Waiting
 from bleepstore.cluster.voters import rqlited, voter_reports
 from bleepstore.cluster.voters.joining import Joiner
@@ -21,7 +22,7 @@ from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
 from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.kinds import host_and_port
 from bleepstore.metadata.rqlite_http import RaftMember
-from bleepstore.runtime.may_hang import run_all
+from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.handshake import Identity
 from bleepstore.storage.peers.server import PeerServer
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
 
 MAJORITY: Final = VOTERS // 2 + 1
 DISK_MAX_S: Final = 15.0  # a disk that takes longer to sync a small file counts as lost
+GLANCE_MAX_S: Final = 0.3  # a slower glance at the voters' files ends the rest
 RECOVERY_VERSIONS: Final = 1_000_000  # a recovery outranks the rosters that only the lost disks have received
 PROGRESS_EVERY_S: Final = 10.0
 
@@ -42,7 +44,7 @@ _log = getLogger("bleepstore.cluster")
 class Machine:
     """The supervisor's work for `bleepstore server /disk{1...4}`. One thread calls `step` and `stop`."""
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: Config, activity: Activity | None = None) -> None:
         """Open the pool, or create it on empty disks. Raises: Refusal, PoolRefused, OSError."""
         self.status, self.reason = hello.WAITING, ""  # the supervisor sets these
         self._program = rqlited.find_program(config)
@@ -71,10 +73,20 @@ class Machine:
         self._progress_due_s = 0.0
         self._has_counted_start = False
         self._lost: list[str] = []
+        self._activity = activity = activity or Activity()
+        self._rest, self._probes = Rest(activity.monotonic), WritePace(activity.monotonic)
+        self._signs: list[object] = []
+        self._glance = Job(self._read_signs)
         self.server = PeerServer(config, lambda: Identity(config.cluster.node_id))
+
+    @property
+    def is_forming(self) -> bool:
+        return self._roster is not None and not self._roster.is_formed
 
     def step(self) -> None:
         """Check the disks, and run or replace the voters. Raises: Waiting unless the S3 server may start."""
+        if self._rests():
+            return
         if not self._has_counted_start:
             own_pool.find_or_create(self._config, self._pool)
         self._check_port(roster := self._look())
@@ -99,6 +111,8 @@ class Machine:
         if not roster.is_formed:
             raise Waiting("waiting for the voters on the disks to join")
         self._replace_one(roster, homes, members)
+        if self._is_calm(roster, homes):
+            self._rest.found_calm()
 
     def make_only_voter(self) -> str:
         """Prepare the one remaining voter to lead alone at the next start, and return its directory.
@@ -135,6 +149,29 @@ class Machine:
         for process in self._processes.values():
             process.stop()
         self.server.stop()
+
+    def _rests(self) -> bool:
+        """Schedule the probes of the disks, and return whether this step can be skipped."""
+        is_alert = self._activity.is_recent
+        if self._probes.is_due(has_news=is_alert):
+            self._probes.begin()
+            for disk in self._disks.values():
+                disk.wanted_probe = True
+        is_alert = is_alert or any(each.wanted_probe and each.wanted_stamp for each in self._disks.values())
+        is_known = not is_alert and all(run_all([self._glance], GLANCE_MAX_S)) and None not in self._signs
+        return self._rest.skips(self._signs if is_known else None)
+
+    def _read_signs(self) -> None:
+        self._signs = [each.signs() for each in [*self._processes.values()]]
+
+    def _is_calm(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> bool:
+        processes, seats = self._processes.values(), {each.id for each in roster.seats}
+        return (
+            len(_joined(roster, homes)) == VOTERS
+            and all(each in self._active for each in homes.values())
+            and all(each.is_calm and {*each.report.voters} == seats for each in processes)
+            and len({each.latest_operation for each in processes}) == 1
+        )
 
     def _check_port(self, roster: Roster | None) -> None:
         if roster is not None and roster.port != self._port:

@@ -26,6 +26,8 @@ from bleepstore.cluster import (
 )
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Answers, Neighbours, greetings
+from bleepstore.cluster.own_state import own_state
+from bleepstore.cluster.rest import GREET_EVERY_S, WRITE_EVERY_S, Activity, WritePace
 from bleepstore.cluster.state import Refusal, StateFile, Waiting
 from bleepstore.cluster.url_node import UrlNode, has_urls
 from bleepstore.cluster.voters import log_end, rqlited
@@ -46,7 +48,6 @@ from bleepstore.version import __version__
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-TICK_S: Final = 5.0  # how often the counter advances, by which other nodes recognise an old data directory
 TICK_RETRY_S: Final = 60.0
 ACCEPT_RESTORED: Final = "accept-restored"  # an operator creates this file after restoring *all* nodes
 
@@ -56,14 +57,15 @@ _log = getLogger("bleepstore.cluster")
 class ClusterNode:
     """The supervisor's work on a node of a cluster. One thread calls `step` and `stop`; others serve the routes."""
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: Config, activity: Activity | None = None) -> None:
         """Check the data directory and open the disks. Raises: Refusal, PoolRefused, OSError."""
         self.status, self.reason = hello.WAITING, ""  # the supervisor sets these
         self._config = config
         self._directory = config.cluster.data_dir
-        self._file = StateFile(self._directory, _own_state(config))
+        self._file = StateFile(self._directory, own_state(config))
         self._urls = UrlNode(config, self._file.state.pool) if has_urls(config) else None
-        self._voter = Voter(config, self._file) if config.manages_rqlite else None
+        self._activity = activity = activity or Activity()
+        self._voter = Voter(config, self._file, activity.monotonic) if config.manages_rqlite else None
         self._pool = Pool.from_config(config, local_only=True)
         self._pool.open()
         self._layout = managed_rqlite.load_layout(self._directory)
@@ -81,18 +83,24 @@ class ClusterNode:
         self._is_admitted = self._is_replaceable = False
         self._is_checked = False  # whether the nodes that answer have nothing against this data directory
         self._secret_version = 0  # of the layout on whose disks the secret is stored
-        self._tick_due_s = 0.0
+        self._ticks = WritePace(activity.monotonic)  # by the counter, other nodes recognise an old data directory
+        self._seen_due_s = self._alert_until_s = self._greet_due_s = 0.0
         self._cold_tier_error = ""
         self._cold_tier_job = Job(self._read_cold_tier_error)  # a hung disk must delay neither a step nor a greeting
         self._lock = threading.Lock()  # held by `step`, and to change the node's incarnation
         self.server = PeerServer(config, self._identity)
-        self.server.route("node.hello", lambda _: asdict(self._hello()))
+        self.server.route("node.hello", lambda _: self._hello().to_json())
         self.server.route("node.layout", self._layout_route, (Refusal,))
         self.server.route("node.prepare", self._prepare_route, (Refusal,))
         self.server.route("node.log_end", self._log_end_route, (Refusal,))
         self.server.route("node.take_over", self._take_over_route, (Refusal,))
         self.server.route(links.ROUTE, links.LinkTests(config, lambda: self._layout))
         routes.add_routes(self.server, self._pool)
+
+    @property
+    def is_forming(self) -> bool:
+        layout = self._layout or self._found
+        return not self._file.state.is_formed and (layout is None or layout.version == 1)
 
     def step(self) -> None:
         """Greet the other nodes and act on their answers. A normal return means that the S3 server may start.
@@ -101,6 +109,9 @@ class ClusterNode:
         """
         if self._config.storage.backend == "tiered":
             self._cold_tier_job.request()
+        if self._rests():
+            return None
+        self._greet_due_s = 0.0
         addresses, failures = self._addresses()
         answers = {**self._neighbours.greet(addresses), **{each: each for each in failures}}
         with self._lock:
@@ -130,7 +141,18 @@ class ClusterNode:
     def stop(self) -> None:
         if self._voter is not None:
             self._voter.stop()
+        self._neighbours.greet(())  # closes the connections
         self.server.stop()
+
+    def _rests(self) -> bool:
+        """Return whether this step can be skipped. After any news, the node stays alert for the others' next ticks."""
+        now_s, voter = self._activity.monotonic(), self._voter
+        # Without a voter, nothing shows whether the node has stored anything since the last tick.
+        has_news = voter is None or voter.has_written() or self._has_clients(greetings(self._answers))
+        if has_news:
+            self._alert_until_s = now_s + WRITE_EVERY_S + GREET_EVERY_S
+        may_rest = not self._ticks.is_due(has_news=has_news) and self._alert_until_s <= now_s < self._greet_due_s
+        return may_rest and voter is not None and voter.is_resting()
 
     def _read_cold_tier_error(self) -> None:
         from bleepstore.tiering.raft.read_check import last_error
@@ -242,7 +264,7 @@ class ClusterNode:
             admission.check_copies(self._hello(), layout, answers)
         self._is_replaceable = True
         self._check_counter(layout, admission.highest_seen(self._file.state, answers))
-        is_due = not self._is_admitted or time.monotonic() >= self._tick_due_s
+        is_due = self._ticks.is_due(has_news=self._has_clients(peers)) or not self._is_admitted
         if self._voter is not None and is_due:
             with self._voter.watching_disk():
                 self._voter.check_directory()
@@ -253,12 +275,17 @@ class ClusterNode:
             self._tick()
             files.unlink(os.path.join(self._directory, ACCEPT_RESTORED))
             self._is_admitted = True
-        elif is_due:
+        elif is_due or (self._seen != self._file.state.seen and self._activity.monotonic() >= self._seen_due_s):
             try:
-                self._tick()
+                self._tick(is_due=is_due)
             except OSError as error:  # a node with a full disk can still serve from the other nodes
                 _log.warning("cluster.state_not_saved", extra={"reason": str(error)})
-                self._tick_due_s = time.monotonic() + TICK_RETRY_S
+                self._ticks.retry_after(TICK_RETRY_S)
+                self._seen_due_s = self._activity.monotonic() + TICK_RETRY_S
+
+    def _has_clients(self, peers: Sequence[Hello]) -> bool:
+        """Return whether any node has requests. They may all be waiting for this node's disk."""
+        return self._activity.is_recent or any(each.has_clients for each in peers)
 
     def _check_others(self, layout: Layout, peers: Sequence[Hello], answers: Answers) -> None:
         """Check that this node may begin to work with the nodes that answer. Raises: Waiting, Refusal."""
@@ -298,24 +325,29 @@ class ClusterNode:
                 seen[node.incarnation] = max([seen.get(node.incarnation, 0), *heard])
         self._seen = seen
 
-    def _tick(self) -> None:
-        self._tick_due_s = time.monotonic() + TICK_S
+    def _tick(self, *, is_due: bool = True) -> None:
+        """Store the other nodes' counters. If a tick is due, prove that the disk syncs, and count any news."""
+        advances = is_due and (self._ticks.is_owed or not self._is_admitted)
+        self._seen_due_s = self._activity.monotonic() + WRITE_EVERY_S
+        if is_due:
+            self._ticks.begin()
         with nullcontext() if self._voter is None else self._voter.watching_disk():
-            self._file.update(counter=self._file.state.counter + 1, seen=self._seen)
-            if self._voter is not None and self._file.state.raft_counter:
-                self._voter.stamp()
+            self._file.update(counter=self._file.state.counter + advances, seen=self._seen)
+            if is_due and self._voter is not None and self._file.state.raft_counter:
+                self._voter.stamp(is_probe=True)
 
     def _take_part(self, layout: Layout, peers: Sequence[Hello]) -> None:
         if peers and self._secret_version != layout.version:  # another member has accepted the secret
             self._secret_version = layout.version
             derived_secret.store(self._config)
         if self._voter is not None:
-            self._voter.step(layout, peers)
+            self._voter.step(layout, peers, may_rest=not self._has_clients(peers))
         for known in self._formats:
             upgraded = {each.node for each in peers if each.record_format >= known.number}
             if all(each.id in upgraded or each.id == self._file.state.node for each in layout.nodes):
                 known.announce()
         if self._file.state.is_formed:
+            self._greet_due_s = self._activity.monotonic() + GREET_EVERY_S
             return
         # A write must not be acknowledged while the first voter is still alone.
         joined = len(peers) + 1 if self._voter is None else len(self._voter.members)
@@ -363,6 +395,7 @@ class ClusterNode:
             cold_tier_error=self._cold_tier_error,
             outsiders=" ".join(self._urls.outsiders) if self._urls else "",
             code_objection=self._code_objection,
+            has_clients=self._activity.is_recent,
         )
 
     def _layout_route(self, _: dict[str, Any]) -> dict[str, Any]:
@@ -432,32 +465,3 @@ class ClusterNode:
         except PoolRefused as error:
             raise Refusal(f"node {own.node} cannot use its disks: {error}") from error
         return Node(own.node, self._config.cluster.advertise_addr, own.incarnation), disks
-
-
-def _own_state(config: Config) -> state.NodeState:
-    """Return the state in the data directory, or store a new one. Raises: Refusal, OSError."""
-    directory, name = config.cluster.data_dir, config.cluster.node_id
-    if os.path.exists(os.path.join(directory, state.CONVERTING)):
-        raise Refusal("the conversion of this store to a cluster is unfinished. Run `bleepstore cluster init` again")
-    found = state.load(directory)
-    if found is not None and found.node != name and (found.pool or found.raft_counter):
-        raise Refusal(
-            f"{directory} belongs to node {found.node}, but cluster.node_id is {name}. If data directories were "
-            f"swapped, swap them back. Otherwise set cluster.node_id to {found.node}, because a node cannot be renamed"
-        )
-    is_empty = found is None or not (found.pool or found.raft_counter or managed_rqlite.load_layout(directory))
-    if is_empty and os.path.exists(path := config.metadata.sqlite.path):
-        from bleepstore.cluster.conversion import KEPT_SUFFIX  # a running node does not need this module
-
-        if os.path.exists(path + KEPT_SUFFIX):  # a refused start of the embedded store creates a database
-            raise Refusal(
-                f"{directory} is empty, although the store at {path} has been converted to a cluster. If the "
-                f"directory is not mounted, mount it. If it is lost, move {path} away, and replace this node"
-            )
-        raise Refusal(
-            f"{path} holds an embedded store, whose objects a new cluster would not have. To convert the store, run "
-            "`bleepstore cluster init`. To start without it, move the file away"
-        )
-    if found is None or found.node != name:
-        state.save(directory, found := state.new(name))
-    return found

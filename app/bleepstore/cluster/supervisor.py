@@ -26,8 +26,10 @@ from bleepstore.storage.erasure.disk import PoolRefused
 
 STEP_S: Final = 1.0
 QUICK_STEP_S: Final = 0.1  # after a change, while the node is waiting
+FORMING_STEP_S: Final = 0.03  # in place of that, because a formation takes a dozen steps
 QUICK_FOR_S: Final = 5.0
 TURN_S: Final = 0.25  # the main thread checks its deadlines this often
+SERVING_TURN_S: Final = 10.0  # it has none while the node serves
 REMIND_EVERY_S: Final = 60.0
 PROGRESS_EVERY_S: Final = 10.0  # for a reason in which only the numbers change
 SERVICES_STOP_MAX_S: Final = 30.0
@@ -43,6 +45,9 @@ class Services(Protocol):
 
     status: str
     reason: str
+
+    @property
+    def is_forming(self) -> bool: ...
 
     def step(self) -> None:
         """Do the periodic work. A normal return means that the S3 server may start.
@@ -96,7 +101,8 @@ class Supervisor:
             poll.register(fd, select.POLLIN)
         while self._exit_status is None or self._is_started:
             self._adjust()
-            ready = dict(poll.poll(TURN_S * 1_000))
+            is_serving = self._services.status == hello.SERVING
+            ready = dict(poll.poll((SERVING_TURN_S if is_serving else TURN_S) * 1_000))
             if self._wake_read in ready:
                 for received in os.read(self._wake_read, 256).replace(b"\0", b""):
                     self._handle_signal(signal.Signals(received))
@@ -141,7 +147,8 @@ class Supervisor:
                     self._verdict = verdict
                     self._wake()
                 is_quick = verdict is not None and time.monotonic() < quick_until_s
-                if self._is_finished.wait(QUICK_STEP_S if is_quick else STEP_S):
+                quick_step_s = FORMING_STEP_S if self._services.is_forming else QUICK_STEP_S
+                if self._is_finished.wait(quick_step_s if is_quick else STEP_S):
                     break
             self._services.stop()
         except Exception:  # a bug; rqlited ends with this thread, so the node must end too

@@ -154,6 +154,7 @@ class MasterHooks:
         worker.server_id = server.master_state.server_id
         worker.lifeline = server.master_state.lifeline_read
         worker.trusted_proxies = self.config.server.trusted_proxies
+        worker.note_client = self.supervision.activity.note if self.supervision else None
         worker.grpc = server.master_state.grpc
         worker.certificate = server.master_state.certificate
         worker.shares = shares = server.master_state.shares

@@ -21,6 +21,19 @@ PRELOADED_MODULES = (
     "bleepstore.core.tasks",
     "gevent.lock",
 )
+# Modules that building the application imports under any settings.
+EARLY_MODULES = (
+    "bleepstore.server.settings",
+    "bleepstore.bootstrap.app_factory",
+    "bleepstore.s3.pipeline",
+    "bleepstore.storage.erasure.backend",
+)
+
+
+def import_early() -> None:
+    """Import what a supervised master will need, before it may start."""
+    for name in (*EARLY_MODULES, *PRELOADED_MODULES):
+        import_module(name)
 
 
 def preload(server: Any, config: Config) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Mapping
+from importlib import import_module
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from bleepstore.util import syscalls
@@ -69,10 +70,15 @@ def _run_master(config: Config, reread: Reread | None, supervision: Supervision 
     run_gunicorn(gunicorn_settings(config, reread=reread, supervision=supervision), load)
 
 
-def run_gunicorn(given: Mapping[str, Any], load: Callable[[], Application]) -> NoReturn:
-    """Run gunicorn's master in this process, with these settings. `load` is called once, in the master."""
+def import_gunicorn() -> None:
     for name in DEFERRED_IMPORTS:
         import_later(name)
+    import_module("gunicorn.app.base")
+
+
+def run_gunicorn(given: Mapping[str, Any], load: Callable[[], Application]) -> NoReturn:
+    """Run gunicorn's master in this process, with these settings. `load` is called once, in the master."""
+    import_gunicorn()
     from gunicorn.app.base import BaseApplication
 
     class Embedded(BaseApplication):  # type: ignore[misc]  # gunicorn has no types

@@ -14,6 +14,7 @@ from bleepstore.cluster import forker
 from bleepstore.cluster.forker import Supervision
 from bleepstore.cluster.machine import Machine
 from bleepstore.cluster.node import ClusterNode
+from bleepstore.cluster.rest import Activity
 from bleepstore.cluster.state import RAFT_DIRECTORY, Refusal
 from bleepstore.cluster.supervisor import EXIT_USAGE, Supervisor
 from bleepstore.cluster.voters import joining, rqlited, voter_space
@@ -40,7 +41,8 @@ RunMaster = Callable[["Config", Reread | None, Supervision], object]
 def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> NoReturn:
     """Run the supervisor until it is stopped, then exit the process. Call this before any thread has been started."""
     logging.configure(config.server.log_level, config.server.log_format)
-    channel = forker.start(partial(_master, config, reread, run_master))
+    activity = Activity()
+    channel = forker.start(partial(_master, config, reread, run_master), _import_master, activity)
     open_files.raise_limit()
     with ExitStack() as held:
         try:
@@ -52,7 +54,7 @@ def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> N
                 raise Refusal(reason)
             placeholder = Placeholder(config)
             placeholder.open()
-            services = ClusterNode(config) if config.is_cluster else Machine(config)
+            services = ClusterNode(config, activity) if config.is_cluster else Machine(config, activity)
             if config.manages_rqlite and (warning := rqlited.stock_warning(config)):
                 getLogger("bleepstore.cluster").warning("rqlited.unpatched", extra={"advice": warning})
             supervisor = Supervisor(services, channel, placeholder, config.server.shutdown_timeout_s)
@@ -64,6 +66,15 @@ def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> N
             sys.stderr.write(f"bleepstore: cannot start: {with_user_advice(str(error))}\n")
             raise SystemExit(1) from None
         raise SystemExit(supervisor.run())
+
+
+def _import_master() -> None:
+    from bleepstore.server.run import import_gunicorn
+
+    import_gunicorn()
+    from bleepstore.server.preload import import_early
+
+    import_early()
 
 
 def _master(config: Config, reread: Reread | None, run_master: RunMaster, supervision: Supervision) -> None:

@@ -17,6 +17,7 @@ import os
 import signal
 import sys
 import traceback
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -76,6 +77,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     * `grpc` is the gRPC process, whose calls this worker also serves, or None if there is none.
     * `certificate` is the TLS certificate in use, or None if the master has loaded none.
     * `trusted_proxies` is the setting of that name.
+    * `note_client` tells the supervisor, if there is one, that the worker has had a client in the last second.
     * `own_master` is set if there is no fork, because the master itself becomes this worker.
     """
 
@@ -90,10 +92,12 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     grpc: GrpcProcess | None = None
     certificate: Certificate | None = None
     trusted_proxies: tuple[str, ...] = ()
+    note_client: Callable[[], None] | None = None
     own_master: SingleProcess | None = None
     opens_store = True  # `create_app` refuses a worker class without this
     _front: WsgiApp | None = None
     _is_troubled = False
+    _requests_noted = 0
     _retirement: mmap.mmap | None = None  # one byte, which the master sets
     _drains_until_s = math.inf
 
@@ -163,6 +167,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             acceptor.start()
         while self.alive and not self._is_retired:
             self.notify()
+            self._note_clients(services.values())
             if services[S3].requests_served >= self.max_requests:
                 _log.info("worker.served_its_share", extra={"requests": services[S3].requests_served})
                 break
@@ -191,6 +196,13 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     @property
     def _is_retired(self) -> bool:
         return self._retirement is not None and bool(self._retirement[0])
+
+    def _note_clients(self, services: Collection[Service]) -> None:
+        """Keep the supervisor alert. An open connection counts, because its request may be waiting for a hung disk."""
+        if self.note_client is not None:
+            before, self._requests_noted = self._requests_noted, sum(each.requests_served for each in services)
+            if before != self._requests_noted or any(each.connections for each in services):
+                self.note_client()
 
     def _log_trouble(self, trouble: str) -> None:
         """Log once when the metadata becomes unwritable, and once when it becomes writable again.
@@ -302,6 +314,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             gevent.spawn_later(service.limits.fresh_grace_ms / 1_000, service.end_idle)
         while (left_s := self._drains_until_s - monotonic()) > 0:
             self.notify()
+            self._note_clients(services)
             unfinished = [service for service in services if service.connections]
             if not unfinished:
                 return

@@ -48,6 +48,10 @@ class DamageCheck:
         return self.live | self.snapshot
 
     @property
+    def is_at_work(self) -> bool:
+        return self._scan is not None or self.checked < self.round
+
+    @property
     def summary(self) -> str:
         """The damage in words, or ""."""
         objects = {each for each in self.damage if each.startswith(OBJECT)}

@@ -42,7 +42,7 @@ def watch(process: subprocess.Popen[bytes], directory: str, is_leader: Callable[
 
 
 def _run(process: subprocess.Popen[bytes], statistics: Path, is_leader: Callable[[], bool]) -> None:
-    completed: list[str] = []
+    completed: list[bytes] = []
     since_s: dict[str, float] = {}  # when each sleep was first seen
     is_suspended = False
     while process.returncode is None:
@@ -65,16 +65,25 @@ def _run(process: subprocess.Popen[bytes], statistics: Path, is_leader: Callable
                 _log.info("rqlited.resumed", extra={"pid": process.pid})
 
 
-def _completed(statistics: Path) -> list[str]:
-    return [count for column, count in enumerate(statistics.read_text().split()) if column in _COMPLETED]
+def _completed(statistics: Path) -> list[bytes]:
+    return [count for column, count in enumerate(_head(statistics, 1_024).split()) if column in _COMPLETED]
 
 
 def _sleeps(pid: int) -> list[str]:
     """Return a name for each uninterruptible sleep of a process's threads. The name changes when the thread runs."""
     found = []
     for thread in os.listdir(f"/proc/{pid}/task"):
-        with suppress(FileNotFoundError, ProcessLookupError), open(f"/proc/{pid}/task/{thread}/stat", "rb", 0) as file:
-            if file.read(64).rpartition(b") ")[2].startswith(b"D"):
+        with suppress(FileNotFoundError, ProcessLookupError):
+            if _head(f"/proc/{pid}/task/{thread}/stat", 64).rpartition(b") ")[2].startswith(b"D"):
                 lines = Path(f"/proc/{pid}/task/{thread}/status").read_text().splitlines()
                 found.append(f"{thread} {[line for line in lines if 'ctxt_switches' in line]}")
     return found
+
+
+def _head(path: str | Path, size_bytes: int) -> bytes:
+    """Return the start of a file. A file object would cost more than the read."""
+    fd = os.open(path, os.O_RDONLY)
+    try:
+        return os.read(fd, size_bytes)
+    finally:
+        os.close(fd)

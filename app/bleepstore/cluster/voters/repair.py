@@ -17,6 +17,7 @@ from bleepstore.cluster.voters.damage_check import DamageCheck
 from bleepstore.cluster.voters.gaps import GapCheck, Operation
 from bleepstore.cluster.voters.rqlited import SOURCE_LOG_ENTRIES, Process, has_log
 from bleepstore.cluster.voters.voter_reports import Remedy, Report
+from bleepstore.cluster.voters.voter_space import AMPLE_BYTES
 from bleepstore.managed_rqlite import with_port_offset
 from bleepstore.util import voter_flags
 
@@ -56,6 +57,24 @@ class CheckedProcess(Process):
         """Why the voter should be replaced by the operator, or "". It is set only while the others have a leader."""
         reason, until_s = self._refusal
         return reason if time.monotonic() < until_s else ""
+
+    @property
+    def is_calm(self) -> bool:
+        """Whether the last step has found the voter sound and in contact with a leader, and no check under way."""
+        return bool(self.report.leader) and not (self.report.problem or self._check.is_at_work)
+
+    def signs(self) -> object:
+        """Return a value that changes with each vote and commit, or None if the voter must not rest. Thread-safe."""
+        if (
+            (process := self._process) is None
+            or process.poll() is not None
+            or self._relay.has_lacked_space
+            or self._space.is_full
+            or self._space.free_bytes < AMPLE_BYTES
+            or voter_flags.is_set(self._config.cluster.data_dir, voter_flags.SUSPECT)
+        ):
+            return None
+        return rqlite_files.versions(self.directory, rqlite_files.LOG, rqlite_files.WAL)
 
     def start(self, raft_id: str, flags: Sequence[str] = ()) -> None:
         is_new_copy = self._check.round and not has_log(self.directory)

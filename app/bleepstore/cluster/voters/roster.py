@@ -11,7 +11,6 @@ import errno
 import json
 import os
 import shutil
-import time
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
@@ -25,7 +24,6 @@ from bleepstore.storage.local import files
 from bleepstore.util import durable_files, file_modes
 
 FORMAT: Final = 1
-PROBE_EVERY_S: Final = 5.0  # how often a voter's disk must prove that it can sync
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,11 +66,11 @@ class VoterDisk:
         self.job = Job(self._synchronise)
         self.wanted_roster: Roster | None = None  # None: the disk is not a mounted disk of the pool
         self.wanted_stamp: tuple[str, int] | None = None  # creates the voter's directory if the counter is 0
+        self.wanted_probe = True  # whether a voter's disk must prove that it can sync; the proof resets this
         self.roster: Roster | None = None
         self.stamps: dict[str, int] = {}  # by Raft id
         self.logs: set[str] = set()  # the ids of the voters that have a Raft log
         self.refusal: Refusal | None = None
-        self._probe_due_s = 0.0
 
     def holds(self, seat: Seat) -> bool:
         """Return whether the disk has this voter's directory, and the directory has not been rolled back."""
@@ -141,8 +139,8 @@ class VoterDisk:
                 shutil.rmtree(os.path.dirname(marker))
             file_modes.make_directory(directory)
             durable_files.sync_directory(self.directory)
-        elif found < max(counter - 1, 0) or (found >= counter and time.monotonic() < self._probe_due_s):
+        elif found < max(counter - 1, 0) or (found >= counter and not self.wanted_probe):
             return  # the directory was lost or rolled back, or there is nothing to do
         state.write(os.path.join(directory, "stamp"), b"%d" % max(found, counter))
         self.stamps = self.stamps | {raft_id: max(found, counter)}
-        self._probe_due_s = time.monotonic() + PROBE_EVERY_S
+        self.wanted_probe = False

@@ -46,6 +46,18 @@ def size_bytes(directory: str, *patterns: str) -> int:
     return total
 
 
+def versions(directory: str, *names: str) -> list[tuple[int, int, int] | None]:
+    """Return a value for each file that changes when the file is written, replaced or lost."""
+    found: list[tuple[int, int, int] | None] = []
+    for name in names:
+        try:
+            status = os.stat(os.path.join(directory, name))
+            found.append((status.st_ino, status.st_size, status.st_mtime_ns))
+        except OSError:
+            found.append(None)
+    return found
+
+
 def is_incomplete(directory: str) -> bool:
     return os.path.exists(os.path.join(directory, INCOMPLETE))
 

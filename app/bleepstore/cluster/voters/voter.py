@@ -10,12 +10,14 @@ from __future__ import annotations
 import os
 import secrets
 import threading
-from collections.abc import Iterator, Sequence
+import time
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.cluster import state
+from bleepstore.cluster.rest import Rest
 from bleepstore.cluster.state import NodeState, Refusal, StateFile, Waiting, raft_id
 from bleepstore.cluster.voters import rqlite_files, rqlited, voter_reports, voter_space
 from bleepstore.cluster.voters.gaps import Operation
@@ -46,7 +48,7 @@ _log = getLogger("bleepstore.cluster")
 class Voter:
     """Keeps this node's rqlited running as a member of the cluster. It votes if `voters_of` says so."""
 
-    def __init__(self, config: Config, file: StateFile) -> None:
+    def __init__(self, config: Config, file: StateFile, monotonic: Callable[[], float] = time.monotonic) -> None:
         """Raises: Refusal if there is no usable rqlited."""
         cluster = config.cluster
         self.members: list[RaftMember] = []
@@ -58,6 +60,9 @@ class Voter:
         self._process = CheckedProcess(config, program, self._directory, cluster.bind_addr, self._address)
         self._joiner = Joiner(config, self._process)
         self._leader = ""
+        self._rest = Rest(monotonic)
+        self._signs: object = None
+        self._log_version: object = None
 
     @property
     def has_leader(self) -> bool:
@@ -71,12 +76,32 @@ class Voter:
     def report(self) -> Report:
         return self._process.report
 
-    def step(self, layout: Layout, peers: Sequence[Hello]) -> None:
+    def is_resting(self) -> bool:
+        """Return whether the next step would be skipped, unless another node has news."""
+        return self._rest.is_resting and self._process.signs() == self._signs
+
+    def has_written(self) -> bool:
+        """Return whether the Raft log, which also holds the votes, has changed since the last call."""
+        before, self._log_version = self._log_version, rqlite_files.versions(self._directory, rqlite_files.LOG)
+        return before != self._log_version
+
+    def step(self, layout: Layout, peers: Sequence[Hello], *, may_rest: bool) -> None:
         """Start rqlited if necessary. Raises: Waiting until it has its role and knows a leader; Refusal, OSError.
 
         `peers` are the other nodes of the layout that respond.
         """
-        self._tend(peers)
+        others = [
+            Report.load(
+                each.voter, raft_id(Node(each.node, each.address, each.incarnation)), has_leader=each.has_leader
+            )
+            for each in peers
+        ]
+        operations = [Operation(each.operation, each.operation_number) for each in peers]
+        self._signs = signs = self._process.signs() if may_rest else None
+        heard = [each.run for each in peers], operations, [each._replace(free_bytes=0) for each in others]
+        if self._rest.skips(signs and (signs, layout.version, heard)):
+            return
+        self._tend(peers, others)
         voters = voters_of(layout.nodes)
         should_vote = any(each.id == self._file.state.node for each in voters)
         is_forming = layout.version == 1 and not (self._file.state.is_formed or any(each.is_formed for each in peers))
@@ -86,7 +111,7 @@ class Voter:
             flags = self._prepare_start(layout, peers, votes_at_once=should_vote and is_forming)
             self.stamp()
             self._process.start(raft_id(self._file.state), flags)
-        self._process.guard([Operation(each.operation, each.operation_number) for each in peers])
+        self._process.guard(operations)
         own = self._observe()
         if own is not None and own.is_voter and not should_vote:
             working = {each.node for each in peers if each.has_leader and each.layout_version == layout.version}
@@ -96,6 +121,9 @@ class Voter:
             return
         if own is not None and own.is_voter == should_vote:
             self._joiner.finish()
+            is_settled = voter_reports.is_settled([self.report, *others]) and not any(each.problem for each in others)
+            if self._process.is_calm and is_settled and {*operations} <= {self.latest_operation}:
+                self._rest.found_calm()
             return
         guide = self._address if own else next((each.address for each in peers if each.has_leader), "")
         if not guide or (is_forming and own is None):
@@ -150,23 +178,17 @@ class Voter:
         voter_space.make_room(self._config)
         check_stamp(self._directory, self._file.state, self._process.refusal)
 
-    def stamp(self) -> None:
+    def stamp(self, *, is_probe: bool = False) -> None:
         """Record the node's counter in the Raft directory, which the caller has checked. Raises: OSError."""
         own = self._file.state
         counter = max(own.counter, 1)
-        if counter != own.raft_counter:
+        if is_probe or counter != own.raft_counter:
             file_modes.make_directories(self._directory)
             state.write(os.path.join(self._directory, "stamp"), f"{raft_id(own)} {counter}\n".encode())
             self._file.update(raft_counter=counter)
 
-    def _tend(self, peers: Sequence[Hello]) -> None:
+    def _tend(self, peers: Sequence[Hello], others: Sequence[Report]) -> None:
         """Exchange reports with the other voters. If this one's files are unusable, make it join with new ones."""
-        others = [
-            Report.load(
-                each.voter, raft_id(Node(each.node, each.address, each.incarnation)), has_leader=each.has_leader
-            )
-            for each in peers
-        ]
         is_retired = self._process.tend(raft_id(self._file.state), others)
         voter_reports.announce(self._config.cluster.data_dir, [self.report, *others])
         # The voter forgets its votes only after the others have committed its removal (N1).
