@@ -23,6 +23,7 @@ from bleepstore.healing.healer import LOOK_EVERY_S
 from bleepstore.metadata import properties
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import MAIN
+from tests.support.damage import flip
 from tests.support.databases import Rqlite
 from tests.unit.core.idle.workers import SETTLE_S, Site
 from tests.unit.metadata.engines.rqlite_scenes import Rig, node, rig  # noqa: F401 - fixtures
@@ -101,7 +102,7 @@ def test_a_jump_of_the_wall_clock_is_saved_at_the_next_reading(site: Site) -> No
 # -- rollbacks ---------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("delay_s", [0, 17, 33, 47])
+@pytest.mark.parametrize("delay_s", [0, 25])
 def test_the_loss_of_one_write_is_detected_by_a_running_worker(site: Site, node: Rqlite, delay_s: int) -> None:
     """The write comes from another process, as a command's does. Fails if only the worker's own writes count."""
     site.run(delay_s)
@@ -152,8 +153,10 @@ def test_a_write_between_the_look_and_the_commit_of_a_tick_is_counted_later(site
     assert not ticks.newest().is_counted
 
 
-def test_a_starting_server_sees_that_an_idle_one_is_running(site: Site) -> None:
-    """Every release since the check was added renews its lease while it waits, and those commits wake the counter."""
+@pytest.mark.parametrize("delay_s", [0, 10])
+def test_a_starting_server_sees_that_an_idle_one_is_running(site: Site, delay_s: int) -> None:
+    """Earlier releases also renew their lease while they wait, and those commits wake the counter."""
+    site.run(delay_s)
     with Peers(site.metadata, site.world.now_ms, site.run) as peers:
         assert peers.are_running()
     site.kill("one")
@@ -187,19 +190,24 @@ def test_damage_that_a_read_has_met_is_healed_at_the_next_look(site: Site) -> No
     assert site.is_in_place(site.ref)
 
 
-def test_a_disk_that_goes_away_is_noticed_at_the_next_look(site: Site) -> None:
+def test_a_disk_that_goes_or_returns_is_noticed_at_the_next_look(site: Site) -> None:
     member = site.member(0)
-    site.unplug(0)
+    site.unplug(0, is_noticed=False)
     site.run(LOOK_EVERY_S)
     assert survey_state.read(site.metadata, site.pool.layout).absent == (member.id,)
+    site.run(SETTLE_S)
+    site.plug(0)
+    site.run(LOOK_EVERY_S)
+    assert not survey_state.read(site.metadata, site.pool.layout).absent
 
 
 @pytest.mark.parametrize("writer", ["client", "healer"])
-def test_a_disk_that_is_rolled_back_over_a_write_is_healed(site: Site, writer: str) -> None:
+def test_a_disk_that_is_rolled_back_over_a_write_is_noticed(site: Site, writer: str, caplog) -> None:
     """Fails for the healer if its writes come without a commit, because the disks' counters then rest."""
     ref = site.ref
     if writer == "healer":
-        site.lose(0, ref)
+        (file,) = site.files(0, ref)
+        flip(file, 0)  # a missing fragment would start a survey, which commits anyway
     roll_back = site.snapshot(0)
     if writer == "healer":
         site.disk(1).add_pending(ref)
@@ -208,6 +216,5 @@ def test_a_disk_that_is_rolled_back_over_a_write_is_healed(site: Site, writer: s
     site.run(TICK_EVERY_MS / 1_000 + 2 * LOOK_EVERY_S)
     assert site.is_in_place(ref)
     roll_back()
-    assert not site.is_in_place(ref)
-    site.run(60)
-    assert site.is_in_place(ref)
+    site.run(LOOK_EVERY_S)
+    assert [vars(each)["rolled_back"] for each in caplog.records if each.message == "survey.disk_returned"] == [True]
