@@ -117,7 +117,7 @@ class GroupWriter:
         self._best_views[bucket] = view
 
     def _perform(self, writes: list[_Write]) -> list[Outcome | Exception]:
-        if any(write.view is triggers.PUBLISH for write in writes):  # compiling one trigger is cheaper than two
+        if any(write.view is triggers.PUBLISH for write in writes):  # a stock rqlite would compile both triggers
             writes = [
                 write._replace(view=triggers.PUBLISH) if write.view in triggers.SHORT_VIEWS else write
                 for write in writes
