@@ -116,6 +116,15 @@ def test_a_download_outlasts_the_eviction_of_its_blob(cluster, node, start, leng
     assert b"".join([first, *body]) == data[start:][:length]
 
 
+def test_a_download_from_the_page_cache_outlasts_the_eviction_of_its_blob(cluster, node):
+    ref = node.ship("a", data := random.Random(0).randbytes(3 * CHUNK_MAX_BYTES))
+    b"".join(node.storage.read(ref))
+    if (body := node.storage.read_at_once(ref, 0, len(data))) is None:
+        pytest.skip("this file system cannot read without blocking: use ext4 or XFS for temporary files")
+    node.evict()
+    assert b"".join(body) == data
+
+
 def test_eviction_follows_the_reads_and_refills_of_all_nodes(cluster, node):
     refs, reader = {key: node.ship(key, bytes(100)) for key in "abcd"}, cluster.nodes[1]
     refs["e"] = node.put("e", bytes(100))

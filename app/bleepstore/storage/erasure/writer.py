@@ -174,11 +174,12 @@ class ErasureWriter(RoomWriter):
         layout = self._layout = self._calls.pool.layout
         if self._stripe_bytes % (layout.target.data * BLOCK_BYTES):
             raise ServiceUnavailable("The code of the storage pool changed during the upload.")
-        usable = {member for member in layout.disks if self._calls.pool.is_up(member) and member not in self._failures}
-        writable = set(filter(self._calls.pool.is_writable, usable))
+        pool, members = self._calls.pool, [member for member in layout.disks if member not in self._failures]
+        writable = set(filter(pool.is_writable, members))
         ref = self._ref or new_reference(layout, writable)
+        plan = plan_for(layout, set_of(ref), writable)
         # A disk that was too full for another blob may have room for this one, and otherwise gives the right error.
-        return ref, plan_for(layout, set_of(ref), writable) or plan_for(layout, set_of(ref), usable)
+        return ref, plan or plan_for(layout, set_of(ref), set(filter(pool.is_up, members)))
 
     def _open(self, fan_out: FanOut) -> FanOut:
         fan_out.write(b"")
