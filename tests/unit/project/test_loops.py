@@ -56,6 +56,7 @@ ENDS = {
         "server/http/receiver.wait_paced",
         "server/http/transport.send_file_some",
     ],
+    "a node that is silent is cut off": ["storage/peers/wire.readinto", "storage/peers/wire.send_some"],
     "no idle connection is left": [
         "metadata/engines/postgres_pool._usable",
         "metadata/engines/postgres_pool.close",

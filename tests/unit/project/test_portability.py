@@ -9,7 +9,7 @@ from tests.pythons.like_macos import LINUX_ONLY
 
 APP = ROOT / "app/bleepstore"
 DIFFERENT = {"os": "fsync|sendfile", "socket": "SOCK_SEQPACKET|SO_RCVLOWAT", "select": "POLLHUP", "sys": "platform"}
-# All but the first refuse to start on other systems.
+# All but the first refuse to start on other systems, or use ctypes only for libraries and for Python's own functions.
 EXEMPT = (
     "util/syscalls.py",
     "cluster/",
@@ -17,6 +17,7 @@ EXEMPT = (
     "server/grpc_process.py",
     "cli/privileges.py",
     "storage/erasure/isa_l.py",
+    "storage/erasure/memory.py",
 )
 # These have a fallback, which tests/pythons exercises.
 READERS_OF_PROC = {

@@ -24,6 +24,7 @@ TABLES_CACHED: Final = 64
 SHORT_PRODUCTS: Final = 2 << 20  # this many multiplications take about 0.1 ms
 
 _ONES: Final = 0xFFFF_FFFF
+_SAMPLE: Final = bytes(range(251)) * 17
 
 
 def combine(factors: bytes, sources: Sequence[bytes | memoryview], results: Sequence[memoryview]) -> bool:
@@ -82,5 +83,8 @@ def _crc32_iscsi() -> Callable[[int, int, int], int] | None:
 
     with suppress(OSError, AttributeError):  # another build may hide the name
         signature = ctypes.PYFUNCTYPE(ctypes.c_uint, ctypes.c_void_p, ctypes.c_int, ctypes.c_uint)
-        return signature(("crc32_iscsi", ctypes.PyDLL(isal_zlib.__file__, os.RTLD_NOLOAD)))
+        call = signature(("crc32_iscsi", ctypes.PyDLL(isal_zlib.__file__, os.RTLD_NOLOAD)))
+        # The package does not promise this function, and a wrong checksum would make a fragment unreadable.
+        if call(_SAMPLE, len(_SAMPLE), 7 ^ _ONES) ^ _ONES == crc_function("CRC32C")(_SAMPLE, 7):
+            return call
     return None

@@ -11,6 +11,7 @@ from awscrt.checksums import crc32c
 from hypothesis import given, strategies as st
 
 from bleepstore.domain.types import BlobRef
+from bleepstore.storage.erasure import isa_l
 from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, Fragment, FragmentDamaged
 from bleepstore.storage.erasure.disks import fragment
@@ -28,6 +29,12 @@ def test_format_1_does_not_change() -> None:
     assert fragment_file(b"abc") == stored
     assert read_file(stored) == (Fragment(CODE, 1, 6), b"abc")
     assert fragment_file(bytes(2 * BLOCK_BYTES))[TABLE_START:][:8].hex() == "da062e51b1a9e270"
+
+
+def test_the_checksums_are_the_same_without_isa_l(monkeypatch: pytest.MonkeyPatch) -> None:
+    stored = fragment_file(BLOCKS + b"short")
+    monkeypatch.setattr(isa_l, "_crc32_iscsi", lambda: None)
+    assert fragment_file(BLOCKS + b"short") == stored
 
 
 def test_every_flipped_bit_and_every_change_of_length_is_damage() -> None:
