@@ -213,6 +213,8 @@ class RqliteStore(RemoteSqlStore):
         return self._trouble
 
     def suspect_damage(self) -> None:
+        if self._cache is not None:
+            self._cache.discard()  # a repair changes no position, so a damaged row would stay
         if self._flags:
             voter_flags.put(self._flags, voter_flags.SUSPECT, value=True)
 

@@ -62,6 +62,10 @@ class CachedReads(ABC):
             cache.keep_bucket(found, stamp)
         return found
 
+    def discard(self) -> None:
+        """Forget this process's entries. Any thread may call this."""
+        self._cached_era = None
+
     @abstractmethod
     def _era(self) -> float | None:
         """Return a value whose every change discards the cache, or None to bypass the cache for now."""

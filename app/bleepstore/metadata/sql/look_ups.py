@@ -55,13 +55,14 @@ def _bucket(text: str) -> Bucket:
 
 
 def _statement(has_keys: bool, has_version_ids: bool) -> str:
-    """Return the shortest statement that serves a batch, because the server compiles it for every batch.
+    """Return the shortest statement that serves a batch, because a stock rqlite compiles it for every batch.
 
     A row has the position of the look-up, the bucket and the version as JSON, and the inline bytes. rqlite is slow to
-    encode a row with many columns. There is no row if the bucket does not exist.
+    encode a row with many columns, and would name an unnamed one by its whole expression. There is no row if the bucket
+    does not exist.
     """
     documents = "json((SELECT json_group_object(kind, body) FROM bucket_documents WHERE bucket_id = bucket.id))"
-    select = f"SELECT wanted.key, iif(value->>4, json_array({BUCKET_COLUMNS}, {documents}), NULL)"
+    select = f"SELECT wanted.key, iif(value->>4, json_array({BUCKET_COLUMNS}, {documents}), NULL) AS b"
     buckets = "FROM json_each(:wanted) AS wanted CROSS JOIN buckets AS bucket ON bucket.name = value->>0"
     if not has_keys:
         return f"{select}, NULL, NULL {buckets}"
@@ -75,7 +76,7 @@ def _statement(has_keys: bool, has_version_ids: bool) -> str:
         """  # noqa: S608 - constants
     return " ".join(
         f"""
-        {select}, iif(version.sequence IS NULL, NULL, json_array({VERSION_COLUMNS})), data.bytes {buckets}
+        {select}, iif(version.sequence IS NULL, NULL, json_array({VERSION_COLUMNS})) AS v, data.bytes {buckets}
         LEFT JOIN versions AS version ON version.sequence = {sequence}
         LEFT JOIN inline_data AS data ON value->>3 AND data.sequence = version.sequence
         """.split()
