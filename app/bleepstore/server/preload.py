@@ -26,13 +26,15 @@ EARLY_MODULES = (
     "bleepstore.server.settings",
     "bleepstore.bootstrap.app_factory",
     "bleepstore.s3.pipeline",
-    "bleepstore.storage.erasure.backend",
+    "bleepstore.core.objects.write",
 )
 
 
-def import_early() -> None:
+def import_early(config: Config) -> None:
     """Import what a supervised master will need, before it may start."""
-    for name in (*EARLY_MODULES, *PRELOADED_MODULES):
+    engine = ["bleepstore.metadata.engines.rqlite"] if config.manages_rqlite else []
+    pool = ["bleepstore.storage.erasure.backend", "bleepstore.healing.healer"] if config.storage.uses_pool else []
+    for name in (*EARLY_MODULES, *engine, *pool, *PRELOADED_MODULES):
         import_module(name)
 
 

@@ -42,7 +42,7 @@ def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> N
     """Run the supervisor until it is stopped, then exit the process. Call this before any thread has been started."""
     logging.configure(config.server.log_level, config.server.log_format)
     activity = Activity()
-    channel = forker.start(partial(_master, config, reread, run_master), _import_master, activity)
+    channel = forker.start(partial(_master, config, reread, run_master), partial(_import_master, config), activity)
     open_files.raise_limit()
     with ExitStack() as held:
         try:
@@ -68,13 +68,13 @@ def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> N
         raise SystemExit(supervisor.run())
 
 
-def _import_master() -> None:
+def _import_master(config: Config) -> None:
     from bleepstore.server.run import import_gunicorn
 
     import_gunicorn()
     from bleepstore.server.preload import import_early
 
-    import_early()
+    import_early(config)
 
 
 def _master(config: Config, reread: Reread | None, run_master: RunMaster, supervision: Supervision) -> None:
