@@ -6,7 +6,7 @@ import json
 import os
 import signal
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, closing, suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -72,23 +72,21 @@ class Rig:
             return self.step() and len(calls) == before
 
         wait_until(self.step, "the voters to join")
-        for seconds in (WRITE_EVERY_S, WRITE_EVERY_S, IDLE_WRITE_EVERY_S):
+        for seconds in (WRITE_EVERY_S, WRITE_EVERY_S, IDLE_WRITE_EVERY_S, IDLE_WRITE_EVERY_S):
             self.now_s += seconds
             wait_until(lambda: rests() and rests(), "the supervisors to rest")
 
-    def stamps(self) -> list[Path]:
-        return sorted(self.folder.glob("**/raft/**/stamp"))
-
-    def stamp_writes(self, seconds: float, *, clients_of: Sequence[int] = ()) -> set[int]:
-        """Return how often the voters' stamps are replaced during this time."""
-        counts = dict.fromkeys(self.stamps(), 0)
-        assert len(counts) == 3
+    def writes(self, seconds: float, *, clients_of: Sequence[int] = ()) -> dict[str, set[int]]:
+        """Let time pass, and return in how many steps each of the supervisors' files is written, by its name."""
+        paths = [path for name in ("stamp", "probe", "node.json", "voters.json") for path in self.folder.rglob(name)]
+        counts = dict.fromkeys(paths, 0)
         for _ in range(int(seconds)):
-            with ExitStack() as held:  # an open file keeps its inode from being reused
-                before = {path: os.fstat(held.enter_context(path.open()).fileno()) for path in counts}
-                self.pass_s(1, clients_of=clients_of)
-                counts = {path: n + (not os.path.samestat(before[path], path.stat())) for path, n in counts.items()}
-        return {*counts.values()}
+            for path in paths:
+                os.utime(path, (0, 0))
+            self.pass_s(1, clients_of=clients_of)
+            counts = {path: count + bool(path.stat().st_mtime) for path, count in counts.items()}
+        written = {path.name for path in paths if counts[path]}
+        return {name: {counts[path] for path in paths if path.name == name} for name in written}
 
     def commit(self) -> None:
         """Commit without a request, as a command does, and wait until every voter has applied that."""
@@ -148,16 +146,16 @@ def test_a_hung_disk_is_noticed_within_a_minute():
 
 @BOTH
 def test_only_requests_keep_the_checks_and_probes_frequent(rig, calls):
-    assert rig.stamp_writes(2 * IDLE_WRITE_EVERY_S) == {2}
+    assert rig.writes(2 * IDLE_WRITE_EVERY_S) == {"probe": {2}}
     assert (
         2 * IDLE_WRITE_EVERY_S / REST_MAX_S <= len(calls) / 3 <= 2 * (IDLE_WRITE_EVERY_S / REST_MAX_S + CALM_STEPS + 1)
     )
 
     # The requests come to one node, but may wait for the disk of any.
     rig.pass_s(WRITE_EVERY_S)
-    assert rig.stamp_writes(3, clients_of=[0]) == {1}
+    assert rig.writes(3, clients_of=[0])["stamp"] == {1}
     calls.clear()
-    assert rig.stamp_writes(4 * WRITE_EVERY_S, clients_of=[0]) == {4}
+    assert rig.writes(4 * WRITE_EVERY_S, clients_of=[0])["stamp"] == {4}
     assert len(calls) == 3 * 4 * WRITE_EVERY_S
 
 

@@ -154,9 +154,9 @@ class Machine:
         """Schedule the probes of the disks, and return whether this step can be skipped."""
         is_alert = self._activity.is_recent
         if self._probes.is_due(has_news=is_alert):
-            self._probes.begin()
             for disk in self._disks.values():
-                disk.wanted_probe = True
+                disk.wanted_probe = "stamp" if self._probes.is_owed or disk.wanted_probe == "stamp" else "block"
+            self._probes.begin()
         is_alert = is_alert or any(each.wanted_probe and each.wanted_stamp for each in self._disks.values())
         is_known = not is_alert and all(run_all([self._glance], GLANCE_MAX_S)) and None not in self._signs
         return self._rest.skips(self._signs if is_known else None)

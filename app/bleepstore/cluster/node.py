@@ -332,9 +332,13 @@ class ClusterNode:
         if is_due:
             self._ticks.begin()
         with nullcontext() if self._voter is None else self._voter.watching_disk():
-            self._file.update(counter=self._file.state.counter + advances, seen=self._seen)
-            if is_due and self._voter is not None and self._file.state.raft_counter:
-                self._voter.stamp(is_probe=True)
+            changed = replace(self._file.state, counter=self._file.state.counter + advances, seen=self._seen)
+            if not is_due or self._voter is None or not changed.raft_counter:
+                self._file.store(changed)
+                return
+            self._voter.stamp(changed)
+            if not advances:
+                self._voter.probe()
 
     def _take_part(self, layout: Layout, peers: Sequence[Hello]) -> None:
         if peers and self._secret_version != layout.version:  # another member has accepted the secret

@@ -13,7 +13,7 @@ import os
 import shutil
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from bleepstore.cluster import state
 from bleepstore.cluster.state import Refusal
@@ -66,7 +66,7 @@ class VoterDisk:
         self.job = Job(self._synchronise)
         self.wanted_roster: Roster | None = None  # None: the disk is not a mounted disk of the pool
         self.wanted_stamp: tuple[str, int] | None = None  # creates the voter's directory if the counter is 0
-        self.wanted_probe = True  # whether a voter's disk must prove that it can sync; the proof resets this
+        self.wanted_probe: Literal["", "block", "stamp"] = "stamp"  # what a voter's disk must sync; success resets it
         self.roster: Roster | None = None
         self.stamps: dict[str, int] = {}  # by Raft id
         self.logs: set[str] = set()  # the ids of the voters that have a Raft log
@@ -141,6 +141,10 @@ class VoterDisk:
             durable_files.sync_directory(self.directory)
         elif found < max(counter - 1, 0) or (found >= counter and not self.wanted_probe):
             return  # the directory was lost or rolled back, or there is nothing to do
+        elif found >= counter and self.wanted_probe == "block":
+            rqlite_files.probe(directory)
+            self.wanted_probe = ""
+            return
         state.write(os.path.join(directory, "stamp"), b"%d" % max(found, counter))
         self.stamps = self.stamps | {raft_id: max(found, counter)}
-        self.wanted_probe = False
+        self.wanted_probe = ""

@@ -5,6 +5,7 @@ rsnapshots/<id>.db      the snapshot: a whole database, into which each Raft sna
 db.sqlite, -wal, -shm   the live database; at every start, rqlited deletes it and copies the snapshot
 db.sqlite.ballast       ours: room for deletes on a full disk (voter_space.py)
 checked                 ours: its modification time is that of the last check, unless that found damage
+probe                   ours: overwritten now and then while there are no requests, to notice a hung disk
 incomplete              ours: the snapshot or the log is unusable, so rqlited must not start
 damaged/                ours: the log and the snapshot that the last rebuild of a node has replaced
 """
@@ -18,7 +19,7 @@ from contextlib import suppress
 from typing import Final
 
 from bleepstore.storage.local import files
-from bleepstore.util import durable_files, file_modes
+from bleepstore.util import durable_files, file_modes, syscalls
 
 LOG: Final = "raft.db"
 SNAPSHOTS: Final = "rsnapshots"
@@ -30,6 +31,7 @@ BALLAST: Final = f"{DATABASE}.ballast"
 RESTORING: Final = "rqlite-restore-*"
 SCRATCH: Final = ("rqlite-*", f"{SNAPSHOTS}/*.tmp/*")  # rqlited deletes these at every start
 CHECKED: Final = "checked"
+PROBE: Final = "probe"
 INCOMPLETE: Final = "incomplete"
 DAMAGED: Final = "damaged"
 
@@ -56,6 +58,13 @@ def versions(directory: str, *names: str) -> list[tuple[int, int, int] | None]:
         except OSError:
             found.append(None)
     return found
+
+
+def probe(directory: str) -> None:
+    """Write and sync one block. Replacing a file would write five. Raises: OSError."""
+    with open(file_modes.open_file(os.path.join(directory, PROBE), os.O_WRONLY), "wb", 0) as file:
+        file.write(b"\n")
+        syscalls.fdatasync(file.fileno())
 
 
 def is_incomplete(directory: str) -> bool:

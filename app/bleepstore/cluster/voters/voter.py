@@ -13,6 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
+from dataclasses import replace
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
@@ -178,14 +179,18 @@ class Voter:
         voter_space.make_room(self._config)
         check_stamp(self._directory, self._file.state, self._process.refusal)
 
-    def stamp(self, *, is_probe: bool = False) -> None:
-        """Record the node's counter in the Raft directory, which the caller has checked. Raises: OSError."""
-        own = self._file.state
+    def stamp(self, changed: NodeState | None = None) -> None:
+        """Record the counter in the checked Raft directory, and then store the state. Raises: OSError."""
+        own = changed or self._file.state
         counter = max(own.counter, 1)
-        if is_probe or counter != own.raft_counter:
+        if counter != own.raft_counter:
             file_modes.make_directories(self._directory)
             state.write(os.path.join(self._directory, "stamp"), f"{raft_id(own)} {counter}\n".encode())
-            self._file.update(raft_counter=counter)
+        self._file.store(replace(own, raft_counter=counter))
+
+    def probe(self) -> None:
+        """Prove that the Raft directory's disk can sync. Raises: OSError."""
+        rqlite_files.probe(self._directory)
 
     def _tend(self, peers: Sequence[Hello], others: Sequence[Report]) -> None:
         """Exchange reports with the other voters. If this one's files are unusable, make it join with new ones."""
