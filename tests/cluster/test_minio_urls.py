@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,56 +12,18 @@ import pytest
 
 from bleepstore.cluster.derived_secret import FILE
 from tests.cluster.operating import assert_serves, fill, healthy, status, succeeds
+from tests.cluster.url_nodes import UrlNode, url_nodes
 from tests.support.advice import advised
-from tests.support.cluster import Cluster, RunningNode, free_range
-from tests.support.components import require_database
+from tests.support.cluster import Cluster
 from tests.support.jobs import allow, policy
-from tests.support.servers import RunningServer, boto_client
+from tests.support.servers import boto_client
 from tests.support.waiting import wait_until
-
-
-class UrlNode(RunningNode):
-    """A node whose `peers` are URLs. Its commands get none of the server's arguments, as under `docker exec`."""
-
-    def command(self) -> list[str]:
-        return [
-            sys.executable, "-m", self.module, "server", "--address", f":{self.port}", "--workers", "1",
-            "--data-dir", str(self.data_dir), "--cluster.bind_addr", self.address, *self.peers,
-        ]  # fmt: skip
-
-    def environment(self) -> dict[str, str]:
-        return RunningServer.environment(self) | {"BLEEPSTORE_CLUSTER_RQLITED": require_database("rqlited")}
-
-    @property
-    def url(self) -> str:
-        return f"{self.endpoint}{self.data_dir}/d{{1...2}}"
-
-    def start_until(self, text: str) -> str:
-        """Start the node, wait until it logs this text, and return what it has logged."""
-        before = len(self.log())
-        self.start(wait=False)
-        wait_until(lambda: text in self.log()[before:], f"{self.log_path} to say {text!r}")
-        return self.log()[before:]
 
 
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[UrlNode]]:
     """Provide four nodes that have not been started. The URLs name the first three."""
     yield from url_nodes(tmp_path, 4)
-
-
-def url_nodes(folder: Path, count: int) -> Iterator[list[UrlNode]]:
-    """Yield nodes whose URLs name all but the last, and kill them afterwards."""
-    while (first := free_range(4 * count)) % 100 > 100 - count:  # the peer ports are consecutive only within a hundred
-        pass
-    made = [
-        UrlNode(folder / f"n{n}", port=first + n, address=f"127.0.0.1:{first + count + 3 * n}") for n in range(count)
-    ]
-    for node in made:
-        node.peers = [each.url for each in made[:-1]]
-    yield made
-    for node in made:
-        node.kill9()
 
 
 def test_a_mistyped_password_can_be_corrected_and_a_new_one_splits_nothing(nodes, tmp_path):

@@ -37,7 +37,7 @@ def serve(config: Config, reread: Reread | None = None) -> NoReturn:
     if config.is_cluster or config.manages_rqlite:
         from bleepstore.server.supervised import supervise
 
-        supervise(config, reread, _run_master)
+        supervise(config, reread, _run_master, lambda: _import_master(config))
     _run_master(config, reread, None)
 
 
@@ -59,6 +59,13 @@ def _platform_problem(config: Config) -> str | None:
     return "storage.erasure.disks: keeping the metadata on these disks needs Linux" if config.manages_rqlite else None
 
 
+def _import_master(config: Config) -> None:
+    _import_gunicorn()
+    from bleepstore.server.preload import import_early
+
+    import_early(config)
+
+
 def _run_master(config: Config, reread: Reread | None, supervision: Supervision | None) -> NoReturn:
     from bleepstore.server.settings import gunicorn_settings
 
@@ -70,7 +77,7 @@ def _run_master(config: Config, reread: Reread | None, supervision: Supervision 
     run_gunicorn(gunicorn_settings(config, reread=reread, supervision=supervision), load)
 
 
-def import_gunicorn() -> None:
+def _import_gunicorn() -> None:
     for name in DEFERRED_IMPORTS:
         import_later(name)
     import_module("gunicorn.app.base")
@@ -78,7 +85,7 @@ def import_gunicorn() -> None:
 
 def run_gunicorn(given: Mapping[str, Any], load: Callable[[], Application]) -> NoReturn:
     """Run gunicorn's master in this process, with these settings. `load` is called once, in the master."""
-    import_gunicorn()
+    _import_gunicorn()
     from gunicorn.app.base import BaseApplication
 
     class Embedded(BaseApplication):  # type: ignore[misc]  # gunicorn has no types

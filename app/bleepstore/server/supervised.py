@@ -38,11 +38,13 @@ LOCK_NAME: Final = ".supervisor.lock"
 RunMaster = Callable[["Config", Reread | None, Supervision], object]
 
 
-def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> NoReturn:
+def supervise(
+    config: Config, reread: Reread | None, run_master: RunMaster, import_master: Callable[[], object]
+) -> NoReturn:
     """Run the supervisor until it is stopped, then exit the process. Call this before any thread has been started."""
     logging.configure(config.server.log_level, config.server.log_format)
     activity = Activity()
-    channel = forker.start(partial(_master, config, reread, run_master), partial(_import_master, config), activity)
+    channel = forker.start(partial(_master, config, reread, run_master), import_master, activity)
     open_files.raise_limit()
     with ExitStack() as held:
         try:
@@ -66,15 +68,6 @@ def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> N
             sys.stderr.write(f"bleepstore: cannot start: {with_user_advice(str(error))}\n")
             raise SystemExit(1) from None
         raise SystemExit(supervisor.run())
-
-
-def _import_master(config: Config) -> None:
-    from bleepstore.server.run import import_gunicorn
-
-    import_gunicorn()
-    from bleepstore.server.preload import import_early
-
-    import_early(config)
 
 
 def _master(config: Config, reread: Reread | None, run_master: RunMaster, supervision: Supervision) -> None:
