@@ -1,7 +1,7 @@
 """Measure a new store's first start, and what it costs while idle, beside MinIO: one disk, four disks and four nodes.
 
     python -m loadtests.idle
-    python -m loadtests.idle --setup disks --servers bleepstore,before --checkout ../before --starts 1 --seconds 30
+    python -m loadtests.idle --setup disks --servers bleepstore,before --checkout ../before --starts 1
 
 Prints a table in Markdown. loadtests/README.md explains the results. The exit code is 2 if a server did not start.
 """
@@ -31,6 +31,12 @@ DAY_S = 86_400
 
 
 @dataclass(frozen=True)
+class Started:
+    starts_s: Sequence[float]
+    pids: Sequence[int]
+
+
+@dataclass(frozen=True)
 class Figures:
     starts_s: Sequence[float]
     idle_s: float
@@ -42,20 +48,20 @@ def main(arguments: Sequence[str] | None = None) -> int:
     options = _parse(arguments)
     interrupts.end_in_order()
     options.data_dir.mkdir(parents=True, exist_ok=True)
-    measured: dict[tuple[Setup, str], Figures] = {}
     try:
         programs = {name: redundant.named(name, options.checkout, options.server_flags) for name in options.servers}
-        for setup in options.setups or TITLES:
-            if lacking := redundant.lacks(setup, options.servers):
-                print(f"warning: the setup {setup.title} is left out, because it needs {lacking}", file=sys.stderr)
-                continue
-            for name, program in programs.items():
-                measured[setup, name] = _measure(program, setup, options)
+        with ExitStack() as stack:
+            started = {}
+            for setup in options.setups or TITLES:
+                if lacking := redundant.lacks(setup, options.servers):
+                    print(f"warning: the setup {setup.title} is left out, because it needs {lacking}", file=sys.stderr)
+                    continue
+                for name, program in programs.items():
+                    started[setup, name] = _start(stack, program, setup, options)
+            print(report.table(rows(dict(zip(started, _rest(list(started.values()), options), strict=True)))))
     except (PeerFailed, OSError) as error:
         print(error, file=sys.stderr)
         return 2
-    finally:
-        print(report.table(rows(measured)))
     return 0
 
 
@@ -73,22 +79,29 @@ def rows(measured: Mapping[tuple[Setup, str], Figures]) -> Iterator[list[str]]:
         yield [f"{TITLES.get(setup, setup.title)}, {name}", start, core, *(report.number(gb, 3) for gb in gb_a_day)]
 
 
-def _measure(program: redundant.Program, setup: Setup, options: argparse.Namespace) -> Figures:
-    """Start new stores, one after another, and leave the last one idle."""
+def _start(stack: ExitStack, program: redundant.Program, setup: Setup, options: argparse.Namespace) -> Started:
+    """Start new stores, one after another, and leave the last one running."""
     starts_s = []
     for _ in range(options.starts - 1):
         with _new_store(program, setup, options.data_dir) as server:
             starts_s.append(server.first_put_s)
-    with _new_store(program, setup, options.data_dir) as server:
-        time.sleep(options.settle)
-        os.sync()
-        before, device_before = Usage.of(server.target.pids), device_written_bytes(options.data_dir)
-        began_s = time.monotonic()
-        time.sleep(options.seconds)
-        used, idle_s = Usage.of(server.target.pids) - before, time.monotonic() - began_s
-        device_after = device_written_bytes(options.data_dir)
-    device_bytes = None if device_before is None or device_after is None else device_after - device_before
-    return Figures([*starts_s, server.first_put_s], idle_s, used, device_bytes)
+    server = stack.enter_context(_new_store(program, setup, options.data_dir))
+    return Started([*starts_s, server.first_put_s], server.target.pids)
+
+
+def _rest(stores: Sequence[Started], options: argparse.Namespace) -> list[Figures]:
+    """Measure all idle stores at once. The device's writes can be attributed only if there is just one."""
+    time.sleep(options.settle)
+    os.sync()
+    before, device_before = [Usage.of(each.pids) for each in stores], device_written_bytes(options.data_dir)
+    began_s = time.monotonic()
+    time.sleep(options.seconds)
+    used = [Usage.of(each.pids) - earlier for each, earlier in zip(stores, before, strict=True)]
+    idle_s, device_after = time.monotonic() - began_s, device_written_bytes(options.data_dir)
+    device_bytes = None
+    if len(stores) == 1 and device_before is not None and device_after is not None:
+        device_bytes = device_after - device_before
+    return [Figures(each.starts_s, idle_s, own, device_bytes) for each, own in zip(stores, used, strict=True)]
 
 
 @contextmanager
@@ -128,8 +141,8 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         help="another checkout of BleepStore, as a server with the directory's name",
     )
     parser.add_argument("--starts", type=int, default=3, help="number of first starts of each server")
-    parser.add_argument("--settle", type=float, default=10.0, metavar="SECONDS", help="pause after the last start")
-    parser.add_argument("--seconds", type=float, default=60.0, help="duration of each idle measurement")
+    parser.add_argument("--settle", type=float, default=250.0, metavar="SECONDS", help="pause after the last start")
+    parser.add_argument("--seconds", type=float, default=300.0, help="duration of the idle measurement")
     parser.add_argument("--data-dir", type=Path, default=ROOT / "bench-results", metavar="DIR")
     parser.add_argument("server_flags", nargs="*", metavar="-- SERVER FLAG", help="passed to BleepStore")
     options = parser.parse_args(arguments)
