@@ -33,6 +33,8 @@ def test_a_node_that_was_behind_recovers_the_cluster(formed: Cluster) -> None:
     kept = fill(behind, "kept", 3)
     wait_until(lambda: len(behind.query("SELECT 1 FROM versions")) == 4, "the node to have the rows")
     wait_until(lambda: len(copies_on(behind)) == 3, "the node to have the blobs")
+    surveyed = """SELECT 1 FROM notes WHERE name = 'survey' AND instr(body, '"is_known":true')"""
+    wait_until(lambda: behind.query(surveyed), "the first survey, without which the lost disk would stay in the layout")
     behind.kill9()
     second.assert_intact()
     lost = fill(second, "lost", 6) | {"sample/later": _body(second, "sample", "later")}

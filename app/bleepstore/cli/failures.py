@@ -41,4 +41,7 @@ def reason_in(config: Config, error: Exception) -> str:
     reason = reason_of(error).rstrip(".")
     if config.is_cluster:
         return f"{reason}; the metadata needs a majority of its voters, see `bleepstore cluster status`"
-    return f"{reason}; the metadata is on the disks, so the server must be running and ready"
+    return (
+        f"{reason}; the metadata is on the disks, so the server must be running and ready, and this command needs its "
+        "--data-dir. If that directory has been emptied, restart the server"
+    )

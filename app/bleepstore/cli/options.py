@@ -237,7 +237,7 @@ def _add_export(commands: Commands) -> None:
         help="include users' secret keys and stored targets, encrypted as they are in the store",
     )
     parser.set_defaults(is_anonymous=True)
-    text = "Load metadata from a file written by `bleepstore export`. Stop all servers first."
+    text = "Load metadata from a file written by `bleepstore export`. Stop all servers first, unless they run rqlite."
     parser = commands.add("import", lambda call: export_import.import_(call), text, "FILE")
     source = parser.add_mutually_exclusive_group(required=True)
     source.add_argument(

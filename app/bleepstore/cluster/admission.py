@@ -35,7 +35,10 @@ def founders(own: Hello, answers: Answers, nodes_min: int) -> list[Hello]:
             raise Refusal(f"{count} nodes have the id {name}. {_OWN_ID}")
     for each in nodes:
         if names := differences(own, each):
-            raise Refusal(f"node {each.node} differs from this node in {', '.join(names)}. All nodes must agree")
+            raise Refusal(
+                f"node {each.node} differs from this node in {', '.join(names)}. All nodes must agree, and a setting "
+                "that is given differs from one that is left out"
+            )
     require_all_or_none(nodes)
     if not all(isinstance(each, Hello) for each in answers.values()):
         raise Waiting(f"waiting for all nodes, to form a new cluster. {silences(answers)}".strip())

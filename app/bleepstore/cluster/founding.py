@@ -23,7 +23,10 @@ if TYPE_CHECKING:
 
 HALF: Final = Code(2, 2)  # survives two losses, as three copies do
 
-_ADVICE: Final = "a third of the space is usable. For half, correct this, and start all nodes again with empty drives"
+_ADVICE: Final = (
+    "a third of the space is usable. For half, correct this, and start all nodes again with empty drives and the "
+    "--storage.adopt TOKEN that they then ask for"
+)
 
 _log = getLogger("bleepstore.cluster")
 
