@@ -20,6 +20,7 @@ from tests.unit.project.source import modules, relative
 
 # Only these files can create a property without its declaration. properties.py declares what the engines write, too.
 WRITERS = {
+    "metadata/sql/upkeep_tables.py",
     "metadata/properties.py",
     "metadata/system_property.py",
     "metadata/engines/rqlite.py",

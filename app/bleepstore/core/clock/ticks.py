@@ -70,7 +70,8 @@ class Ticks:
             if (tick := self.propose(lambda: session)) is None:
                 break
             if self._tables is None:
-                is_stored = self._metadata.put_note(*tick.swap)
+                _, text, expected = tick.swap
+                is_stored = _COUNTS.swap(self._metadata, _COUNTS.load(text), expected)
             else:
                 is_stored = bool(self._tables.commit((), [tick.swap], tick.after).notes)
             if is_stored:

@@ -10,6 +10,6 @@ def upkeep_tables(metadata: MetadataStore) -> UpkeepTables | None:
     """Return the tables of SQLite or rqlite, or None for any other engine."""
     if not hasattr(metadata, "rows"):
         return None
-    from bleepstore.metadata.sql import upkeep  # imported late: key-value engines do without its memory
+    from bleepstore.metadata.sql.upkeep_tables import tables_of  # late: key-value engines do without its memory
 
-    return upkeep.tables_of(metadata)
+    return tables_of(metadata)
