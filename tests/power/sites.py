@@ -80,7 +80,7 @@ class Site:
     @classmethod
     @contextmanager
     def built(cls, setup: str, folder: Path, file_system: str = "ext4") -> Iterator[Site]:
-        """Provide a site that has not been started. A failure shows the ends of the logs."""
+        """Provide a site that has not been started. A failure shows the ends of the logs, and keeps the disks' files."""
         folder.mkdir(exist_ok=True)
         with ExitStack() as stack:
             site = cls(setup, folder, file_system, stack)
@@ -88,6 +88,9 @@ class Site:
                 yield site
             except BaseException as error:
                 error.add_note("\n\n".join(_without_requests(each.log()) for each in site.servers))
+                site.kill()
+                for disk in site.disks:
+                    subprocess.run(["cp", "-a", disk.path, f"{disk.path}.failed"], capture_output=True, check=False)
                 raise
             finally:
                 site.kill()
