@@ -4,19 +4,16 @@
 from __future__ import annotations
 
 import inspect
-import os
 import random
 import secrets
 import shutil
 import textwrap
 from collections import Counter
 from functools import partial
-from types import SimpleNamespace
 
 import pytest
 
 from bleepstore.healing.repairs import Repairs
-from bleepstore.storage.erasure.disks import tree
 from bleepstore.tiering import compactor, uploads
 from bleepstore.tiering.cold import ColdTier
 from bleepstore.tiering.compactor import Compactor
@@ -142,10 +139,10 @@ def test_the_simulation_of_a_cluster_catches_a_mutant(simulate_cluster, monkeypa
 
 
 def seed_identifiers(monkeypatch, seed):
-    """Seed the names and the placement of blobs, but not the temporary files that the disks name concurrently."""
+    """Seed the names and the placement of blobs."""
     dice = random.Random(seed)
-    monkeypatch.setattr(tree, "secrets", SimpleNamespace(token_hex=lambda size: os.urandom(size).hex()))
     monkeypatch.setattr(secrets, "token_hex", lambda size: dice.randbytes(size).hex())
+    monkeypatch.setattr(secrets, "token_bytes", dice.randbytes)
     monkeypatch.setattr(secrets, "randbelow", dice.randrange)
 
 

@@ -22,7 +22,7 @@ from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import set_default
 from tests.support.databases import Rqlite, RqliteCluster, wait_for_leader
-from tests.support.fault_proxy import FaultProxy
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer
 from tests.support.ports import free_port
 from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, let_pass, wait_until
 from tests.unit.metadata.engines.rqlite_checks import (
@@ -125,6 +125,7 @@ def test_a_deposed_leader_serves_no_stale_look_up(cluster: RqliteCluster) -> Non
         closing(RqliteStore(RqliteClient([proxy.url]))) as reader,
         ThreadPoolExecutor(1) as pool,
     ):
+        proxy.add(Fault(answer(503), contains=("/nodes",), times=ALWAYS))  # or a retry would bypass the proxy
         scene = Scene(writer)
         scene._numbers = count(secrets.randbits(64))
         bucket = scene.bucket()
