@@ -22,7 +22,7 @@ from tests.support.databases import Rqlite
 from tests.support.ports import free_port
 from tests.support.waiting import PATIENCE_S, wait_until
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 
 WRITE, READ = "/db/execute?transaction", "/db/query"
 INSERT = "INSERT INTO t (a, b) VALUES (:a, :b)"
