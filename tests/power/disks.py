@@ -61,6 +61,9 @@ class PoweredDisk:
             fcntl.ioctl(descriptor, _SHUT_DOWN, struct.pack("I", flag))
         finally:
             os.close(descriptor)
+        # If another mount namespace holds the dead file system, unmounting leaves committed metadata in the device's
+        # cache. The kernel would write it later, over what the next mount has written to the image.
+        _run("sync", self.device)
         wait_until(lambda: not subprocess.run(["umount", self.path], capture_output=True).returncode, "the unmount")
         self._mount()
 
@@ -70,7 +73,7 @@ class PoweredDisk:
 
     def _mount(self) -> None:
         # Always take a new device. Another mount namespace may hold on to the old one, with its dead file system.
-        device = _run("losetup", "--find", "--show", self._image)
+        device = self.device = _run("losetup", "--find", "--show", self._image)
         try:
             _run("mount", "-t", self._file_system, "-o", _MOUNT[self._file_system], device, self.path)
         finally:

@@ -11,6 +11,7 @@ import pytest
 
 from tests.power.disks import FILE_SYSTEMS, Kept, PoweredDisk
 from tests.power.gate import Call, Gate
+from tests.support.components import require
 from tests.support.waiting import wait_until
 
 
@@ -42,3 +43,22 @@ def test_a_held_call_has_not_happened(tmp_path: Path) -> None:
     assert gate.held == [Call("bleepstore", "remove", "second-17")]
     assert gate.held[0].shape == "bleepstore: remove second-#"
     assert [each.name for each in tmp_path.iterdir()] == ["second-17"]
+
+
+@pytest.mark.parametrize("file_system", FILE_SYSTEMS)
+def test_a_file_system_that_another_namespace_holds_writes_nothing_after_its_cut(
+    tmp_path: Path, file_system: str
+) -> None:
+    disk = PoweredDisk(tmp_path / "disk", file_system)
+    holding = [require("unshare"), "--mount", "sh", "-c", 'echo; read _; exec sync "$0"', disk.device]
+    try:
+        with subprocess.Popen(holding, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+            holder.stdout.readline()
+            for content in (b"old", b"newer"):
+                (disk.path / "file").write_bytes(content)
+                subprocess.run(["sync", disk.path / "file"], check=True)
+                disk.cut(Kept.NAMES, Random(0))
+        disk.cut(Kept.NOTHING, Random(0))
+        assert (disk.path / "file").read_bytes() == b"newer"
+    finally:
+        disk.remove()
