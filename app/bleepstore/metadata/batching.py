@@ -52,7 +52,7 @@ class Batcher(Generic[T, R]):
         self._name = name
         self._perform = perform
         self._batch_max = batch_max
-        self._lingers = lingers
+        self.lingers = lingers
         self._lock = Lock()
         self._thread: runtime.SerialThread[T, R] | None = None
         self._cooperates = cooperates
@@ -106,14 +106,14 @@ class Batcher(Generic[T, R]):
 
     def _linger(self) -> None:
         """Wait for the callers of the previous batch, most of whom are about to call again."""
-        if self._lingers:
+        if self.lingers:
             until_s = time.monotonic() + self._linger_s
             while self._depth() < self._expected and time.monotonic() < until_s:
                 time.sleep(LINGER_STEP_S)
 
     def _linger_on_hub(self) -> None:
         """Like `_linger`, but first let the hub answer the previous batch and read its sockets, while that adds calls."""
-        if self._lingers:
+        if self.lingers:
             until_s, before = time.monotonic() + self._linger_s, -1
             while (depth := self._depth()) < self._expected:
                 if depth > before:

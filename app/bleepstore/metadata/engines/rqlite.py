@@ -14,14 +14,14 @@ import re
 import secrets
 import time
 from base64 import b64decode
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from bleepstore import runtime
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import NoSuchBucket, S3Error, SlowDown
-from bleepstore.domain.types import Bucket, Health, Lookup
+from bleepstore.domain.types import Bucket, Health, Lookup, Part
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown, after_commit
 from bleepstore.metadata.batching import Batcher
 from bleepstore.metadata.engines.rqlite_cache import LIFETIME_S, CachedReads, RecentReads
@@ -29,11 +29,11 @@ from bleepstore.metadata.engines.rqlite_client import Query, RqliteClient, State
 from bleepstore.metadata.engines.rqlite_keys import recover_keys
 from bleepstore.metadata.engines.rqlite_machine import MachineReads, is_shared
 from bleepstore.metadata.features.consistency import ASSUMED_BUCKET, NEEDS_CURRENT
-from bleepstore.metadata.sql import triggers
+from bleepstore.metadata.sql import scans, triggers
 from bleepstore.metadata.sql.constraint_errors import rejection_in
 from bleepstore.metadata.sql.execution import PublishRequest, Request
 from bleepstore.metadata.sql.generations import COUNTERS
-from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
+from bleepstore.metadata.sql.look_ups import Wanted, look_up_all, with_number
 from bleepstore.metadata.sql.mutation import Outcome, Params
 from bleepstore.metadata.sql.operations import NEWEST, OLDEST_NOTE, TOO_OLD, Done, Invalid, Refused, Statement
 from bleepstore.metadata.sql.properties import KEEP_NOTE
@@ -51,6 +51,7 @@ INLINE_MAX_BYTES: Final = 16_384  # every node stores inline bytes in its log, i
 VERSION_NOTE: Final = "schema_version"
 FULL_CHECK_EVERY_S: Final = 0.1
 SEEN_BUCKETS_MAX: Final = 1_024
+PAGES_MAX: Final = 16  # pages of parts in one request; each has up to 1,000 rows
 
 # Maps values of `cluster.read_consistency` to rqlite's read levels. These values read from the leader. With any other
 # value, the nearest node serves the read.
@@ -58,7 +59,6 @@ _LEADER_LEVELS: Final = {"leader": "weak", "linearizable": "linearizable", "stro
 _CACHED_LEVELS: Final = ("bounded", "eventual")
 _CURRENT_LEVELS: Final = ("linearizable", "strong")
 _POSITION: Final[Query] = (NEWEST, {})
-_POSITION_ROW: Final = f" UNION ALL SELECT NULL, coalesce(({NEWEST}), 0), NULL, NULL"  # follows the rows of look-ups
 _VIEWS: Final = f"SELECT name FROM sqlite_master WHERE type = 'view' AND name GLOB '{triggers.PREFIX}*'"  # noqa: S608
 
 # Those on `tier_hot` stay, because they add up its size, and other nodes go on evicting during a migration.
@@ -73,7 +73,7 @@ _LIKE_BYTES: Final = re.compile(r"\s*[xX]'")
 _RETURNING: Final = re.compile(r"\sRETURNING [\w, ]+\s*$")
 
 
-@in_threads(except_for=(*BATCHED, "last_seen_bucket", "suspect_damage"))
+@in_threads(except_for=(*BATCHED, "last_seen_bucket", "parts", "suspect_damage"))
 class RqliteStore(RemoteSqlStore):
     name = "raft"
     shared = True
@@ -101,11 +101,16 @@ class RqliteStore(RemoteSqlStore):
         self._flags = config.cluster.data_dir if config is not None and _is_supervised(config) else ""
         self._is_on_one_machine = config is not None and bool(self._flags) and not config.is_cluster
         self._machine = _machine_reads(self._flags, cache_max_bytes) if self._is_on_one_machine else None
-        self._cache: CachedReads | None = self._recent or (self._machine if consistency == "linearizable" else None)
+        self._above_floor = self._machine if consistency == "linearizable" else None
+        self._cache: CachedReads | None = self._recent or self._above_floor
+        self._reader.batcher.lingers = self._above_floor is None  # a batch is dear only if it asks a quorum
         self._seen_buckets: dict[str, Bucket] = {}
         self._may_be_stale = consistency not in _CURRENT_LEVELS
         self._current: Batcher[Wanted, Lookup] = Batcher(
             "metadata-current-reader", partial(look_up_all, self.query), lingers=True, cooperates=True
+        )
+        self._pages: Batcher[Query, list[Any]] = Batcher(
+            "metadata-parts-reader", self._query_all, batch_max=PAGES_MAX, cooperates=True
         )
         self.inline_max_bytes = INLINE_MAX_BYTES
         self._client = client
@@ -203,6 +208,7 @@ class RqliteStore(RemoteSqlStore):
     def close(self) -> None:
         super().close()
         self._current.stop()
+        self._pages.stop()
         self._client.close()
 
     def check(self) -> Health:
@@ -263,8 +269,8 @@ class RqliteStore(RemoteSqlStore):
         return None if self._cache is None else self._cache.known(bucket, key, inline)
 
     def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | Exception]:
-        if self._machine is not None and self._consistency == "linearizable":
-            read = partial(self._read_above_floor, self._machine)
+        if self._above_floor is not None:
+            read = partial(self._read_above_floor, self._above_floor)
         else:
             last_write = 0 if self._recent is None else max(map(self._recent.last_write, wanted))
             read = partial(self._read_at_level, last_write=last_write)
@@ -272,6 +278,10 @@ class RqliteStore(RemoteSqlStore):
         if any(isinstance(each, ValueError) for each in found):  # a row cannot be decoded
             self.suspect_damage()
         return found
+
+    def parts(self, upload_id: str, first: int, last: int, limit: int) -> Sequence[Part]:
+        """Every download of a multipart object calls this, so it needs no thread, and concurrent calls share a request."""
+        return scans.parts(lambda sql, named: self._pages.call((sql, named)), upload_id, first, last, limit)
 
     def _after_write(self, request: Request) -> None:
         # A rejected write counts too, because its caller may have relied on a stale entry and will read again.
@@ -287,19 +297,25 @@ class RqliteStore(RemoteSqlStore):
             runtime.sleep(LIFETIME_S)  # until the others ask a quorum again
 
     def query(self, sql: str, named: Params) -> list[Any]:
+        return self._query_all([(sql, named)])[0]
+
+    def _query_all(self, queries: Sequence[Query]) -> list[list[Any]]:
+        """Ask a quorum once, and return the rows of each query."""
+        bound = [_bound(*each) for each in queries]
         if self._machine is None:
-            return _rows(sql, self._client.query(*_bound(sql, named)))
-        with self._machine.confirming() as confirm:
-            found, after = self._client.query_all([_bound(sql, named), _POSITION], "linearizable")
-            if "no such table" not in after.get("error", ""):  # before the first migration
-                confirm(rows_in(after)[0][0] or 0)
-        return _rows(sql, rows_in(found))
+            found = self._client.query_all(bound, "linearizable")
+        else:
+            with self._machine.confirming() as confirm:
+                *found, after = self._client.query_all([*bound, _POSITION], "linearizable")
+                if "no such table" not in after.get("error", ""):  # before the first migration
+                    confirm(rows_in(after)[0][0] or 0)
+        return [_rows(sql, rows_in(result)) for (sql, _), result in zip(queries, found, strict=True)]
 
     def _read_above_floor(self, machine: MachineReads, sql: str, named: Params) -> list[Any]:
         """Run look-ups on the leader without a quorum. Ask one if the leader lacks what this machine has already seen."""
         if machine.is_confirmed:
             floor = machine.floor
-            *found, (_, position, _, _) = self._client.query(*_bound(sql + _POSITION_ROW, named), "weak")
+            *found, (position, *_) = self._client.query(*_bound(with_number(sql, NEWEST), named), "weak")
             if position >= floor:
                 machine.note_read(position)
                 return _rows(sql, found)
@@ -406,7 +422,7 @@ def _names(sql: str) -> frozenset[str]:
     return frozenset(_NAMES.findall(sql))
 
 
-def _bound(sql: str, named: Params) -> Query:
+def _bound(sql: str, named: Mapping[str, Any]) -> Query:
     """Return a statement with its parameters, ready to send to rqlite. Unused parameters are dropped.
 
     rqlite would corrupt two kinds of value: `bytes` values, and strings that look like an SQL blob literal (x'…').

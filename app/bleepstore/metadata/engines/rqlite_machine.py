@@ -30,7 +30,7 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.rqlite_cache import LIFETIME_S, CachedReads
-from bleepstore.metadata.sql.generations import IDENTITIES_COUNTER, GenerationCounters
+from bleepstore.metadata.sql.generations import IDENTITIES_COUNTER, SUFFIX, GenerationCounters
 from bleepstore.util.sqlite_files import file_size
 
 NAME: Final = "voters"  # the file is `voters.slots` in `cluster.data_dir`
@@ -42,7 +42,7 @@ _FLOOR, _SETTLED, _EPOCH = range(IDENTITIES_COUNTER + 1, IDENTITIES_COUNTER + 4)
 
 def is_shared(directory: str) -> bool:
     """Return whether other processes may be relying on the file."""
-    return file_size(os.path.join(directory, f"{NAME}.slots")) > _EPOCH * 8
+    return file_size(os.path.join(directory, NAME + SUFFIX)) > _EPOCH * 8
 
 
 class MachineReads(CachedReads):
@@ -51,7 +51,7 @@ class MachineReads(CachedReads):
     def __init__(self, directory: str, max_bytes: int, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._counters = GenerationCounters(path := os.path.join(directory, NAME))
         super().__init__(self._counters.values, max_bytes)
-        self._path = f"{path}.slots"
+        self._path = path + SUFFIX
         self._fd = os.open(self._path, os.O_RDWR)
         weakref.finalize(self, os.close, self._fd)  # a store may be used again after `close`
         self._monotonic = monotonic

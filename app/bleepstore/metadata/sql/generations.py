@@ -22,6 +22,7 @@ from zlib import crc32
 from bleepstore.metadata.sql.mutation import Mutation, Params
 from bleepstore.util import file_modes, syscalls
 
+SUFFIX: Final = ".slots"
 COUNTERS: Final = 65_536  # the counters at the start of the file, indexed by the hash of a key or bucket
 OTHER_COUNTERS: Final = 512  # one further memory page of counters, for data other than keys and buckets
 IDENTITIES_COUNTER: Final = COUNTERS  # a single counter covers all identity records
@@ -41,7 +42,7 @@ class GenerationCounters:
 
     def __init__(self, path: str) -> None:
         """Map the file of counters. Raises: OSError if the directory does not exist or the disk is full."""
-        self._map = _map(f"{path}.slots")
+        self._map = _map(path + SUFFIX)
         self.values = memoryview(self._map).cast("q")
 
     def begin(self, counters: Iterable[int]) -> None:

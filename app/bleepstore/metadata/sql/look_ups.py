@@ -48,6 +48,11 @@ def look_up_all(read: Callable[[str, Params], list[Any]], wanted: Sequence[Wante
     return [results.get(each) or NoSuchBucket(BucketName=each.bucket) for each in wanted]
 
 
+def with_number(sql: str, query: str) -> str:
+    """Add a last row to the statement of some look-ups. It starts with the number that `query` selects, or with 0."""
+    return f"{sql} UNION ALL SELECT coalesce(({query}), 0), NULL, NULL, NULL"
+
+
 @lru_cache(BUCKETS_DECODED_MAX)
 def _bucket(text: str) -> Bucket:
     *columns, documents = json.loads(text)

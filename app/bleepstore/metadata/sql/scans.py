@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 from bleepstore.domain.types import Part, Version
 from bleepstore.metadata.sql import rows
-from bleepstore.metadata.sql.mutation import Read
+from bleepstore.metadata.sql.mutation import Params, Read
 from bleepstore.metadata.sql.rows import VERSION_COLUMNS, VERSION_WIDTH
 from bleepstore.metadata.sql.uploads import READ_PARTS, SCAN_PARTS
 
@@ -39,7 +39,8 @@ def versions(read: Read, after_sequence: int, limit: int, inline: bool) -> list[
     return found
 
 
-def parts(read: Read, named: dict[str, Any]) -> list[Part]:
+def parts(read: Read, upload_id: str, first: int, last: int, limit: int) -> list[Part]:
+    named: Params = {"upload_id": upload_id, "first": first, "last": last, "limit": limit}
     return [rows.part(row) for row in read(READ_PARTS, named)]
 
 

@@ -120,8 +120,7 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
         return found[0][0] if found else None
 
     def parts(self, upload_id: str, first: int, last: int, limit: int) -> Sequence[Part]:
-        named = {"upload_id": upload_id, "first": first, "last": last, "limit": limit}
-        return self._opened.scan(scans.parts, named)
+        return self._opened.scan(scans.parts, upload_id, first, last, limit)
 
     def stale_uploads(self, before_ms: int, limit: int) -> Sequence[Upload]:
         found = self._read(uploads.STALE_UPLOADS, {"before_ms": before_ms, "limit": limit})

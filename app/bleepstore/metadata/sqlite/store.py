@@ -254,7 +254,7 @@ class SqliteStore(SqlStore):
     def parts(self, upload_id: str, first: int, last: int, limit: int) -> Sequence[Part]:
         if min(limit, last - first + 1) > POINT_PARTS_MAX:
             return super().parts(upload_id, first, last, limit)
-        return scans.parts(self.rows, {"upload_id": upload_id, "first": first, "last": last, "limit": limit})
+        return scans.parts(self.rows, upload_id, first, last, limit)
 
     def progress(self) -> int:
         found = int(self._read(properties.READ_PROGRESS, {})[0][0])

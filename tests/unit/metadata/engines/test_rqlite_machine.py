@@ -137,7 +137,7 @@ def test_a_leader_that_lacks_an_acknowledged_write_is_not_believed(machine: Mach
     """It has been deposed without knowing, or is new and still applies its log."""
     reader, position = machine.reader(), machine.rig.client.query(NEWEST, {})[0][0]
     machine.writer().put(machine.bucket, "k", inline(b"new"))
-    stale = json.dumps({"results": [{"values": [[None, position, None, None]]}]}).encode()
+    stale = json.dumps({"results": [{"values": [[position, None, None, None]]}]}).encode()
     fault = machine.rig.proxy.add(Fault(answer(200, stale), contains=(LEADER,)))
     assert machine.body(reader) == b"new"
     assert fault.met == 1

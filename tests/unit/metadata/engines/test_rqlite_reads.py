@@ -32,6 +32,21 @@ def body_of(store: RqliteStore, bucket: str) -> bytes | None:
     return None if version is None else version.content.inline
 
 
+def hold_next_response(rig: Rig) -> tuple[threading.Event, threading.Event]:
+    """Return an event that is set once rqlite has answered the next query, and one that releases the answer."""
+    has_read, proceed = threading.Event(), threading.Event()
+
+    def hold(exchange: Exchange) -> None:
+        with exchange.forward(exchange.body()) as upstream:
+            response = b"".join(receive_all(upstream))
+        has_read.set()
+        proceed.wait(PATIENCE_S)
+        exchange.client.sendall(response)
+
+    rig.proxy.add(Fault(hold, contains=(QUERY,)))
+    return has_read, proceed
+
+
 def test_one_query_serves_look_ups_of_every_kind(rig: Rig) -> None:
     scene, store = rig.scene, rig.store
     plain, versioned = scene.bucket(), scene.bucket(Versioning.ENABLED)
@@ -54,6 +69,24 @@ def test_one_query_serves_look_ups_of_every_kind(rig: Rig) -> None:
     assert isinstance(missing, NoSuchBucket)
 
 
+def test_one_query_serves_the_parts_of_several_downloads(rig: Rig) -> None:
+    scene, store = rig.scene, rig.store
+    bucket = scene.bucket()
+    objects = [scene.multipart(bucket, f"k{count}", count) for count in (1, 2, 3, 4)]
+
+    queries = rig.proxy.count(contains=QUERY)
+    has_read, proceed = hold_next_response(rig)
+    with ThreadPoolExecutor(len(objects)) as pool:
+        calls = []
+        for manifest, _ in objects:
+            calls.append(pool.submit(store.parts, manifest.upload_id, 1, 9, 25))
+            assert has_read.wait(PATIENCE_S)
+        wait_until(lambda: store._pages._depth() == len(objects) - 1, "the other calls")
+        proceed.set()
+        assert [[part.blob for part in each.result()] for each in calls] == [blobs for _, blobs in objects]
+    assert rig.proxy.count(contains=QUERY) == queries + 2
+
+
 def test_a_damaged_row_fails_only_its_own_look_up(rig: Rig) -> None:
     bucket = rig.scene.bucket()
     for key in ("damaged", "whole"):
@@ -66,18 +99,11 @@ def test_a_damaged_row_fails_only_its_own_look_up(rig: Rig) -> None:
 
 def test_a_look_up_does_not_share_the_result_of_a_query_that_was_sent_before_it(rig: Rig) -> None:
     """C-08. The first response is held back until the key has changed and the second look-up waits."""
-    scene, has_read, proceed = Scene(rig.another()), threading.Event(), threading.Event()
+    scene = Scene(rig.another())
     bucket = scene.bucket()
     scene.put(bucket, "k", inline(b"old"))
 
-    def hold(exchange: Exchange) -> None:
-        with exchange.forward(exchange.body()) as upstream:
-            response = b"".join(receive_all(upstream))
-        has_read.set()
-        proceed.wait(PATIENCE_S)
-        exchange.client.sendall(response)
-
-    rig.proxy.add(Fault(hold, contains=(QUERY,)))
+    has_read, proceed = hold_next_response(rig)
     with ThreadPoolExecutor(2) as pool:
         first = pool.submit(body_of, rig.store, bucket)
         assert has_read.wait(PATIENCE_S)
