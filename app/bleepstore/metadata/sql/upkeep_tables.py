@@ -56,10 +56,9 @@ class _Tables(UpkeepTables):
     def __init__(self, engine: SqlStore, rows: Callable[[str, Params], list[Any]]) -> None:
         self._engine = engine
         self._rows = rows
-        self._is_numbered = hasattr(engine, "newest")  # a `RemoteSqlStore`, which SQLite's processes do not import
 
     def position(self) -> Position | None:
-        for number, op_id in self._rows(_READ_POSITION, {}) if self._is_numbered else ():
+        for number, op_id in self._rows(_READ_POSITION, {}) if self._engine.is_remote else ():
             match = _OP_ID.fullmatch(op_id)
             return Position(number, op_id, int(match[2]) if match and int(match[1]) == number else number)
         return None

@@ -9,7 +9,7 @@ import ctypes
 import io
 from typing import Final
 
-PAGE_BYTES: Final = 4_096
+from bleepstore.storage.local.writer import PAGE_BYTES
 
 _Exported = ctypes.c_size_t * 16  # has room for a Py_buffer, which begins with the address
 _NEW: Final = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_char_p, ctypes.c_ssize_t)

@@ -83,7 +83,7 @@ def read(
     table = fetch(table_start + first_block * _CRC_BYTES, count * _CRC_BYTES)
     start = first_block * BLOCK_BYTES
     blocks = fetch(start, min(count * BLOCK_BYTES, table_start - start))
-    _verify(memoryview(blocks), table, _seed(ref, code, fragment.position), first_block)
+    _verify([memoryview(blocks)], table, _seed(ref, code, fragment.position), first_block)
     return fragment, blocks
 
 
@@ -102,12 +102,8 @@ def read_into(
         return False
     table = fetch(table_start + first_block * _CRC_BYTES, COPY.blocks(size_bytes) * _CRC_BYTES)
     seed = _seed(ref, fragment.code, fragment.position)
-    if isinstance(blocks, memoryview):
-        _verify(blocks, table, seed, first_block)
-        return True
-    crc32c = crc_function("CRC32C")
-    found = [crc32c(block, seed ^ number) for number, block in enumerate(blocks, first_block)]
-    return struct.pack(f">{len(found)}I", *found) == table
+    _verify(buffers, table, seed, first_block)
+    return True
 
 
 def read_legacy(fd: int, first_block: int, count: int) -> tuple[Fragment, bytes]:
@@ -162,13 +158,17 @@ def _parse_footer(footer: bytes, ref: BlobRef, code: Code) -> Fragment:
     return Fragment(code, position, blob_bytes)
 
 
-def _verify(blocks: memoryview, table: bytes, seed: int, first_block: int) -> None:
+def _verify(buffers: Sequence[memoryview], table: bytes, seed: int, first_block: int) -> None:
+    """Check consecutive blocks, which are in one buffer or in one each."""
     crc32c, entries = crc_function("CRC32C"), struct.unpack(f">{len(table) // _CRC_BYTES}I", table)
-    if len(entries) > 1 and crc32c(blocks, 0) == _combined(entries, seed, first_block, len(blocks)):
-        return
-    for index, expected in enumerate(entries):
-        if crc32c(blocks[index * BLOCK_BYTES : (index + 1) * BLOCK_BYTES], seed ^ (first_block + index)) != expected:
-            raise FragmentDamaged(f"block {first_block + index} does not match its checksum")
+    if len(buffers) != len(entries):
+        (whole,) = buffers
+        if crc32c(whole, 0) == _combined(entries, seed, first_block, len(whole)):
+            return
+        buffers = [whole[start : start + BLOCK_BYTES] for start in range(0, len(whole), BLOCK_BYTES)]
+    for number, (block, expected) in enumerate(zip(buffers, entries, strict=True), first_block):
+        if crc32c(block, seed ^ number) != expected:
+            raise FragmentDamaged(f"block {number} does not match its checksum")
 
 
 def _combined(entries: Sequence[int], seed: int, first_block: int, size_bytes: int) -> int:
