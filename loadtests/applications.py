@@ -191,14 +191,7 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--jobs", default=",".join(JOBS), metavar="NAMES", help="default: %(default)s")
     parser.add_argument("--servers", metavar="NAMES", help=f"default: {OURS}, {MINIO} and every --checkout")
-    parser.add_argument(
-        "--checkout",
-        type=lambda text: Path(text).resolve(),
-        action="append",
-        default=[],
-        metavar="DIR",
-        help="another checkout of BleepStore, as a server with the directory's name",
-    )
+    peers.add_checkout_option(parser)
     parser.add_argument("--requests", action="store_true", help="count each job's requests by operation and status")
     parser.add_argument(
         "--profile",

@@ -275,14 +275,7 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         metavar="NAMES",
         help=f"peers to start, from {', '.join([*peers.PEERS, FLOOR])}; default: the stores that are installed and support the setup",
     )
-    parser.add_argument(
-        "--checkout",
-        type=lambda text: Path(text).resolve(),
-        action="append",
-        default=[],
-        metavar="DIR",
-        help="another checkout of BleepStore, as a peer with the directory's name",
-    )
+    peers.add_checkout_option(parser)
     parser.add_argument("--only", metavar="NAME", help=f"start only this server: {OURS}, a peer or a checkout")
     parser.add_argument(
         "--quick",

@@ -132,14 +132,7 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         metavar="NAMES",
         help=f"default: {OURS}, minio if it is installed, and the checkouts",
     )
-    parser.add_argument(
-        "--checkout",
-        type=lambda text: Path(text).resolve(),
-        action="append",
-        default=[],
-        metavar="DIR",
-        help="another checkout of BleepStore, as a server with the directory's name",
-    )
+    peers.add_checkout_option(parser)
     parser.add_argument("--starts", type=int, default=3, help="number of first starts of each server")
     parser.add_argument("--settle", type=float, default=250.0, metavar="SECONDS", help="pause after the last start")
     parser.add_argument("--seconds", type=float, default=300.0, help="duration of the idle measurement")

@@ -10,6 +10,7 @@ from __future__ import annotations
 import argparse
 import os
 import secrets
+import shutil
 import sys
 import tempfile
 import time
@@ -99,7 +100,7 @@ def measure(name: str, call: Callable[[], object], duration_s: float) -> None:
 def main(arguments: Sequence[str] | None = None) -> int:
     end_in_order()
     parser = argparse.ArgumentParser(prog="python -m loadtests.clusters.commits", description="Measure rqlited alone.")
-    parser.add_argument("--rqlited", default="rqlited", metavar="PROGRAM")
+    parser.add_argument("--rqlited", default=shutil.which("rqlited"), metavar="PROGRAM")
     parser.add_argument("--cases", default="", help="a list with commas; all by default")
     parser.add_argument("--duration", type=float, default=3.0, metavar="SECONDS", help="duration of each case")
     options = parser.parse_args(arguments)

@@ -6,6 +6,7 @@ GARAGE_BIN, SEAWEEDFS_BIN and VERSITYGW_BIN name the programs. If a variable is 
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 import itertools
 import json
@@ -79,6 +80,17 @@ class Server:
     @property
     def processes(self) -> int | None:
         return None if self.target.pid is None else sum(len(tree(pid)) for pid in self.target.pids)
+
+
+def add_checkout_option(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--checkout",
+        type=lambda text: Path(text).resolve(),
+        action="append",
+        default=[],
+        metavar="DIR",
+        help="another checkout of BleepStore, as a server with the directory's name",
+    )
 
 
 def find(name: str) -> str | None:
