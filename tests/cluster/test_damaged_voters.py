@@ -164,6 +164,26 @@ def test_a_corrupt_log_costs_a_voter_but_a_port_in_use_does_not(voters: Voters) 
     wait_until_sound(voters)
 
 
+@pytest.mark.parametrize("voters", ["machine"], indirect=True)
+def test_a_damaged_page_of_old_log_entries_costs_only_its_voter(voters: Voters) -> None:
+    """A start reads the whole log to find its free pages, so entries that no voter needs any more can stop it."""
+    for number in range(20):
+        voters.succeed("put_object", Key=str(number), Body=Random(number + 1).randbytes(len(BODY)))
+    wait_until(lambda: voters.holds(2, Random(20).randbytes(len(BODY))), "the follower")
+    directory = voters.directory(2)
+    voters.kill9()
+    with open(directory / "raft.db", "r+b") as log:
+        content = log.read()
+        for page in range(0, len(content), 4_096):  # a leaf of bbolt starts with its number and the flag 2
+            if content[page : page + 10] == (page // 4_096).to_bytes(8, "little") + b"\2\0" and content[page + 12]:
+                log.seek(page)  # it overflows into further pages, so it holds large entries
+                log.write(bytes(16))
+    voters.start()
+    wait_until(lambda: directory.name not in (directory.parent / "voters.json").read_text(), "a new voter")
+    wait_until_sound(voters)
+    assert voters.get("0") == Random(1).randbytes(len(BODY))
+
+
 @pytest.mark.parametrize("voters", ["nodes"], indirect=True)
 def test_a_snapshot_that_prevents_the_start_is_replaced(voters: Voters) -> None:
     voters.servers[2].kill9()
