@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 USER: Final = "bleepstore"
 SECRET_FILE: Final = "secret"  # in `cluster.data_dir`; cluster/state.py lists the other files
+PORT_FILE: Final = "voters.port"
 
 
 def connected(config: Config) -> Config:
@@ -36,7 +37,7 @@ def connected(config: Config) -> Config:
             others = [each.address for each in (layout.nodes if layout else ()) if each.id != config.cluster.node_id]
             raft = raft_settings(config, [config.cluster.advertise_addr, *others])
         else:
-            raft = raft_settings(local := on_loopback(config), seat_addresses(local))
+            raft = raft_settings(local := of_running_server(config), seat_addresses(local))
     except OSError as error:
         raise ConfigError(f"cluster.data_dir: {error}") from error
     return replace(config, metadata=replace(config.metadata, raft=raft))
@@ -68,6 +69,13 @@ def on_loopback(config: Config) -> Config:
         secret = file.read().decode(errors="replace")
     cluster = replace(config.cluster, node_id="local", bind_addr=address, advertise_addr=address, secret=secret)
     return replace(config, cluster=cluster)
+
+
+def of_running_server(config: Config) -> Config:
+    """Like `on_loopback`, but with the server's own ports, which a command is seldom given. Raises: OSError."""
+    with suppress(FileNotFoundError, ValueError), open(os.path.join(config.cluster.data_dir, PORT_FILE), "rb") as file:
+        config = replace(config, cluster=replace(config.cluster, bind_addr=f":{int(file.read())}"))
+    return on_loopback(config)
 
 
 def seat_addresses(config: Config) -> list[str]:

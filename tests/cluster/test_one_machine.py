@@ -7,6 +7,7 @@ import os
 import shutil
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -60,6 +61,14 @@ def test_any_disk_may_be_lost(machine: Machine, tmp_path: Path, lost: int, is_ru
     machine.start().assert_intact()
     assert len(machine.rqlited_pids()) == 3
     assert disk not in machine.voters()
+
+
+def test_commands_find_the_ports_of_the_voters_by_themselves(machine: Machine, tmp_path: Path) -> None:
+    elsewhere = replace(machine, address=f"127.0.0.1:{free_range(7)}")
+    assert "The metadata is on 3 of the disks" in elsewhere.run("disk", "status").stdout
+    for words in (["export"], ["import", "--replace"]):
+        done = elsewhere.run(*words, str(tmp_path / "file"))
+        assert done.returncode == 0, done.stderr
 
 
 def test_founders_that_crashed_before_the_roster_recorded_their_votes_elect_a_leader(machine: Machine) -> None:

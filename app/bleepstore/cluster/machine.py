@@ -68,6 +68,7 @@ class Machine:
         self._addresses = managed_rqlite.seat_addresses(config)
         self._port = host_and_port(config.cluster.bind_addr)[1]
         self._check_port(roster)
+        state.save_port(config.cluster.data_dir, self._port)
         self._processes: dict[str, CheckedProcess] = {}  # by Raft id
         self._joiners: dict[str, Joiner] = {}
         self._progress_due_s = 0.0

@@ -28,7 +28,7 @@ def paused(config: Config) -> Iterator[None]:
 
     Raises: ServiceUnavailable, also if a node is not running.
     """
-    config = config if config.is_cluster else managed_rqlite.on_loopback(config)
+    config = config if config.is_cluster else managed_rqlite.of_running_server(config)
     addresses = _addresses(config)
 
     def pause_quietly(seconds: float, address: str) -> None:

@@ -5,6 +5,7 @@ DATA_DIR/layout.json   the newest layout that the node knows, in case its disks 
 DATA_DIR/record-format-N   empty; see record_format.py
 DATA_DIR/raft/         rqlite's directory
 DATA_DIR/secret        only on a single machine: a generated secret for its voters
+DATA_DIR/voters.port   only on a single machine: the port of `cluster.bind_addr`, for commands
 """
 
 from __future__ import annotations
@@ -13,11 +14,12 @@ import json
 import os
 import secrets
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field, fields, replace
 from typing import Any, Final
 
 from bleepstore.config.sections import cluster as settings
-from bleepstore.managed_rqlite import SECRET_FILE
+from bleepstore.managed_rqlite import PORT_FILE, SECRET_FILE
 from bleepstore.storage.erasure.layout import LAYOUT_FILE, Layout, Node
 from bleepstore.util import durable_files, file_modes
 
@@ -119,6 +121,16 @@ def ensure_secret(directory: str) -> None:
     """Generate the secret of a single machine, unless it has one. Raises: OSError."""
     if not read(path := os.path.join(directory, SECRET_FILE)):
         write(path, secrets.token_hex(32).encode())
+
+
+def save_port(directory: str, port: int) -> None:
+    """Tell commands where a single machine's voters listen. If the disk is full, they rely on their own settings."""
+    path, content = os.path.join(directory, PORT_FILE), str(port).encode()
+    if (saved := read(path)) != content:
+        if saved is not None:
+            os.unlink(path)
+        with suppress(OSError):
+            write(path, content)
 
 
 def read(path: str) -> bytes | None:
