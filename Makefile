@@ -125,6 +125,10 @@ soak: $(VENV)/.dev ## Run a two-hour load test and monitor the server's memory
 locust: $(VENV)/.dev ## Load-test a running server from Locust's web UI on 127.0.0.1:8089
 	@exec $(BIN)/locust -f loadtests/locustfile.py --host http://127.0.0.1:9000 --web-host 127.0.0.1 --class-picker $(ARGS)
 
+.PHONY: docs
+docs: $(VENV)/.docs ## Regenerate the reference of commands and settings, and build the manual as a site in build/site
+	@PYTHONPATH=app exec $(BIN)/python -m docs.site $(ARGS)
+
 .PHONY: chart
 chart: $(VENV)/.dev ## Regenerate the Helm chart's README table, schema, dashboard and load tests
 	@exec $(BIN)/python -m helm.generate $(ARGS)
@@ -138,7 +142,7 @@ version: ## Copy the version in app/bleepstore/version.py into the chart, the sc
 	@number=$$(sed -n 's/^__version__ = "\([0-9]*\.[0-9]*\.[0-9]*\)"$$/\1/p' app/bleepstore/version.py); \
 	if [ -z "$$number" ]; then echo "The version in app/bleepstore/version.py must have the form 1.2.3." >&2; exit 1; fi; \
 	sed -E -i 's/((version|appVersion): "?|bleepstore[-:])[0-9]+\.[0-9]+\.[0-9]+/\1'"$$number/g" \
-		helm/bleepstore/Chart.yaml helm/bleepstore/README.md docs/install.md docs/kubernetes.md schemas/*.openapi.yaml
+		helm/bleepstore/Chart.yaml helm/bleepstore/README.md docs/start/install.md docs/start/kubernetes.md schemas/*.openapi.yaml
 
 UPGRADE ?= --upgrade
 COMPILE = uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
@@ -149,6 +153,7 @@ lock: ## Upgrade the dependencies and regenerate the lock files; with UPGRADE= t
 	@$(COMPILE) $(UPGRADE) --output-file requirements/base.lock
 	@$(COMPILE) $(UPGRADE) --constraint requirements/base.lock --extra dev --output-file requirements/dev.lock
 	@$(COMPILE) --constraint requirements/dev.lock --extra test --output-file requirements/test.lock
+	@$(COMPILE) --constraint requirements/dev.lock --extra docs --output-file requirements/docs.lock
 	@$(COMPILE) --constraint requirements/dev.lock --extra standard --output-file requirements/run.lock
 	@$(COMPILE) --constraint requirements/dev.lock --extra all --output-file requirements/slim.lock
 	@$(COMPILE) --constraint requirements/dev.lock --extra all --extra standard --output-file requirements/image.lock
@@ -198,10 +203,15 @@ $(VENV)/.test: requirements/test.lock | $(VENV)/bin/python
 	$(call install,requirements/test.lock)
 	@touch $(VENV)/.run $@
 
+$(VENV)/.docs: requirements/docs.lock | $(VENV)/bin/python
+	@echo "Installing what make docs needs …"
+	$(call install,requirements/docs.lock)
+	@touch $(VENV)/.run $@
+
 $(VENV)/.dev: requirements/dev.lock | $(VENV)/bin/python
 	@echo "Installing what development needs …"
 	$(call install,requirements/dev.lock)
-	@touch $(VENV)/.run $(VENV)/.standard $(VENV)/.test $@
+	@touch $(VENV)/.run $(VENV)/.standard $(VENV)/.test $(VENV)/.docs $@
 
 # The installers are not quiet, so that a first run shows its progress.
 define install

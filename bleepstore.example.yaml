@@ -18,13 +18,13 @@ server:
   workers: auto            # worker processes; auto: one per CPU core and 256 MiB of memory, up to 8; 0: a single process
   log_level: info          # debug, info, warning, error
   log_format: text         # text, json
-  read_only: false         # true: reject writes, and send and delete nothing; for a drill (docs/operation.md)
+  read_only: false         # true: reject writes, and send and delete nothing; for a drill (docs/operate/operation.md)
   trust_clock: false       # true: object locks and lifecycle rules follow this machine's clock, even if it jumps
-                           # (docs/clocks.md)
+                           # (docs/operate/clocks.md)
   shutdown_timeout_s: 30
   max_object_size_bytes: 53687091200000
   default_buckets: []      # created at startup if missing: [photos, "logs:versioned", "site:download"]
-  state_file: ""           # buckets, users and targets to apply at startup and on SIGHUP (docs/state.md)
+  state_file: ""           # buckets, users and targets to apply at startup and on SIGHUP (docs/tasks/state.md)
   console_bind: ""         # the web console, such as ":9001"; auto: the S3 port + 1, if it is free
   console_enabled: true    # false: console_bind serves only the API reference and health checks
   console_url: ""          # URL at which browsers reach the console through a proxy; it may have a path
@@ -92,7 +92,7 @@ auth:
 
 metadata:
   engine: sqlite           # sqlite, postgres, raft, redis, dynamodb, firestore, cosmos, rocksdb, local, memory
-                           # (see docs/metadata.md)
+                           # (see docs/operate/metadata.md)
   sqlite:
     path: ./data/metadata.db
     synchronous: full      # normal is faster, but a power failure may lose the latest acknowledged writes
@@ -133,7 +133,7 @@ metadata:
     endpoint: ""           # https://NAME.documents.azure.com, to authenticate with the identity of the machine or pod
     connection_string: ""  # connection string with the account key, as an alternative to endpoint
 
-cluster:                   # see docs/cluster.md
+cluster:                   # see docs/operate/cluster.md
   node_id: ""              # name of this node, unique in the cluster; empty: the host name
   peers: []                # the nodes, such as [node-1:9300, node-2:9300, node-3:9300]; empty: no cluster
   discovery: static        # dns: each peer's name resolves to several nodes
@@ -166,22 +166,22 @@ storage:
   scrub_bytes_per_s: 33554432 # read rate of an automatic scrub
   adopt: ""                # one-time token that lets this store take over a storage location; the server prints it when
                            # it refuses to start
-  backends: {}             # additional backends by name (see docs/storage.md), such as
+  backends: {}             # additional backends by name (see docs/operate/storage.md), such as
                            # {cold: {backend: aws, storage_class: GLACIER, aws: {…}}}
-  origins: {}              # existing buckets and directories to serve, by name (see docs/origins.md), such as
+  origins: {}              # existing buckets and directories to serve, by name (see docs/tasks/origins.md), such as
                            # {nas: {backend: directory, path: /mnt/photos, attach_as: photos}}
   local:
     root_dir: ./data/objects
     direct_writes: true    # bypass the page cache when writing; set to false if the disk is slow and objects are read
                            # soon after upload
-  erasure:                 # see docs/erasure.md
+  erasure:                 # see docs/operate/erasure.md
     disks: []              # one directory on each disk, such as ["/disk{1...4}"]
     data: auto             # data fragments per blob; 1: store copies
     parity: auto           # parity fragments per blob, which is how many disks may be lost
     scrub_every_days: 30   # days between automatic scrubs of each disk; 0: disabled
     scrub_bytes_per_s: 33554432 # read rate of an automatic scrub, per disk
     heal_bytes_per_s: 0    # read and write rate of each healing task; 0: no limit
-  tiered:                  # see docs/tiered.md
+  tiered:                  # see docs/operate/tiered.md
     cold: aws              # backend of the cold tier: aws, gcp or azure, with its settings below
     ack: hot               # cold: acknowledge a write only when the cold tier has it
     ack_timeout_s: 45      # how long a write waits for that
@@ -222,7 +222,7 @@ storage:
 
 encryption:
   keys: []                 # master keys, each as "NAME:BASE64"; the first encrypts new objects, and the others only
-                           # decrypt (see docs/encryption.md)
+                           # decrypt (see docs/tasks/encryption.md)
   keys_file: ""            # file to read the master keys from, one per line
   by_default: false        # encrypt all new objects, even if neither the request nor the bucket specifies encryption
   kms: ""                  # key management service for aws:kms: aws or vault; empty: use the master keys
@@ -240,7 +240,7 @@ client:                    # the certificate that commands, replication and the 
   cert_file: ""
   key_file: ""             # empty: the key is in cert_file
 
-backup:                    # see docs/backups.md
+backup:                    # see docs/tasks/backups.md
   repository: ""           # an absolute path or s3://bucket/prefix; empty: no scheduled backups
   endpoint_url: ""         # for a bucket on a service other than AWS
   every_s: 86400           # from the end of one backup to the next
@@ -260,10 +260,10 @@ feed:                      # the log of changes behind notifications, the event 
   refill_replicas: true    # send replicas again when a destination has lost them
 
 notifications:
-  targets: []              # webhooks and brokers to which buckets may send notifications (see docs/targets.md), such as
+  targets: []              # webhooks and brokers to which buckets may send notifications (see docs/tasks/targets.md), such as
                            # {name: primary, type: webhook, url: "https://example.com/events"}
 
-queue:                     # publishes an event for every change; see docs/queue.md
+queue:                     # publishes an event for every change; see docs/tasks/queue.md
   enabled: false
   backend: redis           # redis, rabbitmq or kafka
   consistency: write-through  # write-through: at once; async: in batches; sync: the response waits for the broker

@@ -1,4 +1,4 @@
-"""An extension that keeps names which Windows cannot store out of the buckets. See docs/extending.md.
+"""An extension that keeps names which Windows cannot store out of the buckets. See docs/connect/extending.md.
 
 bleepstore serve --server.extension examples/windows_names.py
 """

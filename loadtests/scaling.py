@@ -1,4 +1,4 @@
-"""Compute the table of docs/scaling.md from the measured costs in the other pages.
+"""Compute the table of docs/operate/scaling.md from the measured costs in the other pages.
 
     python -m loadtests.scaling                       # print the table
     python -m loadtests.scaling --write               # put it into the page, after a cost has been measured again
@@ -22,7 +22,8 @@ from bleepstore.core.background import BATCH_PAUSE_S
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from tests import ROOT
 
-PAGE = ROOT / "docs" / "scaling.md"
+PAGE = ROOT / "docs/operate/scaling.md"
+PERFORMANCE = "reference/performance.md"
 SMALL_BYTES, LARGE_BYTES = 1 << 10, 1 << 20
 LARGE_SHARE = 0.1  # of the objects and of the requests
 PUT_SHARE = 0.1  # of the requests
@@ -46,24 +47,24 @@ class Source(NamedTuple):
     corner: str = ""
 
 
-_postgres = partial(Source, "metadata.md", ("`postgres`",), corner="CPU time")
+_postgres = partial(Source, "operate/metadata.md", ("`postgres`",), corner="CPU time")
 SOURCES = {
-    "sqlite_put": Source("performance.md", ("PUT, CPU µs",), "10,000,000"),
-    "sqlite_get": Source("performance.md", ("GET 1 KiB, uncached",), "BleepStore"),
-    "sqlite_row": Source("performance.md", ("Database, MB",), "10,000,000", 1e6 / 1e7),
-    "local_put_1mib": Source("performance.md", ("PUT 1 MiB",), "BleepStore"),
-    "local_get_1mib": Source("performance.md", ("GET 1 MiB",), "BleepStore"),
-    "cluster_put": Source("performance.md", ("PUT 1 KiB", "16"), "BleepStore, CPU ms", 1e3),
-    "cluster_get": Source("performance.md", ("GET 1 KiB, linearizable", "16"), "BleepStore, CPU ms", 1e3),
-    "cluster_put_1mib": Source("performance.md", ("PUT 1 MiB", "16"), "BleepStore, CPU ms", 1e3),
-    "cluster_get_1mib": Source("performance.md", ("GET 1 MiB", "16"), "BleepStore, CPU ms", 1e3),
+    "sqlite_put": Source(PERFORMANCE, ("PUT, CPU µs",), "10,000,000"),
+    "sqlite_get": Source(PERFORMANCE, ("GET 1 KiB, uncached",), "BleepStore"),
+    "sqlite_row": Source(PERFORMANCE, ("Database, MB",), "10,000,000", 1e6 / 1e7),
+    "local_put_1mib": Source(PERFORMANCE, ("PUT 1 MiB",), "BleepStore"),
+    "local_get_1mib": Source(PERFORMANCE, ("GET 1 MiB",), "BleepStore"),
+    "cluster_put": Source(PERFORMANCE, ("PUT 1 KiB", "16"), "BleepStore, CPU ms", 1e3),
+    "cluster_get": Source(PERFORMANCE, ("GET 1 KiB, linearizable", "16"), "BleepStore, CPU ms", 1e3),
+    "cluster_put_1mib": Source(PERFORMANCE, ("PUT 1 MiB", "16"), "BleepStore, CPU ms", 1e3),
+    "cluster_get_1mib": Source(PERFORMANCE, ("GET 1 MiB", "16"), "BleepStore, CPU ms", 1e3),
     "postgres_put": _postgres("PUT"),
     "postgres_get": _postgres("GET"),
     "postgres_put_database": _postgres("PUT", position=1),
     "postgres_get_database": _postgres("GET", position=1),
-    "postgres_row": Source("scaling.md", ("`postgres_row`",), "Value"),
-    "gateway_put_1mib": Source("performance.md", ("PUT 1 MiB",), "Through the gateway, ms", 1e3),
-    "gateway_get_1mib": Source("performance.md", ("GET 1 MiB",), "Through the gateway, ms", 1e3),
+    "postgres_row": Source("operate/scaling.md", ("`postgres_row`",), "Value"),
+    "gateway_put_1mib": Source(PERFORMANCE, ("PUT 1 MiB",), "Through the gateway, ms", 1e3),
+    "gateway_get_1mib": Source(PERFORMANCE, ("GET 1 MiB",), "Through the gateway, ms", 1e3),
 }
 
 
@@ -140,7 +141,7 @@ def table(costs: Costs) -> str:
 
 def measured() -> dict[str, float]:
     """Read every cost from its page. Raises: LookupError."""
-    return {name: figure((PAGE.parent / each.page).read_text(), each) for name, each in SOURCES.items()}
+    return {name: figure((ROOT / "docs" / each.page).read_text(), each) for name, each in SOURCES.items()}
 
 
 def figure(page: str, source: Source) -> float:
@@ -168,7 +169,9 @@ def updated(page: str, costs: Costs) -> str:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    parser = argparse.ArgumentParser("python -m loadtests.scaling", description="Compute the table of docs/scaling.md.")
+    parser = argparse.ArgumentParser(
+        "python -m loadtests.scaling", description="Compute the table of docs/operate/scaling.md."
+    )
     parser.add_argument("--write", action="store_true", help="replace the table in the page")
     parser.add_argument("--costs", action="store_true", help="print the costs instead of the table")
     parser.add_argument("--set", type=_setting, action="append", default=[], metavar="COST=NUMBER")

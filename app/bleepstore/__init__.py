@@ -1,4 +1,4 @@
-"""BleepStore: an S3-compatible object store. app/DESIGN.md maps the packages; docs/python.md lists the public API.
+"""BleepStore: an S3-compatible object store. app/DESIGN.md maps the packages; docs/reference/python.md lists the public API.
 
 PYTEST_DONT_REWRITE keeps pytest from warning if a program imports this package before it starts pytest.
 """

@@ -43,7 +43,7 @@ buckets: []
 users: []
 policies: [] # {name: photos, statements: [{resources: ["arn:aws:s3:::photos/*"], actions: ["s3:GetObject"]}]}; optional: effect, conditions
 svcaccts: [] # additional access keys for users with a policy: {accessKey: …, secretKey: …, user: ann}, or with existingSecret; policy: {statements: […]} narrows a key's permissions
-# A state file (docs/state.md) with buckets and their settings, groups, roles and targets. It goes into a ConfigMap, so
+# A state file (docs/tasks/state.md) with buckets and their settings, groups, roles and targets. It goes into a ConfigMap, so
 # write secrets as ${NAME}, and set those variables with extraEnv.
 state: {}
 # The server applies state, policies, users with a policy and svcaccts when it starts, so a change restarts it. This Job

@@ -2,7 +2,7 @@
 
     python -m loadtests.features.origins [scan] [reads] [copy] [--files 100000] [--data-dir DIR]
 
-`scan` also runs with ten times as many files. `reads` needs rclone and wrk. docs/performance.md describes the method.
+`scan` also runs with ten times as many files. `reads` needs rclone and wrk. docs/reference/performance.md describes the method.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Runs the commands in docs/administration.md in page order, and checks that they work as described."""
+"""Runs the commands in docs/tasks/administration.md in page order, and checks that they work as described."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from tests.support.servers import ACCESS_KEY, SECRET_KEY
 
 pytestmark = pytest.mark.full
 
-PAGE = (ROOT / "docs/administration.md").read_text()
+PAGE = (ROOT / "docs/tasks/administration.md").read_text()
 TOKEN = "token-of-the-reader-0123456789"
 
 

@@ -15,7 +15,7 @@ from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.full
 
-PAGE = (ROOT / "docs/commands.md").read_text()
+PAGE = (ROOT / "docs/reference/commands.md").read_text()
 KEY, BODY = "é\u202e", bytes(range(256)) * 4_096
 
 

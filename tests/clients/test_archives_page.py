@@ -1,4 +1,4 @@
-"""Runs the examples in docs/archives.md in order, as a reader would."""
+"""Runs the examples in docs/connect/archives.md in order, as a reader would."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.s3.tars import tar
 from tests.support.components import require_aws_cli, require_mc
 from tests.support.servers import RunningServer
 
-PAGE = (ROOT / "docs" / "archives.md").read_text()
+PAGE = (ROOT / "docs/connect/archives.md").read_text()
 
 
 @pytest.fixture

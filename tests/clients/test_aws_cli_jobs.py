@@ -1,4 +1,4 @@
-"""Runs a batch job with `aws s3control`, as docs/batch-jobs.md describes it."""
+"""Runs a batch job with `aws s3control`, as docs/tasks/batch-jobs.md describes it."""
 
 from __future__ import annotations
 

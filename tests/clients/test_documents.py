@@ -30,7 +30,9 @@ from tests.support.components import (
 from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import PATIENCE_S
 
-README, CLIENTS, USERS = ((ROOT / name).read_text() for name in ("README.md", "docs/clients.md", "docs/users.md"))
+README, CLIENTS, USERS = (
+    (ROOT / name).read_text() for name in ("README.md", "docs/connect/clients.md", "docs/tasks/users.md")
+)
 ADDRESS = "127.0.0.1:9000"
 TESTED = {"boto3", "JavaScript", "minio-py", "pyarrow", "s3cmd", "rclone", "restic", "s3fs", "AWS CLI"}
 NOT_IN_DEBIAN = {"MinIO's mc"}
@@ -38,7 +40,7 @@ NOT_IN_DEBIAN = {"MinIO's mc"}
 
 @pytest.fixture(scope="module")
 def fresh(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    """A server with the default credentials, the users from docs/users.md, and the bucket that the examples use."""
+    """A server with the default credentials, the users from docs/tasks/users.md, and the bucket that the examples use."""
     data = tmp_path_factory.mktemp("documents") / "data"
     users = json.dumps(yaml.safe_load(_fence(_section(USERS, "Users in the configuration")))["auth"]["users"])
     server = RunningServer(

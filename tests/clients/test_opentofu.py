@@ -1,4 +1,4 @@
-"""Tests OpenTofu with the real AWS provider, configured as in docs/users.md. The resources are in opentofu/."""
+"""Tests OpenTofu with the real AWS provider, configured as in docs/tasks/users.md. The resources are in opentofu/."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests rclone, configured as described in docs/clients.md."""
+"""Tests rclone, configured as described in docs/connect/clients.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A real MinIO and a BleepStore replicate with a key that has only the policy of docs/replication.md."""
+"""A real MinIO and a BleepStore replicate with a key that has only the policy of docs/tasks/replication.md."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def prepare(server):
     """Create the destination bucket, and return the sender's user and a client of root."""
     account = Account(server, Account(server, None).client(server.access_key, server.secret_key))
     user, here = account.user(), server.client()
-    documented = (ROOT / "docs/replication.md").read_text().split("```json\n")[1].split("```")[0]
+    documented = (ROOT / "docs/tasks/replication.md").read_text().split("```json\n")[1].split("```")[0]
     account.root.put_user_policy(UserName=user.name, PolicyName="replicate", PolicyDocument=documented)
     here.create_bucket(Bucket="photos-copy", ObjectLockEnabledForBucket=True)
     return user, here

@@ -1,4 +1,4 @@
-"""Runs examples/training against a real server, as docs/training.md describes it."""
+"""Runs examples/training against a real server, as docs/connect/training.md describes it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
 
 EXAMPLE = ROOT / "examples/training"
-PAGE = (ROOT / "docs/training.md").read_text()
+PAGE = (ROOT / "docs/connect/training.md").read_text()
 PREPARE, *TRAIN = (line.split() for line in re.findall(r"^python (examples/.*)", PAGE, re.MULTILINE))
 Bucket = runpy.run_path(str(EXAMPLE / "bucket.py"))["Bucket"]
 Loader = runpy.run_path(str(EXAMPLE / "loader.py"))["Loader"]

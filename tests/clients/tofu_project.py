@@ -1,4 +1,4 @@
-"""Runs OpenTofu with the real AWS provider, configured as in docs/users.md."""
+"""Runs OpenTofu with the real AWS provider, configured as in docs/tasks/users.md."""
 
 from __future__ import annotations
 
@@ -21,7 +21,9 @@ from tests.support.nowhere import NO_IDENTITY
 from tests.support.servers import RunningServer
 
 TIMEOUT_S = 600  # each command loads the provider several times, and it is larger than 1 GB
-PROVIDER, BACKEND = re.findall(r"^```hcl\n(.*?)^```$", (ROOT / "docs/users.md").read_text(), re.DOTALL | re.MULTILINE)
+PROVIDER, BACKEND = re.findall(
+    r"^```hcl\n(.*?)^```$", (ROOT / "docs/tasks/users.md").read_text(), re.DOTALL | re.MULTILINE
+)
 AT_FIRST, CHANGED = "-var=changed=false", "-var=changed=true"
 
 

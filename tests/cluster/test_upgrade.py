@@ -1,4 +1,4 @@
-"""A cluster of the previous release is upgraded to this checkout, node by node, as docs/cluster.md describes."""
+"""A cluster of the previous release is upgraded to this checkout, node by node, as docs/operate/cluster.md describes."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ from tests.helm.charts import CHART, KUBERNETES, MAJORS, ROOT, helm, rendered, w
 
 pytestmark = pytest.mark.ci
 
-PAGES = (ROOT / "docs" / "kubernetes.md", CHART / "README.md")
+PAGES = (ROOT / "docs/start/kubernetes.md", CHART / "README.md")
 
 
 def installs(readme: Path) -> list[list[str]]:
@@ -39,7 +39,7 @@ def test_install_lines_render(readme: Path, major: int) -> None:
         assert image == f"registry.example.com/bleepstore:{__version__}"
 
 
-# The subject of an example in docs/kubernetes.md -> the objects that it adds to the chart's defaults.
+# The subject of an example in docs/start/kubernetes.md -> the objects that it adds to the chart's defaults.
 EXAMPLES = {
     "Access from outside the cluster, with TLS": {"Ingress", "Certificate"},
     "Objects in a storage service": set(),
@@ -55,7 +55,7 @@ EXAMPLES = {
 @pytest.mark.parametrize("major", MAJORS)
 @pytest.mark.parametrize("section", EXAMPLES)
 def test_values_of_examples_render(section: str, major: int) -> None:
-    text = (ROOT / "docs" / "kubernetes.md").read_text().partition(f"## {section}\n")[2]
+    text = (ROOT / "docs/start/kubernetes.md").read_text().partition(f"## {section}\n")[2]
     chart = with_values(major, yaml.safe_load(text.partition("```yaml\n")[2].partition("```")[0]))
     usual = {each["kind"] for each in with_values(major, {}).manifests}
     assert {each["kind"] for each in chart.manifests} - usual == EXAMPLES[section]

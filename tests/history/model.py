@@ -1,4 +1,4 @@
-"""Writes random histories to a bucket, and predicts what docs/rewind.md promises for them."""
+"""Writes random histories to a bucket, and predicts what docs/tasks/rewind.md promises for them."""
 
 import hashlib
 import random

@@ -18,7 +18,7 @@ from tests.s3.naming import fresh_name
 
 pytestmark = pytest.mark.ci
 
-MANUAL = Path(__file__).parents[2] / "docs" / "encryption.md"
+MANUAL = Path(__file__).parents[2] / "docs/tasks/encryption.md"
 AT_AWS = "arn:aws:kms:eu-west-1:111122223333:key/1234abcd"
 
 

@@ -61,7 +61,7 @@ def key_ids(settings: OpenId) -> list[str]:
 def test_a_pod_assumes_a_role_with_its_service_accounts_token(
     start_server: StartServer, api: OpenIdProvider, elsewhere: OpenIdProvider, settings: OpenId
 ) -> None:
-    """As in docs/kubernetes.md, the server fetches keys from an address that is neither the issuer nor its jwks_uri."""
+    """As in docs/start/kubernetes.md, the server fetches keys from an address that is neither the issuer nor its jwks_uri."""
     api.say(CONFIGURATION, {"issuer": f"https://{CLUSTER}", "jwks_uri": f"{elsewhere.url}/keys"})
     given = settings._replace(keys_url=f"{api.url}/keys")._asdict()
     server = start_server(environ={f"BLEEPSTORE_AUTH_OPENID_{name.upper()}": value for name, value in given.items()})

@@ -1,4 +1,4 @@
-"""Follows the section "With Compose" of docs/migration.md, with a real MinIO on a volume."""
+"""Follows the section "With Compose" of docs/start/migration.md, with a real MinIO on a volume."""
 
 import re
 import shlex
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.image
 
 
 def from_the_manual(language):
-    section = (ROOT / "docs/migration.md").read_text().partition("## With Compose")[2]
+    section = (ROOT / "docs/start/migration.md").read_text().partition("## With Compose")[2]
     return re.search(rf"```{language}\n(.*?)```", section, re.DOTALL)[1].replace("\\\n", "")
 
 

@@ -93,8 +93,8 @@ def record_release() -> None:
 
 
 def _public_paths() -> set[str]:
-    """Return the names in the tables of docs/python.md, and the built-in engines and backends."""
-    page = (Path(bleepstore.__file__).parents[2] / "docs" / "python.md").read_text()
+    """Return the names in the tables of docs/reference/python.md, and the built-in engines and backends."""
+    page = (Path(bleepstore.__file__).parents[2] / "docs/reference/python.md").read_text()
     paths = {entry.target for entry in (*registry.METADATA_STORES.values(), *registry.OBJECT_STORAGES.values())}
     for module, names in re.findall(r"^\| `([\w.]+)` \| (.+?) \|", page, re.MULTILINE):
         paths.update(_defined_in(module) if names == "all" else (f"{module}:{n}" for n in re.findall(r"\w+", names)))

@@ -61,6 +61,6 @@ def test_nothing_is_loaded_until_a_fixture_is_used(site, tmp_path):
 
 
 def test_the_manuals_examples_pass(site, tmp_path):
-    blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/testing.md").read_text(), re.DOTALL)
+    blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/connect/testing.md").read_text(), re.DOTALL)
     (tmp_path / "test_it.py").write_text("\n".join(blocks))
     run_pytest(site, tmp_path)

@@ -1,4 +1,4 @@
-"""The ways into and out of a tiered cluster, and the mistakes in docs/tiered-cluster.md."""
+"""The ways into and out of a tiered cluster, and the mistakes in docs/operate/tiered-cluster.md."""
 
 from __future__ import annotations
 

@@ -100,5 +100,5 @@ def _despite_damage(check: Check, database: str | None, notice: Callable[[], str
     if DAMAGED in health.detail:
         return Health(True, health.detail)
     if database is not None and is_marked_damaged(database):
-        text = f"The {DAMAGED}, so some requests fail. See docs/integrity.md."
+        text = f"The {DAMAGED}, so some requests fail. See docs/operate/integrity.md."
     return Health(health.ok, f"{text} {health.detail}".strip())

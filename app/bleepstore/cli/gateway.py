@@ -25,4 +25,4 @@ def advice(arguments: Sequence[str]) -> str:
             "For a service, run `bleepstore serve --config FILE` with:",
             f"  storage: {{origins: {{old: {{attach_as: BUCKET, backend: {backend}, {backend}: {{{settings}}}}}}}}}",
         ]
-    return "\n".join([*lines, "docs/origins.md explains how to make the bucket writable."])
+    return "\n".join([*lines, "docs/tasks/origins.md explains how to make the bucket writable."])

@@ -1,4 +1,4 @@
-"""The flags and values that several commands share, so that each has one spelling (docs/commands.md)."""
+"""The flags and values that several commands share, so that each has one spelling (docs/reference/commands.md)."""
 
 from __future__ import annotations
 

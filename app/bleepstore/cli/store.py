@@ -105,7 +105,7 @@ def _print_fsck(report: FsckReport) -> None:
 
 
 def _fsck_json(report: FsckReport, adoption: _Adoption | None) -> dict[str, object]:
-    """Return the document that docs/commands.md describes."""
+    """Return the document that docs/reference/commands.md describes."""
     return {
         **_numbers(report),
         "uncopied": report.uncopied.objects,

@@ -8,5 +8,5 @@ The process has no access to the store and holds no credentials of its own. serv
 * `relay`: the connection to a worker.
 * `health`: the standard health service.
 
-Source: docs/grpc.md; specs/decisions/0062-grpc-is-relayed-to-the-workers.md.
+Source: docs/connect/grpc.md; specs/decisions/0062-grpc-is-relayed-to-the-workers.md.
 """

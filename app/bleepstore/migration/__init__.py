@@ -1,4 +1,4 @@
-"""Copies a running S3 service, or MinIO's drives, into a running BleepStore, for `bleepstore migrate` (docs/migration.md).
+"""Copies a running S3 service, or MinIO's drives, into a running BleepStore, for `bleepstore migrate` (docs/start/migration.md).
 
 Versions travel as replicas (specs/replicas.md), and everything else as a declared state. See specs/decisions/0065.
 In this package, *here* means the destination, and a *run* is one execution of the command.

@@ -41,7 +41,7 @@ _HIDDEN_KEYS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What a run is asked to do. docs/migration.md explains the flags that these fields come from."""
+    """What a run is asked to do. docs/start/migration.md explains the flags that these fields come from."""
 
     buckets: Sequence[str]  # empty for all of the source's buckets
     skipped: Collection[str]  # names from SKIPPABLE

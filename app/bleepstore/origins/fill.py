@@ -58,7 +58,7 @@ def require_unencrypted(store: Store, bucket: Bucket, subject: str = "an object"
     if choose_encryption(store, bucket, None) is not None:
         raise InvalidBucketState(
             f"The bucket encrypts by default, but a copy of {subject} from its origin would not be encrypted. After "
-            "the take-over, copy each object onto itself instead, as docs/encryption.md shows. With versioning, "
+            "the take-over, copy each object onto itself instead, as docs/tasks/encryption.md shows. With versioning, "
             "then delete the null versions."
         )
 

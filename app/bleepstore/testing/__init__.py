@@ -1,4 +1,4 @@
-"""A real server for the tests of other projects (docs/testing.md). `plugin` has the fixtures for pytest.
+"""A real server for the tests of other projects (docs/connect/testing.md). `plugin` has the fixtures for pytest.
 
 pytest imports this package in every run, so it loads nothing until `Server` is used. No other package imports it, which
 keeps faults and the movable clock out of ordinary servers.

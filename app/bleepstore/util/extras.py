@@ -38,7 +38,7 @@ def _remedy(extra: str) -> str:
         return f"Use the default image, or build this one with --build-arg EXTRAS={extra}"
     packages = [each.partition(";")[0].strip() for each in _requirements(extra)]
     if not packages:
-        return "See docs/install.md"
+        return "See docs/start/install.md"
     return f"Run: {shlex.join([*_installer(), *packages])}"
 
 

@@ -1,1 +1,1 @@
-"""The image's `mc` (docs/mc.md), run as the script that the image has."""
+"""The image's `mc` (docs/reference/mc.md), run as the script that the image has."""

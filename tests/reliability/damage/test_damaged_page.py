@@ -1,4 +1,4 @@
-"""The repairs of docs/integrity.md on one disk: a damaged page of SQLite, and the blob of a version that must stay."""
+"""The repairs of docs/operate/integrity.md on one disk: a damaged page of SQLite, and the blob of a version that must stay."""
 
 from __future__ import annotations
 

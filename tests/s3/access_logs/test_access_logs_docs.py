@@ -1,4 +1,4 @@
-"""Runs the commands in docs/access-logs.md with the AWS CLI."""
+"""Runs the commands in docs/tasks/access-logs.md with the AWS CLI."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.clients.drivers import AwsCli
 from tests.s3.access_logs.access_log_records import parse, wait_for
 from tests.support.servers import RunningServer
 
-PAGE = (ROOT / "docs/access-logs.md").read_text()
+PAGE = (ROOT / "docs/tasks/access-logs.md").read_text()
 
 
 @pytest.mark.full

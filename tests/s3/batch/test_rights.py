@@ -77,7 +77,7 @@ def test_pass_role_is_checked_against_the_real_path_of_the_role(jobs: Jobs, buck
 
 @pytest.mark.full
 def test_the_policy_in_the_manual_lets_a_team_tag_only_its_own_jobs(jobs: Jobs, bucket: str) -> None:
-    text = (ROOT / "docs/batch-jobs.md").read_text().partition("```json")[2].partition("```")[0]
+    text = (ROOT / "docs/tasks/batch-jobs.md").read_text().partition("```json")[2].partition("```")[0]
     _, user = jobs.user(*json.loads(text.replace(f"arn:aws:iam::{ACCOUNT}:role/tagger", jobs.role_arn))["Statement"])
     request, blue = jobs.request(TAG, rows(bucket, "a")), [{"Key": "team", "Value": "blue"}]
     assert user.describe_job(AccountId=ACCOUNT, JobId=user.create_job(**request, Tags=blue)["JobId"])

@@ -246,7 +246,7 @@ def test_a_resync_repairs_the_replica_and_refills_the_source(here: Site, there: 
 @full
 def test_the_policy_in_the_manual_suffices(here: Site, there: Site) -> None:
     source, replica = versioned(here.s3, locks=True), versioned(there.s3, locks=True)
-    (policy,) = re.findall(r"```json\n(.*?)```", (ROOT / "docs/replication.md").read_text(), re.DOTALL)
+    (policy,) = re.findall(r"```json\n(.*?)```", (ROOT / "docs/tasks/replication.md").read_text(), re.DOTALL)
     there.admin.ask("PUT", "/admin/policies/replicator", json.loads(policy.replace("photos-copy", replica)))
     user = user_with(there.admin, "replicator", "replicator")
     put_rules(here.s3, source, rule(here.add_target(source, there, replica, **user._asdict()), **ALL_KINDS))

@@ -1,4 +1,4 @@
-"""Runs the commands in docs/websites.md with the AWS CLI."""
+"""Runs the commands in docs/tasks/websites.md with the AWS CLI."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.conftest import StartServer
 from tests.support.components import require
 from tests.support.waiting import PATIENCE_S
 
-PAGE = (ROOT / "docs/websites.md").read_text()
+PAGE = (ROOT / "docs/tasks/websites.md").read_text()
 
 
 @pytest.mark.full

@@ -1,4 +1,4 @@
-"""Starts programs that embed the server, as docs/extending.md shows, and reads what their hooks have seen."""
+"""Starts programs that embed the server, as docs/connect/extending.md shows, and reads what their hooks have seen."""
 
 from __future__ import annotations
 

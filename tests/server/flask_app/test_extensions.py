@@ -162,7 +162,9 @@ def test_the_example_runs_in_bleepstore_serve_and_survives_a_reload(start_server
 
 
 def test_the_manuals_code_runs_together(start_server, tmp_path):
-    first, _, *fragments = re.findall(r"```python\n(.*?)```", (ROOT / "docs/extending.md").read_text(), re.DOTALL)
+    first, _, *fragments = re.findall(
+        r"```python\n(.*?)```", (ROOT / "docs/connect/extending.md").read_text(), re.DOTALL
+    )
     (tmp_path / "guard.py").write_text(first + indent("".join(fragments), "    "))
     users = json.dumps([{"name": "ann", "access_key": "ann-key", "secret_key": "ann-secret-of-a-test"}])
     server = start_server("--server.extension", str(tmp_path / "guard.py"), environ={"BLEEPSTORE_AUTH_USERS": users})

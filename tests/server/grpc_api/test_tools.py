@@ -1,4 +1,4 @@
-"""The generated code, the health service, and the examples in docs/grpc.md."""
+"""The generated code, the health service, and the examples in docs/connect/grpc.md."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_health_is_reported_until_the_server_stops(start: Start) -> None:
 def test_the_examples_of_the_manual_work(start: Start, tmp_path: Path) -> None:
     tools = Path(require("grpcurl", how=WITH_CONDA)).parent
     server, client = start()
-    manual = (ROOT / "docs/grpc.md").read_text().replace(":9003", f":{port_of(server)}")
+    manual = (ROOT / "docs/connect/grpc.md").read_text().replace(":9003", f":{port_of(server)}")
     (shell,) = re.findall(r"```sh\n(grpcurl.*?)```", manual, re.DOTALL)
     (python,) = re.findall(r"```python\n(.*?)```", manual, re.DOTALL)
     (tmp_path / "model.bin").write_bytes(bytes(3 * MIB))

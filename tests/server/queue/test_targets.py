@@ -64,7 +64,7 @@ def test_minios_variables_mirror_a_bucket_in_redis(start_server: StartServer, tm
 
 def test_the_manuals_function_verifies_a_signature(start_server: StartServer) -> None:
     found: dict[str, Any] = {}
-    exec((ROOT / "docs/targets.md").read_text().split("```python")[1].split("```")[0], found)
+    exec((ROOT / "docs/tasks/targets.md").read_text().split("```python")[1].split("```")[0], found)
     secret, other = f"whsec_{'A' * 32}", f"whsec_{'B' * 32}"
     with Receiver() as receiver:
         entry = {"name": "primary", "type": "webhook", "url": receiver.url, "signing_secret": secret}

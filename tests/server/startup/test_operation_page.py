@@ -1,4 +1,4 @@
-"""Follows docs/operation.md as a reader would: the service's settings and command, and nginx in front of it."""
+"""Follows docs/operate/operation.md as a reader would: the service's settings and command, and nginx in front of it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.support.servers import RunningServer, boto_client
 
 pytestmark = pytest.mark.full
 
-PAGE = ROOT / "docs" / "operation.md"
+PAGE = ROOT / "docs/operate/operation.md"
 
 
 def block(language: str) -> str:

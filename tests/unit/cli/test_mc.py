@@ -38,5 +38,5 @@ def test_an_error_is_a_json_line_with_the_flag(capsys: pytest.CaptureFixture[str
 
 def test_the_help_and_the_manual_have_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--help"]) == 0
-    said, manual = capsys.readouterr().out, (ROOT / "docs" / "mc.md").read_text()
+    said, manual = capsys.readouterr().out, (ROOT / "docs/reference/mc.md").read_text()
     assert [name for name in COMMANDS if f"mc {name} " not in said or f"`{name}" not in manual] == []

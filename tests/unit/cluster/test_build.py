@@ -17,6 +17,6 @@ def test_only_a_build_with_all_our_fixes_counts() -> None:
 def test_the_version_names_the_sources_and_the_patches() -> None:
     assert f'+\tVersion = "{build.VERSION}"' in (PATCHES / "version.patch").read_text()
     assert f"rqlite/v8 v{build.RELEASE}\n" in (ROOT / "rqlite/go.mod").read_text()
-    manual = (ROOT / "docs/rqlited.md").read_text()
+    manual = (ROOT / "docs/operate/rqlited.md").read_text()
     assert build.VERSION in manual
     assert [each.stem for each in PATCHES.iterdir() if f"`{each.stem}`" not in manual] == []

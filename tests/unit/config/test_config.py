@@ -197,7 +197,7 @@ def test_the_example_file_shows_every_setting_with_its_default() -> None:
 
 def pages() -> str:
     """Return the text of the README and of all pages in docs/."""
-    return "\n".join(page.read_text() for page in (ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))))
+    return "\n".join(page.read_text() for page in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))))
 
 
 # The first lines of YAML examples that are not server configuration. They are for Prometheus, Compose and
@@ -206,7 +206,7 @@ OTHERS = ("scrape_configs:", "services:", "buckets:", "storage:\n  s3:", "dbs:",
 
 
 def test_yaml_in_the_documentation_is_a_valid_configuration(tmp_path: Path) -> None:
-    values = (ROOT / "docs" / "kubernetes.md").read_text()  # chart values, which tests/helm renders
+    values = (ROOT / "docs/start/kubernetes.md").read_text()  # chart values, which tests/helm renders
     blocks = [block.split("```")[0] for block in pages().replace(values, "").split("```yaml\n")[1:]]
     ours = [block for block in blocks if not block.startswith(OTHERS)]
     assert len(ours) > 4

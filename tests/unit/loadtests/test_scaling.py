@@ -1,4 +1,4 @@
-"""Tests the model behind docs/scaling.md."""
+"""Tests the model behind docs/operate/scaling.md."""
 
 from __future__ import annotations
 

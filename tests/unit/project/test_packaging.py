@@ -120,12 +120,12 @@ def test_every_lock_file_is_a_subset_of_the_development_packages() -> None:
 
 
 def test_the_default_image_has_every_extra() -> None:
-    extras = set(locks.project()["optional-dependencies"]) - {"test", "dev"}
+    extras = set(locks.project()["optional-dependencies"]) - {"test", "dev", "docs"}
     assert set(locks.wanted_by_extras(extras)) <= set(locks.wanted_by("requirements/image.lock"))
 
 
 def test_the_chart_the_schemas_and_the_manual_have_this_version() -> None:
-    paths = [*ROOT.glob("schemas/*.openapi.yaml"), *ROOT.glob("helm/bleepstore/*.*"), *ROOT.glob("docs/*.md")]
+    paths = [*ROOT.glob("schemas/*.openapi.yaml"), *ROOT.glob("helm/bleepstore/*.*"), *ROOT.glob("docs/**/*.md")]
     stated = re.compile(r'(?:\bversion: |appVersion: "|bleepstore[-:])(\d+\.\d+\.\d+)')
     found = {(path.name, number) for path in paths for number in stated.findall(path.read_text())}
     assert {each for each in found if each[1] != __version__} == set(), "make version"

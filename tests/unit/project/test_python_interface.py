@@ -1,4 +1,4 @@
-"""Everything that docs/python.md calls public exists, and its example runs."""
+"""Everything that docs/reference/python.md calls public exists, and its example runs."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 from tests import ROOT
 from tests.support.waiting import PATIENCE_S
 
-PAGE = (ROOT / "docs" / "python.md").read_text()
+PAGE = (ROOT / "docs/reference/python.md").read_text()
 
 
 def test_every_public_name_exists() -> None:

@@ -17,7 +17,7 @@ from tests.unit.project.source import assert_none
 
 SPECS = sorted((ROOT / "specs").glob("*.md"))
 DECISIONS = sorted((ROOT / "specs" / "decisions").glob("*.md"))
-PAGES = sorted((ROOT / "docs").glob("*.md"))
+PAGES = sorted((ROOT / "docs").rglob("*.md"))
 TEXTS = [*SPECS, *DECISIONS, *PAGES, *sorted(ROOT.glob("*.md")), ROOT / "app" / "DESIGN.md"]
 CODES = {error.code for error in errors(S3Error)}
 
@@ -67,7 +67,23 @@ def test_features_that_the_readme_lists_as_missing_are_unimplemented() -> None:
 
 def test_every_page_of_the_manual_is_in_its_index() -> None:
     index = (ROOT / "docs" / "README.md").read_text()
-    assert [page.name for page in PAGES if page.name != "README.md" and f"]({page.name})" not in index] == []
+    paths = [page.relative_to(ROOT / "docs").as_posix() for page in PAGES]
+    assert [path for path in paths if path.count("/") == 1 and f"]({path})" not in index] == []
+
+
+def test_pages_named_in_messages_alerts_and_comments_exist() -> None:
+    sources = [
+        path
+        for pattern in ("app/**/*.py", "helm/**/*.yaml", "helm/**/*.txt", "helm/**/*.tpl", "*.yaml", "Dockerfile")
+        for path in ROOT.glob(pattern)
+    ]
+    named = found(r"\b((?:docs|specs)/[\w/-]+\.md)(?:#([\w-]+))?", sources)
+    assert len(named) > 100
+    assert_none(
+        (source, f"{page}#{section}")
+        for source, (page, section) in named
+        if not (ROOT / page).exists() or (section and section not in _anchors(ROOT / page))
+    )
 
 
 def test_link_anchors_point_to_existing_headings() -> None:

@@ -90,7 +90,7 @@ OPERATIONS: Final[Mapping[str, Operation]] = _all(
 
 _ADVICE: Final = (
     (("config", "help-config", "list-config", "restore-config"),
-     "Settings are in its configuration file and in environment variables. For notify_KIND, see docs/targets.md."),
+     "Settings are in its configuration file and in environment variables. For notify_KIND, see docs/tasks/targets.md."),
     (("heal", "background-heal"), "To check the stored data, run: bleepstore fsck"),
     (("update",), "Install a newer package or image instead."),
     (("trace", "log"), "Its requests and errors are in its log."),
@@ -102,5 +102,6 @@ _ADVICE: Final = (
 def advice(name: str) -> str:
     """Return the advice to include in the error message for an unsupported operation."""
     return next(
-        (text for names, text in _ADVICE if name.startswith(names)), "See docs/minio.md for the supported operations."
+        (text for names, text in _ADVICE if name.startswith(names)),
+        "See docs/start/minio.md for the supported operations.",
     )

@@ -1,4 +1,4 @@
-"""`bleepstore admin apply` and `bleepstore admin dump`, which send and fetch a state file (docs/state.md)."""
+"""`bleepstore admin apply` and `bleepstore admin dump`, which send and fetch a state file (docs/tasks/state.md)."""
 
 from __future__ import annotations
 

@@ -118,7 +118,7 @@ def _status(client: AdminClient, options: Options) -> None:
         general["scrub"] = f"{integrity['last_scrub'] or 'never'}{running}"
         general["damaged"] = f"{integrity['damaged']}{advice}"
     if damaged := [name for name, part in found["parts"].items() if DAMAGED in (part.get("detail") or "")]:
-        general["database"] = f"damaged ({', '.join(damaged)}; see docs/integrity.md)"
+        general["database"] = f"damaged ({', '.join(damaged)}; see docs/operate/integrity.md)"
     if backup := found.get("backup"):
         problem = backup["error"] or ("overdue" if backup["is_overdue"] else "")
         general["backup"] = f"{backup['last_success'] or 'never'}{problem and f' ({problem})'}"

@@ -1,4 +1,4 @@
-"""The commands of `bleepstore admin buckets` that rewind and fork, and follow those jobs (docs/rewind.md)."""
+"""The commands of `bleepstore admin buckets` that rewind and fork, and follow those jobs (docs/tasks/rewind.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`bleepstore admin origin …`: attaches origins, and takes their buckets through to the detach (docs/origins.md)."""
+"""`bleepstore admin origin …`: attaches origins, and takes their buckets through to the detach (docs/tasks/origins.md)."""
 
 from __future__ import annotations
 

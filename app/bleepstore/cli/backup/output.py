@@ -1,4 +1,4 @@
-"""Prints the results of `bleepstore backup`, as text or as the JSON that docs/commands.md describes."""
+"""Prints the results of `bleepstore backup`, as text or as the JSON that docs/reference/commands.md describes."""
 
 from __future__ import annotations
 

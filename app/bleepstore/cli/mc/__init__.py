@@ -1,4 +1,4 @@
-"""The image's `mc`, which runs set-up scripts and health checks written for MinIO's client (docs/mc.md).
+"""The image's `mc`, which runs set-up scripts and health checks written for MinIO's client (docs/reference/mc.md).
 
 It is an ordinary S3 client: it uses an alias's keys, and opens no store. See specs/decisions/0086.
 

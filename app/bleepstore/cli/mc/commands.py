@@ -47,7 +47,7 @@ _GLOBAL_FLAGS: Final = ("config-dir", "insecure", "json", "quiet", "no-color", "
 _RENAMED: Final = {"admin policy add": "admin policy create", "admin policy set": "admin policy attach"}
 _ADVICE: Final = (
     "This is BleepStore's mc for set-up scripts; `mc --help` lists what it does. For anything else, declare it in a "
-    "state file (docs/state.md), or run MinIO's real client in another container."
+    "state file (docs/tasks/state.md), or run MinIO's real client in another container."
 )
 
 

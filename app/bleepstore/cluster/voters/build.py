@@ -1,4 +1,4 @@
-"""Tells BleepStore's build of rqlited from a stock one, which can lose commits in a power cut (docs/rqlited.md)."""
+"""Tells BleepStore's build of rqlited from a stock one, which can lose commits in a power cut (docs/operate/rqlited.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Parses `storage.origins`: existing buckets and directories that the server may read (docs/origins.md)."""
+"""Parses `storage.origins`: existing buckets and directories that the server may read (docs/tasks/origins.md)."""
 
 from __future__ import annotations
 

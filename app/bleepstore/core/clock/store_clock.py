@@ -10,7 +10,7 @@ mistake. The store's clock therefore keeps two values of its own:
   slow, in case the wall clock is wrong. It is immediate if two machines agree, or if the operator confirms that a
   machine's clock is right.
 
-docs/clocks.md states what the clock guarantees, and the limits of that guarantee.
+docs/operate/clocks.md states what the clock guarantees, and the limits of that guarantee.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Opens one blob of a version, and decides how it is verified. docs/integrity.md has the rules as a table."""
+"""Opens one blob of a version, and decides how it is verified. docs/operate/integrity.md has the rules as a table."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The document of a bucket that is a fork (docs/rewind.md)."""
+"""The document of a bucket that is a fork (docs/tasks/rewind.md)."""
 
 from __future__ import annotations
 

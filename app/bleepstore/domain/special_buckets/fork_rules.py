@@ -1,4 +1,4 @@
-"""What other features must observe in a fork (docs/rewind.md)."""
+"""What other features must observe in a fork (docs/tasks/rewind.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What other features must observe in a bucket with an origin (docs/origins.md)."""
+"""What other features must observe in a bucket with an origin (docs/tasks/origins.md)."""
 
 from __future__ import annotations
 

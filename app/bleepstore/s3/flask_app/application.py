@@ -149,7 +149,7 @@ class S3Flask(flask.Flask):
 
 NEEDS_GUNICORN = (
     "BleepStore runs only under Gunicorn with its own settings and worker class, which recover and lock the store. "
-    "Run `gunicorn -c gunicorn.conf.py`, without --worker-class. See docs/extending.md"
+    "Run `gunicorn -c gunicorn.conf.py`, without --worker-class. See docs/connect/extending.md"
 )
 
 

@@ -10,7 +10,7 @@ from bleepstore.domain.principals import Principal
 
 
 class Caller(NamedTuple):
-    """Who has sent a request, as docs/extending.md describes it."""
+    """Who has sent a request, as docs/connect/extending.md describes it."""
 
     name: str
     access_key: str
