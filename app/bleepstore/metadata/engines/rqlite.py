@@ -297,10 +297,13 @@ class RqliteStore(RemoteSqlStore):
             runtime.sleep(LIFETIME_S)  # until the others ask a quorum again
 
     def query(self, sql: str, named: Params) -> list[Any]:
-        return self._query_all([(sql, named)])[0]
+        (found,) = self._query_all([(sql, named)])
+        if isinstance(found, Exception):
+            raise found
+        return found
 
-    def _query_all(self, queries: Sequence[Query]) -> list[list[Any]]:
-        """Ask a quorum once, and return the rows of each query."""
+    def _query_all(self, queries: Sequence[Query]) -> list[list[Any] | Exception]:
+        """Ask a quorum once, and return the rows of each query, or its error."""
         bound = [_bound(*each) for each in queries]
         if self._machine is None:
             found = self._client.query_all(bound, "linearizable")
@@ -309,7 +312,7 @@ class RqliteStore(RemoteSqlStore):
                 *found, after = self._client.query_all([*bound, _POSITION], "linearizable")
                 if "no such table" not in after.get("error", ""):  # before the first migration
                     confirm(rows_in(after)[0][0] or 0)
-        return [_rows(sql, rows_in(result)) for (sql, _), result in zip(queries, found, strict=True)]
+        return [_rows_or_error(sql, result) for (sql, _), result in zip(queries, found, strict=True)]
 
     def _read_above_floor(self, machine: MachineReads, sql: str, named: Params) -> list[Any]:
         """Run look-ups on the leader without a quorum. Ask one if the leader lacks what this machine has already seen."""
@@ -408,6 +411,13 @@ def _counters(requests: Iterable[Request]) -> list[int]:
 def _is_supervised(config: Config) -> bool:
     """Return whether `serve` runs this rqlite. `manages_rqlite` is false once managed_rqlite.py has set the URLs."""
     return os.path.dirname(config.metadata.raft.ca_file) == os.path.abspath(f"{config.cluster.data_dir}/tls")
+
+
+def _rows_or_error(sql: str, result: dict[str, Any]) -> list[Any] | Exception:
+    try:
+        return _rows(sql, rows_in(result))
+    except MetadataUnavailable as error:
+        return error
 
 
 def _rows(sql: str, found: list[Any]) -> list[Any]:

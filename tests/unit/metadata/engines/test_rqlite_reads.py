@@ -14,6 +14,7 @@ import pytest
 
 from bleepstore.domain.errors import NoSuchBucket, PreconditionFailed
 from bleepstore.domain.types import Condition, ListQuery, Versioning, VersionQuery
+from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_cache import LIFETIME_S, RecentReads
 from bleepstore.metadata.sql.look_ups import Wanted
@@ -85,6 +86,15 @@ def test_one_query_serves_the_parts_of_several_downloads(rig: Rig) -> None:
         proceed.set()
         assert [[part.blob for part in each.result()] for each in calls] == [blobs for _, blobs in objects]
     assert rig.proxy.count(contains=QUERY) == queries + 2
+
+
+def test_a_query_that_fails_in_a_batch_fails_only_its_own_download(rig: Rig) -> None:
+    failing = ("SELECT json('[')", {})
+    failed, whole = rig.store._pages.call_all([failing, ("SELECT 1", {})])
+    assert isinstance(failed, MetadataUnavailable)
+    assert whole == [(1,)]
+    with pytest.raises(MetadataUnavailable, match="malformed JSON"):
+        rig.store.query(*failing)
 
 
 def test_a_damaged_row_fails_only_its_own_look_up(rig: Rig) -> None:
