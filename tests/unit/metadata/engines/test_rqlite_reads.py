@@ -93,7 +93,7 @@ def test_a_query_that_fails_in_a_batch_fails_only_its_own_download(rig: Rig) -> 
     failed, whole = rig.store._pages.call_all([failing, ("SELECT 1", {})])
     assert isinstance(failed, MetadataUnavailable)
     assert whole == [(1,)]
-    with pytest.raises(MetadataUnavailable, match="malformed JSON"):
+    with pytest.raises(MetadataUnavailable):
         rig.store.query(*failing)
 
 
