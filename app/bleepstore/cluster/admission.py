@@ -1,6 +1,6 @@
 """Decides from the other nodes' greetings whether this node may form a cluster, or take part in its own.
 
-These functions do no I/O. They return if the answer is yes, and otherwise raise Waiting or Refusal with the reason.
+These functions do no I/O. Each check returns normally if it passes, and otherwise raises Waiting or Refusal.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from bleepstore.storage.erasure.layout import Node
 if TYPE_CHECKING:
     from bleepstore.storage.erasure.layout import Layout
 
-REASONS_MAX: Final = 3  # the number of silent nodes that a message explains
+REASONS_MAX: Final = 3  # a message explains at most this many nodes that do not answer
 
 _OWN_ID: Final = "Give each node its own cluster.node_id, and never copy a node's data directory"
 
@@ -71,7 +71,7 @@ def outsider_advice(own: Hello, layout: Layout, answers: Answers) -> str:
 
 
 def replacement(own: Hello, layout: Layout) -> str:
-    """Return the end of a sentence that says how to put this node in the place of the member with its id."""
+    """Return a clause that tells the operator how this node can replace the member with the same id."""
     is_at_home = any((each.id, each.address) == (own.node, own.address) for each in layout.nodes)
     return replace_advice(own.node, "" if is_at_home else own.address)
 
@@ -113,7 +113,7 @@ def members(own: Hello, layout: Layout, answers: Answers) -> list[Hello]:
 
 
 def check_answers(peers: Sequence[Hello], answers: Answers) -> None:
-    """Check that every address has been tried, and that this node is not rejected by all nodes that are up."""
+    """Check that every address has been tried. If no member has answered, check that no node has rejected this one."""
     if None in answers.values():
         raise Waiting("waiting for the other nodes to answer")
     if not peers and (rejection := next((each for each in answers.values() if isinstance(each, Rejection)), None)):
@@ -121,7 +121,7 @@ def check_answers(peers: Sequence[Hello], answers: Answers) -> None:
 
 
 def check_takeover(own: Hello, layout: Layout, answers: Answers) -> None:
-    """Check that this node and the running ones are on the same side of any takeover, so that their logs never meet."""
+    """Check that this node and the running nodes agree on the last takeover, so that diverged Raft logs never mix."""
     for each in greetings(answers):
         if each.pool == layout.pool and each.layout_version > layout.version:
             raise Waiting(f"waiting for the newer layout that node {each.node} has")
@@ -140,9 +140,10 @@ def check_takeover(own: Hello, layout: Layout, answers: Answers) -> None:
 
 
 def check_move(own: Hello, layout: Layout, answers: Answers, seeds: Collection[str], *, needs_leader: bool) -> None:
-    """Check that a node with a new address may tell the others. It might belong to a copy of the whole cluster.
+    """Check that this node may announce its new address. It must not if it belongs to a copy of the whole cluster.
 
-    The `cluster.peers` of a copy name only other copies, so only the members at the addresses `seeds` count.
+    In such a copy, `cluster.peers` names only copied nodes. The check therefore looks for members among `seeds`, the
+    addresses from that setting.
     """
     homes = {each.incarnation: each.address for each in layout.nodes}
     if homes.get(own.incarnation, own.address) == own.address or len(homes) == 1:
@@ -164,7 +165,7 @@ def check_move(own: Hello, layout: Layout, answers: Answers, seeds: Collection[s
 
 
 def check_witnesses(own: NodeState, peers: Sequence[Hello], answers: Answers) -> None:
-    """Check that enough nodes have had the chance to say that this node's data directory is an old copy.
+    """Check that enough nodes have answered to detect whether this node's data directory is an old copy (N4).
 
     Raft cannot work with fewer than a majority of the voters, so waiting for them costs no availability.
     """

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 POLL_S: Final = 0.5
 ANSWER_WAIT_S: Final = 90.0  # Kubernetes caches an answer from DNS for 30 seconds, and may do so twice
-START_WAIT_S: Final = 600.0  # since the node last gave a new reason
+START_WAIT_S: Final = 600.0  # counted from the last time that the node reported a new status or reason
 REASONS_MAX: Final = 1_000
 
 T = TypeVar("T")
@@ -37,7 +37,7 @@ def patiently(attempt: Callable[[], T], report: Callable[[str], object]) -> T:
 
 
 def wait_until_serving(config: Config, node: Node, report: Callable[[str], object]) -> None:
-    """Wait for as long as a member reports progress. Raises: Refusal."""
+    """Wait until a member is serving. Raises: Refusal if it reports no progress for START_WAIT_S."""
     heard: deque[str] = deque(maxlen=REASONS_MAX)  # a node that fails again and again repeats its reasons
     until_s = 0.0
     while (condition := _condition(config, node)) != hello.SERVING:

@@ -1,4 +1,7 @@
-"""Asks the nodes which cold tier their settings name, so that one node's mistake cannot redirect the cluster."""
+"""Prepares tiering on a node, and reports the tier's problems for the cluster's status.
+
+A node first asks the others which cold tier they use, so that one wrong setting cannot redirect the cluster.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ _FENCED: Final = (
 
 
 def prepare(config: Config, tier: Tier) -> None:
-    """Do what `startup.prepare` does, on a node. Raises: S3Error."""
+    """Start or continue tiering on this node, if the nodes agree on the cold tier. Raises: S3Error."""
 
     def ask(address: str) -> str | None:
         try:
@@ -42,7 +45,7 @@ def prepare(config: Config, tier: Tier) -> None:
 
     startup.prepare(tier, config.storage.adopt, ask_all)
     metadata = tier.log.metadata
-    # A rebuild or a restore can come before the new cluster's first start has marked the disks.
+    # A rebuild or a restore can fill the metadata before any server has written the disks' ownership marker.
     if properties.OWNERSHIP.of(MAIN).text(metadata) is None and metadata.is_tiered and metadata.some_blobs(None, 1):
         mark_empty_hot_tier(config, tier.hot.storage, properties.STORE_ID.read(metadata))
 

@@ -6,8 +6,9 @@
 4. Rename the blobs' directory into the first disk, and rename the database.
 5. Remove DATA_DIR/converting.
 
-Until step 3, the embedded store is intact and may be started, so a repeated conversion begins anew. Afterwards only the
-cluster has the data, so a repeated conversion continues with step 4. The two stores can never both start.
+Until step 3, the embedded store is intact and may be started, so a repeated conversion starts from the beginning.
+Afterwards only the cluster has the data, so a repeated conversion continues with step 4. The two stores can never both
+start.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ def embedded_config(config: Config) -> Config:
 
 
 class Conversion:
-    """One conversion. `report` is told of each step. The methods raise Refusal, OSError and S3 errors."""
+    """Converts one store, and passes a line about each step to `report`. Raises: Refusal, OSError, S3Error."""
 
     def __init__(self, config: Config, report: Callable[[str], object]) -> None:
         self._config = config
@@ -184,7 +185,7 @@ class Conversion:
         with closing(Pool.from_config(self._config, local_only=True)) as pool:
             before = pool.known_layout()
             disks = [pool.prepare(path, adopts_blobs=self._is_one_of([path])) for path in self._disks]
-            # The code may need more nodes than this one. Until they have joined, the layout stores copies.
+            # The erasure code may need more nodes than this one. Until they have joined, the layout stores copies.
             draft = placement.first_layout(pool_id, placement.THREE_COPIES, disks, [node])
             draft = replace(draft, code=self._code(), version=before.version if before else 0)
             layout = placement.rebalanced(draft, disks, [node])
@@ -193,11 +194,11 @@ class Conversion:
         state.save_layout(self._directory, layout)
 
     def _check_rename(self) -> None:
-        """Check that the blobs can be renamed into the first disk. Two mounts of one device fail this, too."""
+        """Check that the blobs can be renamed into the first disk. A rename fails across mounts, even of one device."""
         if self._is_one_of(self._disks):
             return
         source = os.path.join(self._root, BLOBS, state.CONVERTING)
-        # The disk's directory may not exist yet. If this process is killed, a disk tolerates a file with this name.
+        # The disk's directory may not exist yet. A leftover file with this name does not make the disk unusable.
         disk = Path(self._disks[0])
         existing = next(each for each in (disk, *disk.parents) if each.is_dir())
         target = os.path.join(existing, f"{state.CONVERTING}.lock")
@@ -252,7 +253,7 @@ class Conversion:
 
 
 def notes_to_keep(notes: Mapping[str, str]) -> dict[str, str]:
-    """Return the system properties for the cluster. Raises: Refusal."""
+    """Return the system properties that the cluster inherits. Raises: Refusal if deletes are suspended."""
     text = notes.get(properties.OWNERSHIP.of(MAIN).name)
     if text and (record := marker.load(marker.OwnershipRecord, text)).unsettled:
         raise Refusal(

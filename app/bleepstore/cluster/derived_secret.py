@@ -68,7 +68,7 @@ def find(config: Config) -> Given:
 
 
 def store(config: Config) -> None:
-    """Put a secret from `find` on each mounted drive. Call this only when another member has accepted the secret."""
+    """Save a derived secret on each mounted drive. Call this only after another member has accepted the secret."""
     if config.sources.get("cluster.secret") not in (DERIVED, STORED):
         return
     for drive in config.storage.erasure.disks:
@@ -83,8 +83,8 @@ def store(config: Config) -> None:
 
 
 def _read(drive: str) -> str | None:
-    """Return a drive's copy, or None if it is missing or damaged. Raises: PermissionError."""
-    try:  # in the image, root reads this file, so it must not follow a link that the server's user has made
+    """Return a drive's copy of the secret, or None if it is missing or damaged. Raises: PermissionError."""
+    try:  # root reads this file in the container, so never follow a link that the server's user has planted
         with open(os.open(os.path.join(drive, FILE), os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as file:
             found = re.fullmatch(rb"([0-9a-f]{64})\s*", file.read(FILE_MAX_BYTES) or b"")
     except PermissionError:

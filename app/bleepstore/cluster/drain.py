@@ -1,4 +1,4 @@
-"""Waits for the healer to drain the disks of a node that leaves, and says what to do if it cannot."""
+"""Waits for the healer to move all blobs off a leaving node, and advises the operator if it cannot."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ from bleepstore.storage.erasure.layout import Layout
 from bleepstore.storage.erasure.pool import Pool
 
 POLL_S: Final = 0.5
-HINDERED_MAX_S: Final = 30.0  # without progress, for a known reason; another node may restart within this time
-STALLED_MAX_S: Final = 1_800.0  # without progress, for no known reason; a single blob may have 5 GiB
+HINDERED_MAX_S: Final = 30.0  # how long to wait at a known obstacle; long enough for another node to restart
+STALLED_MAX_S: Final = 1_800.0  # how long to wait without any progress; a single blob may have 5 GiB
 
 
 def draining(layout: Layout, node_id: str, *, reduces_redundancy: bool) -> Layout:
@@ -72,7 +72,7 @@ def wait_until_drained(metadata: MetadataStore, pool: Pool, node_id: str, report
 
 
 def hindrance(status: PoolStatus, node_id: str) -> str:
-    """Return what keeps a node's disks from being drained and what to do about it, or "" if nothing is known to."""
+    """Return why a node's disks cannot be drained and what to do about it, or "" if no obstacle is known."""
     own = [each for each in status.disks if each.member.node == node_id]
     if any(each.condition != "draining" for each in own):
         return f"Another command has given {node_id} a disk."
@@ -99,7 +99,7 @@ def _has_advanced(before: PoolStatus, after: PoolStatus, *, is_hindered: bool) -
     if (before.survey and before.survey.cursor) != (after.survey and after.survey.cursor):
         return True
     is_paced = (before.survey and before.survey.beats) != (after.survey and after.survey.beats)
-    # While a disk is missing or full, clients' writes make the number rise and fall without end.
+    # While a disk is missing or full, clients' writes make `waiting` rise and fall, so a drop is not progress.
     return (after.waiting < before.waiting or is_paced) and not is_hindered
 
 

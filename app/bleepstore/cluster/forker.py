@@ -7,7 +7,7 @@ The first master is forked at once, and imports its code while the supervisor is
 
 All three processes use one socket, with one word in each message:
 
-    supervisor: start | reload      the latter if the configuration must be read again
+    supervisor: start | reload      `reload` makes the master read the configuration again
     master:     pid N
     master:     binding             supervisor: released     the supervisor has closed the S3 port
     master:     listening
@@ -43,7 +43,7 @@ class Supervision:
     activity: Activity
 
     def take_ports(self) -> None:
-        """Return when the supervisor has stopped answering probes on the server's ports."""
+        """Ask the supervisor to release the server's ports, on which it answers probes, and wait until it has."""
         self.channel.send(b"binding")
         self.channel.recv(MESSAGE_MAX_BYTES)
 

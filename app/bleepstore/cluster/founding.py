@@ -1,4 +1,4 @@
-"""Makes the first layout of a cluster, and so chooses its code for good. Decision 0088 compares the codes."""
+"""Makes a cluster's first layout, which fixes its erasure code permanently. Decision 0088 compares the codes."""
 
 from __future__ import annotations
 
@@ -50,12 +50,12 @@ def first_layout(config: Config, founders: Sequence[Hello], nodes: Sequence[Node
 
 
 def objection(config: Config) -> str:
-    """Return why a cluster that this node helps to found must not choose HALF by itself, or ""."""
+    """Return this node's reason against choosing HALF automatically for a new cluster, or "" if it has none."""
     return missing_codec(HALF) if has_urls(config) else "it was not started with URLs"
 
 
 def missing_codec(code: Code) -> str:
-    """Return why this installation cannot use a code, or "" if it can."""
+    """Return why this installation cannot use an erasure code, or "" if it can."""
     try:
         codec.require(code)
     except ConfigError as error:
@@ -64,10 +64,12 @@ def missing_codec(code: Code) -> str:
 
 
 def drawback(coded: Layout, copies: Layout, *, has_quorum: bool) -> str:
-    """Return in what a layout with a code is worse than one with copies on the same disks, or "".
+    """Return how an erasure-coded layout is worse than copies on the same disks, or "" if it is not.
 
-    Only reads are compared. A write falls back to copies, which need two nodes of a set, and a wider set has more.
-    `has_quorum` says that these nodes vote, so that no request survives the loss of two out of three zones anyway.
+    Only reads are compared, because a write can fall back to copies on any two nodes of a set.
+
+    `has_quorum` means that these nodes also hold the metadata. With three zones, the loss of two then stops all
+    requests anyway, so surviving it is no advantage.
     """
     zones = coded.zones
     needed = _survived_losses(copies, zones)
@@ -84,7 +86,7 @@ def drawback(coded: Layout, copies: Layout, *, has_quorum: bool) -> str:
 
 
 def _survived_losses(layout: Layout, domains: Mapping[str, str]) -> int:
-    """Return how many domains, whichever they are, every blob can lose. `domains` has the domain of each node."""
+    """Return how many failure domains can be lost without losing a blob. `domains` maps each node to its domain."""
 
     def of_set(indexes: tuple[int, ...]) -> int:
         held = sorted(Counter(domains[layout.disks[each].node] for each in indexes).values(), reverse=True)
@@ -94,7 +96,7 @@ def _survived_losses(layout: Layout, domains: Mapping[str, str]) -> int:
 
 
 def _capacity_bytes(layout: Layout) -> float:
-    """Return how much a layout holds when its first disk is full, or infinity if a size is unknown."""
+    """Return how many bytes a layout can store before any disk is full, or infinity if a disk's size is unknown."""
     if not all(each.size_bytes for each in layout.disks):
         return math.inf
     uses = Counter(index for each in layout.sets for index in each)

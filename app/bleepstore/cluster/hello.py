@@ -42,7 +42,7 @@ STOPPING: Final = "stopping"
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """A node's description of itself. The fields are sent by name, so they must not be renamed."""
+    """A node's greeting: its identity and current state. The fields are sent by name, so they must not be renamed."""
 
     node: str
     incarnation: str
@@ -68,8 +68,8 @@ class Hello:
     record_format: int = 0  # see record_format.py
     zone: str = ""  # the setting `cluster.zone`; the layout may still have another
     cold_tier_error: str = ""  # why the node cannot read from the cold tier; see tiering/raft/read_check.py
-    outsiders: str = ""  # the addresses, separated by spaces, of the nodes in its URLs that are not members
-    code_objection: str = "it runs a release before 0.27"  # see founding.py; only an empty node has one
+    outsiders: str = ""  # the nodes that its URLs name but that are not members, as space-separated addresses
+    code_objection: str = "it runs a release before 0.27"  # set only by empty nodes; see `founding.objection`
     has_clients: bool = True  # whether the node has just had requests; see rest.py
 
     def to_json(self) -> dict[str, Any]:
@@ -119,7 +119,7 @@ def shared_settings(config: Config) -> dict[str, str]:
 
 
 def greet(config: Config, address: str) -> Hello:
-    """Ask a node about itself, without any effect on it. Raises: PeerUnavailable."""
+    """Fetch a node's greeting. This changes nothing on the node. Raises: PeerUnavailable."""
     return Hello.parse(_call(config, address, "node.hello", {}, HELLO_MAX_S))
 
 
@@ -139,7 +139,7 @@ def prepare(config: Config, address: str) -> tuple[Node, list[Member]]:
 
 
 def pause(config: Config, address: str, seconds: float) -> None:
-    """Stop a node's S3 server for `seconds`, and return when it has ended. 0 ends a pause. Raises: PeerUnavailable."""
+    """Stop a node's S3 server for `seconds`, and wait until it has exited. 0 ends a pause. Raises: PeerUnavailable."""
     _call(config, address, "node.pause", {"seconds": seconds}, config.server.shutdown_timeout_s + PREPARE_MAX_S)
 
 

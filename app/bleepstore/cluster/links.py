@@ -1,4 +1,4 @@
-"""Tests whether the nodes can reach each other. Raft uses the links between followers only when the leader has failed.
+"""Tests all links between the nodes. Raft would notice a broken link between followers only after losing its leader.
 
     node.links   {nodes: [id]}   -> {broken: {id: reason}}
 
@@ -49,7 +49,7 @@ def broken_links(config: Config, nodes: Sequence[Node]) -> list[str]:
 
 
 class LinkTests:
-    """Serves the route. It connects only to the nodes of the layout."""
+    """Handles the route `node.links`. It connects only to nodes that the layout lists."""
 
     def __init__(self, config: Config, layout: Callable[[], Layout | None]) -> None:
         self._config = config

@@ -25,21 +25,24 @@ from bleepstore.storage.erasure.pool import Pool
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-BLOBS_MAX: Final = 200_000  # the store is down meanwhile, so the rest is left to fsck
+BLOBS_MAX: Final = 200_000  # the store is down during the comparison, so fsck checks any further blobs
 
 _LAST_COMMIT: Final = "SELECT committed_ms FROM operations ORDER BY number DESC LIMIT 1"
 _UNKNOWN: Final = f"SELECT count(*) FROM ({UNREFERENCED.replace(':blobs', '?')})"  # noqa: S608 - a constant
 
 
 class Survivor(NamedTuple):
-    """The voter that will lead alone."""
+    """The surviving voter, which `cluster recover` makes the only one."""
 
     directory: str
     raft_id: str
 
 
 def evidence(config: Config, survivor: Survivor) -> list[str]:
-    """Return sentences for the operator. What cannot be examined is named too, because the recovery has succeeded."""
+    """Return the findings as sentences for the operator.
+
+    A check that fails becomes a sentence too, rather than an error, because the recovery itself has succeeded.
+    """
     found: list[str] = []
     try:
         with closing(Pool.from_config(config, local_only=True)) as pool:
@@ -57,7 +60,7 @@ def evidence(config: Config, survivor: Survivor) -> list[str]:
 
 
 def _later_logs(pool: Pool, survivor: Survivor) -> Iterator[str]:
-    """Name the unusable voters on a single machine's disks whose logs were written after the survivor's."""
+    """Yield a sentence for each other Raft log on this machine's disks that was written after the survivor's."""
     own_s = os.path.getmtime(os.path.join(survivor.directory, rqlite_files.LOG))
     for disk in pool.local_disks():
         for path in rqlite_files.paths(disk.path, f"{RAFT_DIRECTORY}/*/{rqlite_files.LOG}"):
@@ -101,7 +104,7 @@ def _number(api: RqliteApi, *statement: str) -> int:
 
 
 def _own_address(config: Config) -> str:
-    """Return an address of this process. The command may run where `cluster.advertise_addr` does not lead to it."""
+    """Return an address that reaches this process. Where the command runs, `cluster.advertise_addr` may not."""
     host, port = host_and_port(config.cluster.bind_addr)
     is_any = not config.is_cluster or not host.strip("0.:")
     return joined("127.0.0.1" if is_any else host, port)

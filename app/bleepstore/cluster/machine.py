@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 
 MAJORITY: Final = VOTERS // 2 + 1
 DISK_MAX_S: Final = 15.0  # a disk that takes longer to sync a small file counts as lost
-GLANCE_MAX_S: Final = 0.3  # a slower glance at the voters' files ends the rest
-RECOVERY_VERSIONS: Final = 1_000_000  # a recovery outranks the rosters that only the lost disks have received
+GLANCE_MAX_S: Final = 0.3  # if reading the voters' signs takes longer, the step is not skipped
+RECOVERY_VERSIONS: Final = 1_000_000  # a recovered roster must be newer than any roster on the lost disks
 PROGRESS_EVERY_S: Final = 10.0
 
 _RECOVER: Final = "If they are lost for good, stop the server and run `bleepstore cluster recover --accept-data-loss`"
@@ -116,7 +116,7 @@ class Machine:
             self._rest.found_calm()
 
     def make_only_voter(self) -> str:
-        """Prepare the one remaining voter to lead alone at the next start, and return its directory.
+        """Make the one remaining voter form a cluster of its own at the next start, and return its directory.
 
         The server must be stopped. After an interruption, the call can be repeated. Raises: Refusal, OSError.
         """
@@ -166,6 +166,7 @@ class Machine:
         self._signs = [each.signs() for each in [*self._processes.values()]]
 
     def _is_calm(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> bool:
+        """Return whether all three voters are healthy, know each other and have the same newest commit."""
         processes, seats = self._processes.values(), {each.id for each in roster.seats}
         return (
             len(_joined(roster, homes)) == VOTERS
@@ -205,7 +206,7 @@ class Machine:
         return self._roster
 
     def _homes(self, roster: Roster) -> dict[int, VoterDisk]:
-        """Return the disk of each seat whose voter is usable."""
+        """Return the disk of each usable voter, by its index in the roster."""
         # If several disks are slow at once, the machine is overloaded, and stopping their voters would not help.
         disks = [each for each in self._disks.values() if [each] != self._silent]
         homes = {number: disk for number, seat in enumerate(roster.seats) for disk in disks if disk.holds(seat)}
@@ -248,7 +249,7 @@ class Machine:
         return self._publish(roster.changed(seats=tuple(seats)))
 
     def _stop_others(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> None:
-        """Kill the voters whose disks are lost. A leader that cannot write would keep its place and stall all writes."""
+        """Kill the voters whose disks are lost. Otherwise a leader that cannot write would stall all writes."""
         for raft_id in self._processes.keys() - {roster.seats[number].id for number in homes}:
             self._processes.pop(raft_id).stop(is_graceful=False)
             del self._joiners[raft_id]
@@ -261,7 +262,7 @@ class Machine:
         """Start the voters that can start. If one of them knows the leader, return its list of members."""
         members: list[RaftMember] = []
         guide, failure = "", None
-        running: dict[Seat, list[RaftMember]] = {}  # with the members that each one knows
+        running: dict[Seat, list[RaftMember]] = {}  # the Raft members that each running voter knows
         is_founding = not any(each.has_joined for each in roster.seats)
         for number in sorted(homes, key=lambda each: not roster.seats[each].has_joined):
             seat, address = roster.seats[number], self._addresses[number]
@@ -273,7 +274,7 @@ class Machine:
             process, joiner = self._processes[seat.id], self._joiners[seat.id]
             try:
                 if process.tend(seat.id, [each.report for each in self._processes.values() if each is not process]):
-                    continue  # the next step finds the seat vacant
+                    continue  # the voter has been retired, and the next step replaces it
                 if process.is_running():
                     process.guard([each.latest_operation for each in self._processes.values() if each is not process])
                     running[seat] = seen = process.members()
@@ -283,7 +284,7 @@ class Machine:
                 elif seat.has_joined or (number == 0 and is_founding) or joiner.may_have_vote():
                     process.start(seat.id)
                 elif all(each.roster == roster for each in homes.values()):
-                    # The disks have the roster, so this seat's previous voter can never be started again.
+                    # The disks have the roster, so the voter that this one replaces can never be started again.
                     self._start_new(seat, roster, members, guide)
             except (Waiting, OSError) as error:
                 failure = Waiting(str(error))
@@ -297,7 +298,7 @@ class Machine:
         return members
 
     def _start_new(self, seat: Seat, roster: Roster, members: list[RaftMember], guide: str) -> None:
-        """Start a seat's new voter. Only a founder votes at once, because it has nothing to catch up with."""
+        """Start a new voter. It joins without a vote, except in a new cluster, which has no data to copy yet."""
         process = self._processes[seat.id]
         if not guide:
             # A founder may have got its vote just before a crash. The others then cannot elect a leader without it.
@@ -312,7 +313,7 @@ class Machine:
         process.start(seat.id, rqlited.join_flags([guide], is_voter=not roster.is_formed))
 
     def _promote(self, running: Mapping[Seat, list[RaftMember]], members: list[RaftMember], guide: str) -> None:
-        """Take the next step for each seat that has no vote, or does not know of it. The S3 server does not wait."""
+        """Advance the promotion of each member that has no vote, or does not know of it yet. Failures are logged."""
         for seat, seen in running.items():
             try:
                 if not _has_vote(seat, members) or (seen and not _has_vote(seat, seen)):
@@ -340,7 +341,7 @@ class Machine:
         return roster
 
     def _replace_one(self, roster: Roster, homes: Mapping[int, VoterDisk], members: list[RaftMember]) -> None:
-        """Give a spare disk the seat of a voter that is lost, or else of one whose disk is leaving the pool."""
+        """Assign a new voter to a spare disk, to replace a lost voter or else one whose disk is leaving the pool."""
         spare = next((each for each in self._active if each not in homes.values() and each.roster == roster), None)
         vacant = [number for number in range(VOTERS) if number not in homes]
         unused = [number for number in vacant if not roster.seats[number].has_joined]  # two after a recovery
@@ -355,7 +356,7 @@ class Machine:
 
 
 def _joined(roster: Roster, homes: Mapping[int, VoterDisk]) -> list[int]:
-    """Return the usable seats that have their votes."""
+    """Return the roster indexes of the usable voters that have joined Raft."""
     return [number for number in homes if roster.seats[number].has_joined]
 
 

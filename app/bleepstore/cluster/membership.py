@@ -1,7 +1,7 @@
 """Adds, replaces and removes the nodes of a cluster.
 
-The layout is the membership, so each operation takes effect in a change of the layout. Every step before and after that
-change can be repeated. An operation that was interrupted is therefore completed by running it again.
+The layout lists the members, so each operation takes effect through a change of the layout. Every step before and after
+that change can be repeated. An operation that was interrupted is therefore completed by running it again.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ LEADER_WAIT_S: Final = 60.0
 
 
 class Membership:
-    """The operations on a cluster's members. `report` is told what an operation is waiting for.
+    """The operations on a cluster's members. They call `report` with a line that says what they are waiting for.
 
     The operations raise Refusal or an S3 error. They raise Refusal before they change anything, unless its message says
     otherwise.
@@ -63,13 +63,13 @@ class Membership:
         return node
 
     def replace(self, node_id: str, address: str = "") -> Node:
-        """Put the node that waits at `address`, by default the member's own, in the place of a member."""
+        """Replace a member with the node that waits at `address`, which defaults to the member's address."""
         node = patiently(lambda: self._substitute(node_id, address), self._report)
         wait_until_serving(self._config, node, self._report)
         return node
 
     def leave(self, node_id: str, *, reduces_redundancy: bool = False) -> None:
-        """Move a member's blobs to the other nodes, and then remove it. This takes as long as the move does."""
+        """Move a member's blobs to the other nodes, and then remove it. This blocks until all blobs have moved."""
         nodes = self._require_quorum()
         if _find(self._layout(), node_id) is None and self._remove_former_members():
             return
@@ -85,7 +85,7 @@ class Membership:
         self._remove_former_members()
 
     def _add(self, address: str, stale_until_s: float) -> Node:
-        """Make one attempt to list a new node in the layout. Raises: also Waiting."""
+        """Make one attempt to add a new node to the layout. Raises: Waiting if a later attempt may succeed."""
         layout = self._layout()
         greeting = self._greet(address, layout)
         if (known := _find(layout, greeting.node)) is None:
@@ -99,14 +99,14 @@ class Membership:
         return known
 
     def _substitute(self, node_id: str, address: str) -> Node:
-        """Make one attempt to list a node in the place of a member. Raises: also Waiting."""
+        """Make one attempt to replace a member in the layout. Raises: Waiting if a later attempt may succeed."""
         member = _report_of(self._require_quorum(), node_id)
         old = member.node
         if member.has_data and member.greeting and member.greeting.counter:
             if Report.load(member.greeting.voter, "", has_leader=False).problem.startswith(NOT_RUNNING):
-                # The node is refused, and can be replaced, if its rqlited fails a few more times.
+                # After a few more failures of its rqlited, the node becomes `refused`, and can then be replaced.
                 raise Waiting(f"{node_id} has its data, but is {member.state}: {member.reason}")
-            # An interrupted replacement looks the same, but has work left.
+            # The node may also be the result of an interrupted replacement, whose predecessor is still in Raft.
             if not self._remove_former_members() and member.state == hello.SERVING:
                 raise Refusal(f"{node_id} is running with its data at {old.address}, so there is nothing to replace")
             return old
@@ -116,7 +116,7 @@ class Membership:
         if greeting.node != node_id:
             raise Waiting(f"the node at {address} has the id {greeting.node}: set its cluster.node_id to {node_id}")
         node, disks = self._prepare(address, greeting, layout)
-        kept = _ids(disks) & _ids(layout.disks)  # they may have been restored with the node
+        kept = _ids(disks) & _ids(layout.disks)  # check these disks again: they may come from a snapshot
         survey_state.update(self._metadata, self._layout(), lambda survey: survey.doubting(kept))
         self._enter(greeting, lambda layout: replaced(layout, old, node, disks))
         self._remove_former_members()
@@ -207,7 +207,7 @@ def joined(layout: Layout, node: Node, disks: Sequence[Member]) -> Layout:
 
 
 def replaced(layout: Layout, old: Node, new: Node, disks: Sequence[Member]) -> Layout:
-    """Return the layout in which `new` has the place of `old`. Raises: Refusal, PoolRefused.
+    """Return the layout in which `new` replaces `old`. Raises: Refusal, PoolRefused.
 
     The disks of `old` that are not among `disks` are drained rather than dropped, in case they hold a last copy.
     """
@@ -221,7 +221,7 @@ def replaced(layout: Layout, old: Node, new: Node, disks: Sequence[Member]) -> L
     gone = [each for each in active if each.id not in _ids(disks)]
     added = [each for each in disks if each.id not in _ids(layout.disks)]
     if len(gone) != len(added):
-        # A node that returns in place of its own successor may bring disks that are still draining.
+        # If a replaced node returns and replaces its successor, its disks may still be draining.
         leaving = _ids((*layout.draining, *gone)) - _ids(disks if gone == active else ())
         return placement.rebalanced(layout, (*layout.disks, *added), layout.nodes, leaving)
     for before, after in zip(gone, added, strict=True):  # no fragment has to move between the other nodes
@@ -253,7 +253,7 @@ def require_quorum_without(nodes: Nodes, node: Node) -> None:
 
 
 def require_other_copies(status: PoolStatus, node_id: str) -> None:
-    """Raise Refusal if blobs cannot be read, and the node has a silent disk that may hold them."""
+    """Raise Refusal if blobs cannot be read, and the node has an unresponsive disk that may hold them."""
     if status.has_unreadable and any(disk.member.node == node_id and disk.state is None for disk in status.disks):
         raise Refusal(
             f"{node_id} may hold the last copy of some blobs, and its disks do not answer. Start it, or bring back "

@@ -1,4 +1,4 @@
-"""Records new addresses: one node's in startup recovery, or those of most nodes at once in `cluster move`.
+"""Records changed addresses of nodes. Startup recovery handles one node, and `cluster move` most nodes at once.
 
 The command makes these calls to the supervisors:
 
@@ -51,7 +51,10 @@ def record_address(config: Config, metadata: MetadataStore) -> None:
 
 
 def readdressed(layout: Layout, addresses: Mapping[str, str]) -> Layout:
-    """Give nodes new addresses, by id. If another node has such an address, the two swap until that one reports."""
+    """Return the layout with new addresses for some nodes, given by id.
+
+    If another node is recorded at one of these addresses, it gets the moved node's old one until it records its own.
+    """
     known = {each.id: each.address for each in layout.nodes}
     for name, new in addresses.items():
         known = {other: known[name] if old == new else old for other, old in known.items()} | {name: new}
@@ -59,7 +62,7 @@ def readdressed(layout: Layout, addresses: Mapping[str, str]) -> Layout:
 
 
 def running_nodes(config: Config, pool: str, addresses: Sequence[str] = ()) -> list[Hello]:
-    """Return the greetings of a cluster's nodes that answer at this node's address, its peers' or `addresses`."""
+    """Greet this node, `cluster.peers` and `addresses`. Return the greetings of those in the cluster `pool`."""
 
     def greet(address: str) -> Hello | None:
         with suppress(PeerUnavailable):
@@ -72,7 +75,7 @@ def running_nodes(config: Config, pool: str, addresses: Sequence[str] = ()) -> l
 
 
 def move_cluster(config: Config, report: Callable[[str], object]) -> list[Node]:
-    """Make the cluster continue at the addresses at which `cluster.peers` finds its members. Return those members.
+    """Move the cluster to the addresses at which `cluster.peers` finds its members. Return those members.
 
     Raises: Refusal; PeerUnavailable if a node does not answer, or is still starting. The call may then be repeated.
     """
@@ -85,7 +88,7 @@ def move_cluster(config: Config, report: Callable[[str], object]) -> list[Node]:
     if not present:
         raise Refusal(f"{found[0].node} is refused: {found[0].reason}")
     moved = readdressed(layout, {each.id: present[each.id] for each in layout.nodes if each.id in present})
-    # Beside a working cluster, each node records its new address by itself.
+    # While the cluster still works, each node records its new address by itself.
     if moved != layout and not any(each.has_leader if config.manages_rqlite else each.counter for each in found):
         _require_no_original(config, layout, found)
         usable = {each.incarnation for each in found if each.has_raft or not config.manages_rqlite}
@@ -125,7 +128,7 @@ def _choose_source(config: Config, members: Sequence[Node], report: Callable[[st
 
 
 def _require_no_original(config: Config, layout: Layout, found: Sequence[Hello]) -> None:
-    """Raise Refusal if a node runs twice, or outside `cluster.peers`. The nodes that were `found` may then be copies."""
+    """Raise Refusal if the nodes in `found` may be copies: a member runs twice, or runs outside `cluster.peers`."""
     runs = {each.node: each.run for each in found}
     for each in running_nodes(config, layout.pool, [node.address for node in layout.nodes]):
         if each.node not in runs and each.address not in (node.address for node in layout.nodes):

@@ -20,7 +20,7 @@ from bleepstore.storage.peers.handshake import Identity
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-ROUND_MAX_S: Final = 0.3  # a slower answer counts for a later round
+ROUND_MAX_S: Final = 0.3  # how long `greet` waits; a later call returns any slower answer
 CLOCK_DIFFERENCE_MAX_S: Final = 5.0
 ADDRESSES_MAX: Final = 256  # for each name in DNS
 
@@ -31,7 +31,7 @@ _log = getLogger("bleepstore.cluster")
 
 
 class Rejection(str):
-    """The reason why a node that is up does not talk to this one, such as a wrong secret."""
+    """The reason why a running node has rejected this node's call, such as a wrong secret."""
 
     __slots__ = ()
 
@@ -95,7 +95,7 @@ class _Neighbour:
         try:
             hello = Hello.parse(self.peer.call("node.hello", {}, HELLO_MAX_S, is_repeatable=True))
         except (S3Error, RemoteError, ValueError) as error:
-            # A node that waits names the silent nodes in its reason instead.
+            # A node that is not admitted yet logs nothing here, because its status names the unreachable nodes.
             self._report("cluster.node_unreachable", is_so=self._own().counter > 0, reason=str(error))
             self.answer = Rejection(error) if isinstance(error, PeerRejected) else str(error)
             return

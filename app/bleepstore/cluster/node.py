@@ -81,9 +81,9 @@ class ClusterNode:
         self._founders: tuple[str, ...] = ()
         self._seen = dict(self._file.state.seen)
         self._is_admitted = self._is_replaceable = False
-        self._is_checked = False  # whether the nodes that answer have nothing against this data directory
-        self._secret_version = 0  # of the layout on whose disks the secret is stored
-        self._ticks = WritePace(activity.monotonic)  # by the counter, other nodes recognise an old data directory
+        self._is_checked = False  # whether this data directory has passed the checks against the other nodes
+        self._secret_version = 0  # the layout version for which the secret was last saved on the drives
+        self._ticks = WritePace(activity.monotonic)  # schedules `_tick`
         self._seen_due_s = self._alert_until_s = self._greet_due_s = 0.0
         self._cold_tier_error = ""
         self._cold_tier_job = Job(self._read_cold_tier_error)  # a hung disk must delay neither a step nor a greeting
@@ -145,7 +145,10 @@ class ClusterNode:
         self.server.stop()
 
     def _rests(self) -> bool:
-        """Return whether this step can be skipped. After any news, the node stays alert for the others' next ticks."""
+        """Return whether this step can be skipped.
+
+        After a request, vote or commit, steps keep running long enough to record the other nodes' new counters.
+        """
         now_s, voter = self._activity.monotonic(), self._voter
         # Without a voter, nothing shows whether the node has stored anything since the last tick.
         has_news = voter is None or voter.has_written() or self._has_clients(greetings(self._answers))
@@ -193,6 +196,7 @@ class ClusterNode:
                     self._consider(fetched)
 
     def _consider(self, layout: Layout | None) -> None:
+        """Adopt a layout if it is newer than the node's own. An empty node only remembers one that does not list it."""
         own = self._file.state
         if layout is None:
             return
@@ -284,7 +288,7 @@ class ClusterNode:
                 self._seen_due_s = self._activity.monotonic() + TICK_RETRY_S
 
     def _has_clients(self, peers: Sequence[Hello]) -> bool:
-        """Return whether any node has requests. They may all be waiting for this node's disk."""
+        """Return whether any node has recent requests. If this node's disk hangs, they may be waiting for it."""
         return self._activity.is_recent or any(each.has_clients for each in peers)
 
     def _check_others(self, layout: Layout, peers: Sequence[Hello], answers: Answers) -> None:
@@ -310,7 +314,7 @@ class ClusterNode:
             _log.warning("cluster.restore_accepted", extra={"counter": own.counter, "seen": highest})
             self._file.update(counter=max(highest, own.counter), is_outdated=False)
             return
-        self._file.update(is_outdated=True)  # the node that knows this may be down at the next start
+        self._file.update(is_outdated=True)  # the node that saw the higher counter may be down next time
         raise Refusal(
             f"{self._directory} is older than what the other nodes have seen of it, so it was restored from a snapshot "
             f"or copied. Put the current directory back, or {admission.replacement(self._hello(), layout)}"
@@ -326,7 +330,10 @@ class ClusterNode:
         self._seen = seen
 
     def _tick(self, *, is_due: bool = True) -> None:
-        """Store the other nodes' counters. If a tick is due, prove that the disk syncs, and count any news."""
+        """Store the other nodes' counters.
+
+        If `is_due`, also advance this node's counter if there has been activity, and check that the disk still syncs.
+        """
         advances = is_due and (self._ticks.is_owed or not self._is_admitted)
         self._seen_due_s = self._activity.monotonic() + WRITE_EVERY_S
         if is_due:
@@ -341,6 +348,7 @@ class ClusterNode:
                 self._voter.probe()
 
     def _take_part(self, layout: Layout, peers: Sequence[Hello]) -> None:
+        """Do the work of an admitted member. Raises: Waiting until the cluster has formed and rqlite has a leader."""
         if peers and self._secret_version != layout.version:  # another member has accepted the secret
             self._secret_version = layout.version
             derived_secret.store(self._config)
@@ -426,7 +434,7 @@ class ClusterNode:
         return {}
 
     def _stop_for_move(self) -> None:
-        """Stop rqlited until the next step. Raises: PeerUnavailable unless the node is sound and has no leader."""
+        """Stop rqlited until the next step. Raises: PeerUnavailable if the node is unchecked or knows a leader."""
         own = self._hello()
         if not self._is_checked or own.has_leader:
             raise PeerUnavailable(f"Node {own.node} is not waiting to move ({own.reason or own.status}).")
@@ -436,7 +444,7 @@ class ClusterNode:
     def _prepare_route(self, _: dict[str, Any]) -> dict[str, Any]:
         with self._lock:
             own = self._hello()
-            if not self._answers or None in self._answers.values():  # it could not compare its settings
+            if not self._answers or None in self._answers.values():  # it cannot compare settings yet
                 raise PeerUnavailable(f"Node {own.node} is still starting.")
             if own.pool and not self._is_replaceable:
                 # A node that has only just been refused may become replaceable at its next step.

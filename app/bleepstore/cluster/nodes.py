@@ -1,6 +1,6 @@
 """The state of a cluster's nodes and of their Raft cluster, as seen from this machine. It needs no quorum.
 
-A single machine whose disks hold the metadata has no nodes, but its voters are judged by the same rules.
+A single machine with voters on its disks has no nodes. Its quorum is calculated in the same way.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class Nodes:
 
     reports: tuple[NodeReport, ...]
     has_raft: bool
-    seats: tuple[RaftStats, ...] = ()  # the views of a single machine's voters, as far as they answer
+    seats: tuple[RaftStats, ...] = ()  # on a single machine: the Raft state of each voter that answers
     faults: tuple[str, ...] = ()  # a sentence for each broken link, and for each voter that is full or damaged
 
     @cached_property
@@ -63,7 +63,7 @@ class Nodes:
 
     @cached_property
     def leading(self) -> RaftStats | None:
-        """The view of the voter that leads in the newest term, if one does."""
+        """The Raft state of the leader of the newest term, or None if that term has no leader."""
         term = max((view.term for view in self.views), default=0)
         return next((view for view in self.views if (view.role, view.term) == ("leader", term)), None)
 
@@ -109,7 +109,7 @@ class Nodes:
 
     @property
     def cold_tier_errors(self) -> dict[str, str]:
-        """For the id of each serving node that cannot read from the cold tier: the reason."""
+        """Why each serving node that cannot read from the cold tier fails, by node id."""
         serving = [each.greeting for each in self.reports if each.greeting and each.state == hello.SERVING]
         return {each.node: each.cold_tier_error for each in serving if each.cold_tier_error}
 
@@ -190,7 +190,7 @@ def _view(rqlite: RqliteAdmin) -> RaftStats | None:
 
 
 def _greet_and_compare_clocks(config: Config, node: Node) -> tuple[Hello, int]:
-    """Greet a node. Also return the smallest difference between the clocks that is consistent with its answer."""
+    """Greet a node. Also return its clock's offset in milliseconds, allowing for the duration of the call."""
     before_ms = runtime.now_ms()
     greeting = hello.greet(config, node.address)
     return greeting, greeting.clock_ms - min(max(greeting.clock_ms, before_ms), runtime.now_ms())

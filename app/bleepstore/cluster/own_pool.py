@@ -1,4 +1,4 @@
-"""Ties a single machine to its pool, so that it does not found a second store in empty mount points.
+"""Remembers a single machine's pool, so that the server does not create a second store in empty mount points.
 
 The file `pool` in `cluster.data_dir` holds the pool's id. Releases before 0.12 left only the file `secret` there, which
 shows that a pool exists, but not which.
@@ -23,7 +23,7 @@ TOKEN_CHARS: Final = 12
 
 
 def find_or_create(config: Config, pool: Pool) -> None:
-    """Return once `pool` is this machine's. Create it only if there was none before. Raises: Waiting, PoolRefused."""
+    """Check that `pool` is the one this machine remembers, or create the first pool. Raises: Waiting, PoolRefused."""
     directory = config.cluster.data_dir
     path = os.path.join(directory, POOL_FILE)
     own = (state.read(path) or b"").decode(errors="replace").strip()
@@ -46,5 +46,5 @@ def find_or_create(config: Config, pool: Pool) -> None:
 
 
 def token(pool_id: str) -> str:
-    """Return the value of `storage.adopt` that gives up a remembered pool."""
+    """Return the value of `storage.adopt` with which the operator abandons a remembered pool."""
     return f"pool-{pool_id[:TOKEN_CHARS]}"

@@ -24,7 +24,7 @@ RENEW_EVERY_S: Final = 5.0
 
 @contextmanager
 def paused(config: Config) -> Iterator[None]:
-    """Stop the S3 server of every node, and start them again at the end. Their disks and rqlite stay available.
+    """Stop every node's S3 server for the duration of the block. The disks and rqlite stay available.
 
     Raises: ServiceUnavailable, also if a node is not running.
     """

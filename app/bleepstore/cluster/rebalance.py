@@ -26,25 +26,25 @@ from bleepstore.storage.erasure.pool import Pool
 from bleepstore.util.sizes import binary_size
 
 SIZE_CHANGE_MIN: Final = 0.05  # ZFS and Btrfs report a capacity that varies a little
-SAMPLE_FRAGMENTS: Final = 20_000  # the estimate lists no further set once it has seen this many
+SAMPLE_FRAGMENTS: Final = 20_000  # the estimate stops listing sets after this many fragments
 
 _SURVIVES: Final = "This layout survives the loss of any one zone, once all blobs are in place."
 
 
 @dataclass(frozen=True, slots=True)
 class Rebalance:
-    """Two layouts with the same disks and nodes, in the same order. They are equal if there is nothing to do."""
+    """The layouts before and after a rebalance, with the same disks and nodes. They are equal if none is needed."""
 
     before: Layout
     after: Layout
 
     @property
     def moved(self) -> int:
-        """The number of positions that get another disk."""
+        """The number of positions in the sets that move to another disk."""
         return sum(len({*new} - {*old}) for old, new in zip(self.before.sets, self.after.sets, strict=True))
 
     def changes(self, *, has_raft: bool) -> Iterator[str]:
-        """Yield a sentence for each difference, and for what the new layout survives."""
+        """Yield a sentence for each difference, and one on whether the new layout survives the loss of a zone."""
         before, after = self.before, self.after
         for old, new in zip(before.nodes, after.nodes, strict=True):
             if old != new:
@@ -67,7 +67,7 @@ class Rebalance:
 
 
 def propose(nodes: Nodes, status: PoolStatus) -> Rebalance:
-    """Return the rebalance for what the nodes and the disks have reported. Raises: Refusal, PoolRefused."""
+    """Plan a rebalance from the zones and disk sizes that the nodes report. Raises: Refusal, PoolRefused."""
     layout = status.layout
     greetings = {each.node: each.greeting for each in nodes.reports if each.greeting and each.has_data}
     absent = [each.id for each in layout.nodes if each not in greetings]
@@ -90,7 +90,7 @@ def reason_for(nodes: Nodes, status: PoolStatus) -> str:
 
 
 def estimate_bytes(rebalance: Rebalance, pool: Pool, status: PoolStatus) -> int:
-    """Return about how many bytes would move. Raises: Refusal if a disk lacks the room; DiskUnavailable."""
+    """Return about how many bytes would move. Raises: Refusal if a disk lacks free space; DiskUnavailable."""
     each_bytes = _position_bytes(pool, rebalance.before) if rebalance.moved else 0
     for disk, old, new in zip(status.disks, _loads(rebalance.before), _loads(rebalance.after), strict=True):
         if disk.state is not None and (needed_bytes := int((new - old) * each_bytes)) > disk.state.free_bytes:
@@ -109,7 +109,7 @@ def carry_out(rebalance: Rebalance, pool: Pool, metadata: MetadataStore) -> None
             raise Refusal("the layout has just changed. Run this command again")
         return rebalance.after
 
-    # The survey has a copy of the layout. If that kept removed zones, an older release could not read it.
+    # The survey's state includes a copy of the layout. Older releases cannot read it while it still has zones.
     survey_state.update(metadata, layout_changes.change(metadata, pool, edit))
 
 

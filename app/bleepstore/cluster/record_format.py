@@ -1,7 +1,7 @@
 """Tells a node's workers when every node understands this release's records in the metadata.
 
-Each greeting names the newest format that its node knows. Once the supervisor has heard a format from all members at
-once, it creates an empty file in the data directory. The answer thus survives a restart while a node is down.
+Each greeting names the newest format that its node knows. When all members support a format, the supervisor creates an
+empty file in the data directory. A node that restarts while another is down therefore still knows it.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ ARRIVALS: Final = 1  # replicas have a time of arrival
 GUARDS: Final = 2  # buckets can be read-only, and can have origins
 ZONES: Final = 3  # the layout can have zones
 FORKS: Final = 4  # buckets can be forks, and jobs can pause their lifecycle rules
-FINDINGS: Final = 5  # scans of origins observe the bucket document ORIGIN_FINDINGS
+FINDINGS: Final = 5  # scans of origins respect the bucket document ORIGIN_FINDINGS
 NEWEST: Final = FINDINGS
 
 

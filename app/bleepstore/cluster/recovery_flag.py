@@ -1,6 +1,6 @@
 """Tells the first server after `cluster recover` that the metadata may have lost commits, so that it suspends deletes.
 
-The ownership marker cannot reveal such a loss reliably. It is renewed only every 20 seconds, and a survivor that was
+The ownership marker cannot reveal such a loss reliably. It is renewed only every 20 seconds, and a survivor that lagged
 behind has an old one.
 
 VOTER_DIR/recovered   empty; it is kept beside the recovered log until the metadata has recorded the suspension
@@ -25,12 +25,12 @@ REASON: Final = "the metadata was recovered from a single voter, and may lack ac
 
 
 def put(voter_directory: str) -> None:
-    """Raises: OSError."""
+    """Set the flag in a recovered voter's directory. Raises: OSError."""
     state.write(os.path.join(voter_directory, NAME), b"")
 
 
 def announce(data_dir: str, voter_directory: str) -> None:
-    """Point a single machine's server to a voter's flag, if there is one. Raises: OSError."""
+    """If a single machine's voter has the flag, write the flag's path to the data directory. Raises: OSError."""
     if os.path.exists(flag := os.path.join(voter_directory, NAME)):
         state.write(os.path.join(data_dir, NAME), os.fsencode(flag))
 

@@ -1,4 +1,8 @@
-"""Lets a supervisor do less while there are no requests and nothing changes. DESIGN.md has the resulting delays."""
+"""Lets an idle supervisor *rest*: skip steps while there are no requests and nothing changes.
+
+At rest, it only compares *signs*: cheap values, such as the size and time of the Raft log, that change with every vote
+or commit. A step is *calm* if it finds nothing wrong and nothing unfinished. DESIGN.md lists the resulting delays.
+"""
 
 from __future__ import annotations
 
@@ -8,15 +12,15 @@ from collections.abc import Callable
 from typing import Final
 
 GREET_EVERY_S: Final = 2.5  # a node at rest greets the others in every third step
-RECENT_S: Final = 5.0  # long enough for such a node to hear of one request
+RECENT_S: Final = 5.0  # a request counts as recent for long enough that a resting node hears of it
 REST_MAX_S: Final = 10.0
 CALM_STEPS: Final = 2  # the first step reads each voter's newest commit, and the second compares them
 WRITE_EVERY_S: Final = 5.0
-IDLE_WRITE_EVERY_S: Final = 40.0  # a hung disk gets 15 seconds more, and must be noticed within a minute
+IDLE_WRITE_EVERY_S: Final = 40.0  # with the write's timeout of 15 seconds, a hung disk is noticed within a minute
 
 
 class Activity:
-    """When a worker last had a client. The memory is shared with the processes that are forked afterwards."""
+    """The time of the last client activity, in memory that is shared with all processes forked later."""
 
     def __init__(self, monotonic: Callable[[], float] = time.monotonic) -> None:
         self.monotonic = monotonic
@@ -32,7 +36,7 @@ class Activity:
 
 
 class Rest:
-    """Skips the steps that would find what the last ones found."""
+    """Skips steps for up to REST_MAX_S, once CALM_STEPS in a row were calm and the signs have not changed."""
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
@@ -45,7 +49,7 @@ class Rest:
         return self._calm_steps >= CALM_STEPS and self._monotonic() < self._until_s
 
     def skips(self, signs: object) -> bool:
-        """Begin a step. `signs` are cheap facts that change when there is work, or None if the step must run."""
+        """Return whether to skip this step. Call it at the start of each step, with None to force the step to run."""
         if signs is None or signs != self._signs:
             self._signs, self._calm_steps = signs, 0
         if self.is_resting:
@@ -54,12 +58,12 @@ class Rest:
         return False
 
     def found_calm(self) -> None:
-        """End a step that has found nothing wrong and nothing unfinished."""
+        """Record that the current step has found nothing wrong and nothing unfinished."""
         self._calm_steps, self._until_s = self._calm_before + 1, self._monotonic() + REST_MAX_S
 
 
 class WritePace:
-    """Schedules a synced write: within WRITE_EVERY_S of any news, and otherwise every IDLE_WRITE_EVERY_S."""
+    """Schedules a synced write: within WRITE_EVERY_S of any activity, and otherwise every IDLE_WRITE_EVERY_S."""
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic

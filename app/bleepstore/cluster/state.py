@@ -45,7 +45,7 @@ class NodeState:
     incarnation: str  # a random id of this data directory
     pool: str = ""  # the cluster's id; empty until a layout lists this incarnation
     counter: int = 0  # grows while the node is in service, and is stored before any other node is told
-    seen: Mapping[str, int] = field(default_factory=dict)  # the highest counter heard of, for each incarnation
+    seen: Mapping[str, int] = field(default_factory=dict)  # each other incarnation's highest known counter
     is_formed: bool = False  # whether all the nodes of the first layout have joined
     is_outdated: bool = False  # whether another node has proved that this directory is an old copy
     is_founding: bool = False  # whether this node is starting a new Raft cluster
@@ -55,7 +55,7 @@ class NodeState:
 
 
 class StateFile:
-    """The state of a running node. Any thread may read `state`, which is never ahead of the file."""
+    """The state of a running node. Any thread may read `state`, which changes only after the file has."""
 
     def __init__(self, directory: str, state: NodeState) -> None:
         self.directory = directory
@@ -82,7 +82,7 @@ def raft_id(node: Node | NodeState) -> str:
 
 
 def replace_advice(node_id: str, new_address: str = "") -> str:
-    """Return the end of a sentence that says how to replace a node."""
+    """Return a clause that tells the operator how to replace a node."""
     if new_address:
         return f"run `bleepstore cluster replace {node_id} --address {new_address}` on another node"
     return f"run `bleepstore cluster replace {node_id}` on another node"
@@ -124,7 +124,7 @@ def ensure_secret(directory: str) -> None:
 
 
 def save_port(directory: str, port: int) -> None:
-    """Tell commands where a single machine's voters listen. If the disk is full, they rely on their own settings."""
+    """Save the port of a single machine's voters for commands. If the write fails, commands use their own settings."""
     path, content = os.path.join(directory, PORT_FILE), str(port).encode()
     if (saved := read(path)) != content:
         if saved is not None:

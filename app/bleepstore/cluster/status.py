@@ -1,6 +1,6 @@
-"""The one verdict on how many zones, nodes or disks can be lost, for a cluster and for the disks of a single machine.
+"""Calculates how many more zones, nodes or disks can be lost, for a cluster or for the disks of a single machine.
 
-Commands, probes, metrics, the admin API and the console all take it from `cluster_status`.
+Commands, probes, metrics, the admin API and the console all get this from `cluster_status`.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class ClusterStatus:
     pool: PoolStatus
     metadata_disk: str = ""  # the disk of the pool that holds the only copy of the metadata, if one does
     recorded_warnings: tuple[str, ...] = ()  # what the metadata says about the cold tier and about deletes
-    rqlited: str = ""  # the path of this machine's program, if that is a stock build
+    rqlited: str = ""  # the path of this machine's rqlited, if it lacks our patches
 
     @property
     def spare(self) -> int | None:
@@ -102,7 +102,7 @@ class ClusterStatus:
 
     @property
     def zone_obstacles(self) -> list[str]:
-        """The reasons why no whole zone can be lost now. If there are none, reads and writes go on without any one."""
+        """The reasons why losing a zone would interrupt service now. If there are none, any one zone can be lost."""
         reasons = self._zone_reasons() if self.pool.layout.has_zones else ["the layout has no zones"]
         return [f"{each[0].upper()}{each[1:]}." for each in reasons if each]
 
@@ -195,7 +195,7 @@ class ClusterStatus:
         ]
 
     def _limited(self, tolerated: int | None) -> int | None:
-        """Limit the blobs' tolerance by the metadata's. Any node may be a voter, and any disk may hold a voter's log."""
+        """Cap the failures that the blobs tolerate at those that the quorum does. Any node or disk may hold a voter."""
         nodes = self.nodes
         if nodes.faults or self.metadata_disk or not nodes.has_quorum:
             return 0
@@ -262,7 +262,7 @@ class ClusterStatus:
         elif pool.tolerated_unit != "node" or not pool.tolerated:
             yield "Some blobs would not survive the loss of a node."
         elif any(each.is_draining_and_missing for each in pool.disks):
-            # If another node lost its disk first, both disks would stay until the operator gave them up.
+            # If a second disk were replaced before then, both would stay in the layout until the operator removed them.
             yield "The healer has yet to remove a replaced disk from the layout."
         elif any(each.condition == "rebuilding" for each in pool.disks):
             yield "The healer has yet to fill a disk that was away."
@@ -271,7 +271,8 @@ class ClusterStatus:
 def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -> ClusterStatus:
     """Ask all nodes and disks. This blocks, and changes nothing. Raises: Refusal, ServiceUnavailable.
 
-    A caller that asks regularly must keep its `pool`. Each new one waits for a hung disk, and loses a thread to it.
+    A caller that polls must reuse its `pool`. Each new Pool waits for a hung disk again, and leaves a thread blocked on
+    it.
     """
     nodes = current_nodes(config, pool)
     faults = broken_links(config, [each.node for each in nodes.reports if each.has_data])

@@ -22,7 +22,7 @@ KEEP_S: Final = 1.0
 class StatusReader:
     """Returns `ClusterStatus.to_json`, at most KEEP_S old. Call it in the hub's thread. Raises: ServiceUnavailable.
 
-    The nodes are asked in a thread of their own, so that a node that hangs cannot delay listings.
+    The nodes are asked in a thread of their own, so that a hung node cannot block the threads that listings use.
     """
 
     def __init__(self, config: Config, metadata: MetadataStore) -> None:

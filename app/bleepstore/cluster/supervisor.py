@@ -26,12 +26,12 @@ from bleepstore.storage.erasure.disk import PoolRefused
 
 STEP_S: Final = 1.0
 QUICK_STEP_S: Final = 0.1  # after a change, while the node is waiting
-FORMING_STEP_S: Final = 0.03  # in place of that, because a formation takes a dozen steps
+FORMING_STEP_S: Final = 0.03  # replaces QUICK_STEP_S while a cluster forms, which takes a dozen steps
 QUICK_FOR_S: Final = 5.0
 TURN_S: Final = 0.25  # the main thread checks its deadlines this often
-SERVING_TURN_S: Final = 10.0  # it has none while the node serves
+SERVING_TURN_S: Final = 10.0  # there are no deadlines while the node serves
 REMIND_EVERY_S: Final = 60.0
-PROGRESS_EVERY_S: Final = 10.0  # for a reason in which only the numbers change
+PROGRESS_EVERY_S: Final = 10.0  # how often to log a reason in which only the counts have changed
 SERVICES_STOP_MAX_S: Final = 30.0
 KILL_AFTER_S: Final = 5.0  # in addition to the time that Gunicorn gives its workers
 PAUSE_MAX_S: Final = 3_600.0
@@ -41,7 +41,7 @@ _log = getLogger("bleepstore.cluster")
 
 
 class Services(Protocol):
-    """What must run before the S3 server can. The supervisor keeps `status` and `reason` up to date."""
+    """The services that the S3 server depends on, such as rqlite. The supervisor sets `status` and `reason`."""
 
     status: str
     reason: str
@@ -59,7 +59,7 @@ class Services(Protocol):
 
 
 class Placeholder(Protocol):
-    """Answers probes on the S3 server's ports while that server does not."""
+    """Answers health probes on the S3 server's ports while that server is not listening."""
 
     def open(self) -> None: ...
 

@@ -27,8 +27,8 @@ from bleepstore.util import durable_files
 
 PLAN_FILE: Final = "takeover"
 FORMER_DIRECTORY: Final = "raft.former"
-VERSION_STEP: Final = 1_000_000  # the new layout must outrank any that an absent node has
-KEPT_DIGITS: Final = 16  # of an incarnation; the Raft id is made of other digits
+VERSION_STEP: Final = 1_000_000  # the new layout needs a higher version than any that an absent node has
+KEPT_DIGITS: Final = 16  # a takeover keeps an incarnation's last digits; the Raft id uses its first ones
 
 _log = getLogger("bleepstore.cluster")
 
@@ -39,7 +39,7 @@ def are_related(one: str, other: str) -> bool:
 
 
 def begin(file: StateFile, layout: Layout) -> None:
-    """Make this node the source for the nodes and addresses in `layout`. Its rqlited must be stopped.
+    """Store the plan of a takeover with this node as the source, for the nodes in `layout`. rqlited must be stopped.
 
     Raises: Refusal, OSError.
     """
@@ -82,7 +82,7 @@ def complete(file: StateFile) -> Layout | None:
 
 
 def successor(own: NodeState, layout: Layout) -> str | None:
-    """Return the incarnation that another node's takeover has given this one, unless it has adopted that already."""
+    """Return the new incarnation that a takeover has assigned to this node, or None if there is none to adopt."""
     return next((each.incarnation for each in layout.nodes if are_related(each.incarnation, own.incarnation)), None)
 
 
@@ -102,7 +102,7 @@ def follow(file: StateFile, incarnation: str) -> None:
 
 
 def retire_former(file: StateFile) -> None:
-    """Keep the log from before a takeover, if there is one, under a name that is never read. Raises: OSError."""
+    """Rename the Raft directory from before a takeover, if any, so that it is kept but never used. Raises: OSError."""
     raft, former = _directories(file)
     if os.path.exists(former):
         _rename(former, kept := f"{raft}.old-{secrets.token_hex(4)}")

@@ -1,9 +1,9 @@
-"""What a node that is started with MinIO's URLs does in addition to the steps of any node.
+"""The extra checks of a node that is started with MinIO-style drive URLs.
 
     DATA_DIR/.bleepstore/pool-NODE    the id of the node's cluster
 
-Such a node keeps its state on its first drive, so without its drives it looks like a new node. The file is in the
-server's data directory instead, and keeps the nodes from forming a second cluster in empty mount points.
+Such a node keeps its state on its first drive, so without its drives it looks like a new node. This file is outside the
+drives, in the server's data directory. It keeps the nodes from forming a second cluster in empty mount points.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def has_urls(config: Config) -> bool:
 
 class UrlNode:
     def __init__(self, config: Config, pool: str) -> None:
-        """`pool` is the cluster that the node's state names, or "". Raises: Refusal if that is the wrong one."""
+        """`pool` is the cluster that the node's state names, or "". Raises: Refusal if the node remembers another."""
         self.outsiders: list[str] = []  # the peer addresses of the nodes in the URLs that are not members
         self._config = config
         # The URLs have replaced `cluster.data_dir`, but the embedded database's path is still in the data directory.

@@ -1,4 +1,4 @@
-"""The rules of zones for a cluster's members: which nodes vote, and which may enter a layout. They do no I/O."""
+"""Decides from the nodes' zones which of them vote, and which may enter a layout. This module does no I/O."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 def voters_of(nodes: Sequence[Node]) -> list[Node]:
     """Return the nodes that should vote: the first VOTERS_MAX, taken from each zone in turn.
 
-    There are fewer if only that lets the quorum survive the loss of a zone, as with zones of 3, 1 and 1 nodes.
+    Fewer nodes vote if the quorum could not otherwise survive the loss of a zone, as with zones of 3, 1 and 1 nodes.
     """
     first = in_turns(nodes, attrgetter("zone"))[:VOTERS_MAX]
     return next((first[:count] for count in range(len(first), 0, -1) if not quorum_shortfall(first[:count])), first)
@@ -44,7 +44,7 @@ def describe(layout: Layout, node_id: str) -> str:
 
 
 def require_all_or_none(greetings: Collection[Hello], known: Collection[str] = ()) -> None:
-    """Raise Refusal if only some of these nodes have a zone, or if one that is not among the `known` looks mistyped."""
+    """Raise Refusal if only some of these nodes have a zone, or if a zone that is not in `known` looks mistyped."""
     if any(each.zone for each in greetings):
         _require_upgraded(greetings)
         if names := ", ".join(each.node for each in greetings if not each.zone):

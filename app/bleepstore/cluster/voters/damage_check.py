@@ -19,8 +19,8 @@ from bleepstore.util import voter_flags
 
 EVERY_S: Final = 24 * 3_600.0
 FIRST_AFTER_S: Final = 60.0  # the earliest periodic check after a start, or after a check that has failed
-REST: Final = 4  # a periodic check, or a series of rounds, rests this many times as long as it works
-ROUND_PAUSE_MIN_S: Final = 5.0  # leaves time for a repair to begin before readers cause another round
+REST: Final = 4  # periodic checks and successive rounds pause this many times as long as they have worked
+ROUND_PAUSE_MIN_S: Final = 5.0  # lets a repair begin before more reads of the damaged data start another round
 SCAN_MAX_S: Final = 12 * 3_600.0
 
 _log = getLogger("bleepstore.cluster")
@@ -30,7 +30,7 @@ class DamageCheck:
     """Checks one voter, in the supervisor's `step` thread. `live` and `snapshot` hold the latest findings."""
 
     def __init__(self, directory: str, data_dir: str) -> None:
-        self.round = self.checked = 0  # nothing is checked in round 0, except periodically
+        self.round = self.checked = 0  # round 0 means that no voter has asked for a check
         self.live: frozenset[str] = frozenset()
         self.snapshot: frozenset[str] = frozenset()
         self._directory = directory
@@ -78,7 +78,7 @@ class DamageCheck:
             self._scan.kill()
 
     def stop(self) -> None:
-        """End any scan. After this, the voter is checked again before it can serve as a source."""
+        """End any scan. No other voter copies this one's database until it has been checked again."""
         scan, self._scan, self.checked = self._scan, None, 0
         if scan is not None and scan.stdout is not None:
             scan.kill()

@@ -9,7 +9,7 @@ rqlite's pages have no checksums, so there are three checks:
  * The two files must have the same pages, because they have received the same write-ahead logs.
 
 rqlited must never wait long for this program. Reads of the live database are therefore short. The snapshot is read
-without locks, and a finding counts only if the files have not changed meanwhile. After each batch, the program rests
+without locks, and a finding counts only if the files have not changed meanwhile. After each batch, the program sleeps
 REST times as long as it has worked.
 """
 
@@ -89,7 +89,7 @@ class Scan:
         return findings
 
     def _confirmed(self, batch: Callable[[int], Batch], position: int) -> Batch:
-        """Repeat a batch until it finds nothing, or rqlited has left the files alone. Raises: BlockingIOError."""
+        """Run a batch, and repeat it if rqlited changed the files during a finding. Raises: BlockingIOError."""
         for _ in range(ATTEMPTS_MAX):
             before, result = self._file_times(), None
             with suppress(

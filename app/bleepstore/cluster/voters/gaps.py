@@ -1,8 +1,8 @@
 """Detects a voter whose database lacks commits that its Raft log has.
 
-If SQLite cannot write, for example on a full disk, rqlite skips the commit silently and continues (rqlite issue
-634). That voter could later lead without acknowledged writes. Every commit adds a row with the next number to the table
-`operations`, so after a gap, the voter gives each operation a lower number than the other voters do.
+If SQLite cannot write, for example on a full disk, rqlite skips the commit silently and continues (rqlite issue 634).
+That voter could later lead without acknowledged writes. Every commit adds a row with the next number to the table
+`operations`, so after a gap, each operation has a lower number in that voter's database than in the others.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class GapCheck:
 
     @property
     def has_just_stalled(self) -> bool:
-        """Whether the voter has just been found stuck behind the others, as when a corrupt page fails each commit."""
+        """Whether the voter has now been stuck behind the others for STALLED_RUNS checks, as with a corrupt page."""
         return self._stalled_runs == STALLED_RUNS
 
     def run(self, others: Sequence[Operation]) -> Literal["none", "new", "lasting"]:

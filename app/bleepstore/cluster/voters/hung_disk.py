@@ -1,7 +1,8 @@
 """Suspends a leader while its disk hangs, so that the other voters elect a new one.
 
-Raft sends heartbeats from goroutines that never touch the disk. A leader whose disk hangs therefore keeps its place
-while it commits nothing. It cannot hand over the leadership either, because that needs the loop that waits for the disk.
+Raft sends heartbeats from goroutines that never touch the disk. A leader whose disk hangs therefore stays the leader,
+although it commits nothing. It cannot hand over the leadership either, because that needs the loop that waits for the
+disk.
 
 A timeout alone cannot tell a hung disk from a slow one. The watch therefore acts only if a thread of rqlited has been in
 one uninterruptible sleep for HUNG_S, and the block device has completed no request in that time. A slow disk completes
@@ -70,7 +71,7 @@ def _completed(statistics: Path) -> list[bytes]:
 
 
 def _sleeps(pid: int) -> list[str]:
-    """Return a name for each uninterruptible sleep of a process's threads. The name changes when the thread runs."""
+    """Return an id for each thread of a process that is in uninterruptible sleep. The id changes once it has run."""
     found = []
     for thread in os.listdir(f"/proc/{pid}/task"):
         with suppress(FileNotFoundError, ProcessLookupError):

@@ -4,9 +4,9 @@ A voter that lacks the database enlarges the majority, but confirms no commit. I
 waits for the transfer.
 
 rqlite ignores a member's request to join, so a promotion removes the member and adds it again, while its rqlited keeps
-running. The file `promoting` in its directory permits a return to Raft after an interruption between the two. So does a
-restore (loading.py). Any other removed member stays out: after `cluster recover`, its log may contradict the leader's.
-A voter gives up its vote in the same way.
+running. If the promotion is interrupted in between, the file `promoting` in the member's directory allows it to join
+again. Members that a restore has removed (loading.py) may also join again. No other removed member may: after `cluster
+recover`, its log may contradict the leader's. A voter gives up its vote in the same way.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 COPIES: Final = 2  # rqlited keeps a snapshot beside its database
 CATCH_UP_MAX_S: Final = 0.5  # a member has caught up if it reaches the leader's last commit within this time
 POLL_S: Final = 0.1
-PENDING_MAX: Final = 4  # the batches of entries that may still wait for SQLite
-WHOLE_LOG_MAX_ENTRIES: Final = 20_000  # by then, rqlite has dropped the start of its log by itself
+PENDING_MAX: Final = 4  # a member that has caught up may still have this many batches queued for SQLite
+WHOLE_LOG_MAX_ENTRIES: Final = 20_000  # beyond this index, rqlite has already truncated its log
 PROMOTING: Final = "promoting"
 
 # The files to which rqlited writes a snapshot that it receives, and its copy of that snapshot.
@@ -61,10 +61,10 @@ class Joiner:
         return os.path.exists(self._marker) and rqlited.has_log(self._directory)
 
     def check_start(self, guide: str) -> None:
-        """Raise Waiting unless the leader takes members, and the disk has room for its database.
+        """Raise Waiting unless the leader accepts new members, and this disk has enough free space for the database.
 
-        A leader that may still have its whole log is made to shorten it. It would otherwise send that log instead of a
-        snapshot, and a member applies a log hardly faster than a busy leader writes it.
+        Also make the leader truncate its log if it may still have all of it. It would otherwise send that log instead
+        of a snapshot, and a member applies a log hardly faster than a busy leader writes it.
         """
         with self._leader(guide) as leader:
             _restore_step(leader)
@@ -79,7 +79,7 @@ class Joiner:
                     leader.snapshot(rqlited.SOURCE_LOG_ENTRIES)
 
     def advance(self, raft_id: str, guide: str, *, may_vote: bool) -> str:
-        """Take the next step for a running rqlited that lacks its role, and return its progress. Raises: Waiting."""
+        """Take the next step to make a running rqlited a member or a voter. Return its progress. Raises: Waiting."""
         with self._leader(guide) as leader:
             restore_step = _restore_step(leader)
             identity = raft_id, raft_address(self._address)
@@ -111,7 +111,7 @@ class Joiner:
                 self._rejoin(leader, raft_id, is_voter=False)
 
     def finish(self) -> None:
-        """Note that the member has its role. Raises: OSError."""
+        """Remove the file `promoting`, once the member has the role that it should have. Raises: OSError."""
         if not self._is_finished:
             files.unlink(self._marker)
             self._is_finished = True
@@ -133,10 +133,10 @@ class Joiner:
                 return f"{activity} the metadata: {done_bytes >> 20} of {target.database_bytes >> 20} MiB"
         until_s = time.monotonic() + CATCH_UP_MAX_S
         with suppress(OSError), closing(_Api(self._config, self._address)) as api:
-            # A difference of one entry can stand for a whole database, so no difference counts as small.
+            # A single entry can load a whole database, so the member must have applied every entry.
             while (own := api.position()).applied_index < target.commit_index or own.pending > PENDING_MAX:
                 if time.monotonic() > until_s:
-                    # Without the target, the sentence changes only if the member advances.
+                    # The message omits the target, so that it changes only when this member advances.
                     return f"catching up with rqlite's leader: at entry {own.database_index} of the Raft log"
                 time.sleep(POLL_S)
             return ""
@@ -156,7 +156,7 @@ class Joiner:
 
 
 def room_bytes(directory: str) -> int:
-    """Return the space that an rqlite directory has or can still get. It need not exist yet. Raises: OSError."""
+    """Return the disk's free space plus the size of the databases in `directory`, if it exists. Raises: OSError."""
     existing = directory if os.path.isdir(directory) else os.path.dirname(directory)
     return shutil.disk_usage(existing).free + rqlite_files.size_bytes(directory, *_DATABASES)
 

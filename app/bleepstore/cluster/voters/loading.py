@@ -8,7 +8,8 @@ rqlite streams a database only into a cluster of one node, so the steps are:
 4. When all have their votes, remove the property.
 
 No S3 server starts while the property exists, so the single voter acknowledges no write. A repeated restore begins at
-step 1. Step 2 bypasses the Raft log: a node that joined before its end could miss the new database without noticing.
+step 1. Step 2 bypasses the Raft log: a node that joined before that step has finished could miss the new database
+without noticing.
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ def needed_bytes(size_bytes: int) -> int:
 
 
 class Loading:
-    """Loads one snapshot of `size_bytes`. `show` gets a step and its completed share. The methods raise S3 errors."""
+    """Loads one snapshot into rqlite, and calls `show` with each step and the fraction done. Raises: S3Error."""
 
     def __init__(
         self, config: Config, metadata: MetadataStore, size_bytes: int, show: Callable[[str, float], object]
@@ -69,7 +70,7 @@ class Loading:
         self._nodes = [RqliteAdmin(settings, url) for url in settings.urls]
 
     def check(self) -> bool:
-        """Check that every voter can take the snapshot. Return whether the leader must be booted from it."""
+        """Check that every voter has space for the snapshot. Return whether the leader must be booted from it."""
         is_resumed = properties.LOADING.text(self._metadata) is not None
         if self._size_bytes <= SMALL_MAX_BYTES and not is_resumed:
             return False
@@ -88,9 +89,9 @@ class Loading:
         return True
 
     def run(self, pieces: Iterable[bytes], edit_notes: EditNotes, scratch: str) -> None:
-        """Do what `MetadataStore.restore` does. The directory `scratch` needs room for two copies of the snapshot."""
+        """Restore the snapshot, like `MetadataStore.restore`. The directory `scratch` needs space for two copies."""
         metadata = self._metadata
-        must_boot = self.check()  # the restored blobs may have taken the room
+        must_boot = self.check()  # the restored blobs may have used up the free space
 
         def edit(notes: Mapping[str, str]) -> Mapping[str, str]:
             snapshot = properties.RESTORING.text(metadata)
@@ -121,7 +122,7 @@ class Loading:
             yield f"cluster.data_dir of {node.id}", hello.room_bytes(self._config, node.address)
 
     def _disk_rooms(self) -> Iterator[tuple[str, int]]:
-        """Yield the room of each voter on this machine. Voters on one file system share it."""
+        """Yield each local voter's directory and available bytes. Voters on one file system get equal shares."""
         devices = defaultdict(list)
         for node in self._nodes:
             try:

@@ -24,7 +24,7 @@ _ISOLATED: Final = ("-raft-timeout", "24h", "-raft-election-timeout", "24h", "-r
 
 
 class LogEnd(NamedTuple):
-    """The last entry of a log. As in an election, the greater one is newer. The fields are sent by name."""
+    """The last entry of a log. As in an election, a higher (term, entry) is newer. The fields are sent by name."""
 
     term: int
     entry: int
@@ -32,7 +32,7 @@ class LogEnd(NamedTuple):
 
 
 def read(config: Config, own: NodeState) -> LogEnd:
-    """Run the node's stopped rqlited just long enough to ask it. Raises: Refusal, OSError."""
+    """Start the node's rqlited in isolation, read where its log ends, and stop it. Raises: Refusal, OSError."""
     cluster = config.cluster
     directory = os.path.join(cluster.data_dir, state.RAFT_DIRECTORY)
     try:

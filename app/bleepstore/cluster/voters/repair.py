@@ -24,9 +24,9 @@ from bleepstore.util import voter_flags
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-FAILURES_MAX: Final = 4  # after this many failed runs in a row that blame the voter's files, it needs new ones
+FAILURES_MAX: Final = 4  # after this many exits in a row because of its files, a voter needs a new copy of the metadata
 REFUSAL_S: Final = 60.0  # a voter that needs the operator tries again after this time
-REBUILD_AGAIN_AFTER_S: Final = 3_600.0  # applies to a new copy that has never passed a check
+REBUILD_AGAIN_AFTER_S: Final = 3_600.0  # the wait before rebuilding a new copy that has never passed a check
 SNAPSHOT_REPEATS_MAX: Final = 2
 
 _BAD_SNAPSHOT: Final = re.compile(r"snapshot|malformed|not a database")
@@ -35,7 +35,7 @@ _log = getLogger("bleepstore.cluster")
 
 
 class CheckedProcess(Process):
-    """An rqlited in service. Its supervisor calls `tend` and `guard` in every step."""
+    """An rqlited process with checks for damage and gaps. The supervisor calls `tend` and `guard` in every step."""
 
     def __init__(self, config: Config, program: str, directory: str, bind: str, address: str) -> None:
         super().__init__(config, program, directory, bind, address)
@@ -60,7 +60,7 @@ class CheckedProcess(Process):
 
     @property
     def is_calm(self) -> bool:
-        """Whether the last step has found the voter sound and in contact with a leader, and no check under way."""
+        """Whether the voter was healthy and knew a leader in the last step, and no damage check is due or running."""
         return bool(self.report.leader) and not (self.report.problem or self._check.is_at_work)
 
     def signs(self) -> object:
@@ -111,7 +111,7 @@ class CheckedProcess(Process):
             voter_flags.put(self._config.cluster.data_dir, voter_flags.SUSPECT, value=True)
         if gap != "none":
             reason = f"the metadata in {self.directory} lacks commits, probably because its disk was full or failing"
-        elif self._relay.has_lacked_space:  # a failed snapshot frees its room again at once
+        elif self._relay.has_lacked_space:  # the disk may not look full, because a failed snapshot is deleted
             reason = f"the disk of {self.directory} has been full"
             self._back_off.failed()
         elif self._failure and not self.members():
@@ -167,7 +167,7 @@ class CheckedProcess(Process):
         return time.monotonic() >= self._rebuild_due_s and self._space.has_room_to_rebuild()
 
     def _repair(self, leader: Report, reports: Sequence[Report]) -> bool:
-        """Act on the damage of a running voter if it is its turn. Return whether the voter has been retired."""
+        """Repair a running voter if it is next in line. Return whether it has been stopped for a rebuild."""
         own = self.report
         if own.leader and voter_reports.is_settled(reports):
             self._restarted_for &= self._check.live
@@ -188,7 +188,7 @@ class CheckedProcess(Process):
         return True
 
     def _end_snapshot_loop(self) -> None:
-        """Make the leader take a new snapshot if it keeps sending the same one. This voter stops so that it can.
+        """If the leader keeps sending the same snapshot, stop this voter, so that the leader can take a new one.
 
         A member that rejoins just after its removal may still receive entries that were sent before. If they put its
         log ahead of the snapshot that it receives, it rejects the next entry, and Raft resends the snapshot for ever.

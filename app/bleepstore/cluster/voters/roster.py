@@ -28,7 +28,7 @@ FORMAT: Final = 1
 
 @dataclass(frozen=True, slots=True)
 class Seat:
-    """One of the three voters. Its place in the roster determines its ports."""
+    """The roster's entry for one of the three voters. Its index in the roster determines the voter's ports."""
 
     id: str  # the Raft id, which is never reused
     counter: int = 0  # the lowest value that the voter's stamp may have
@@ -66,7 +66,7 @@ class VoterDisk:
         self.job = Job(self._synchronise)
         self.wanted_roster: Roster | None = None  # None: the disk is not a mounted disk of the pool
         self.wanted_stamp: tuple[str, int] | None = None  # creates the voter's directory if the counter is 0
-        self.wanted_probe: Literal["", "block", "stamp"] = "stamp"  # what a voter's disk must sync; success resets it
+        self.wanted_probe: Literal["", "block", "stamp"] = "stamp"  # the synced write that is due; "" once it is done
         self.roster: Roster | None = None
         self.stamps: dict[str, int] = {}  # by Raft id
         self.logs: set[str] = set()  # the ids of the voters that have a Raft log
@@ -133,7 +133,7 @@ class VoterDisk:
         directory = os.path.join(self.directory, raft_id)
         found = self.stamps.get(raft_id, -1)
         if counter == 0 and not os.path.isdir(directory):
-            # Of the voters that were given up as unusable, the disk keeps only the last.
+            # Delete the directories of unusable voters, except the newest.
             markers = rqlite_files.paths(self.directory, f"*/{rqlite_files.INCOMPLETE}")
             for marker in sorted(markers, key=os.path.getmtime)[:-1]:
                 shutil.rmtree(os.path.dirname(marker))

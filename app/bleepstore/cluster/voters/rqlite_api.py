@@ -1,4 +1,4 @@
-"""The few calls that a supervisor makes to rqlite. The engine's client would load all of `metadata` for them."""
+"""The few calls that a supervisor makes to rqlite. Using the engine's client would import all of `metadata`."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _MEMBERS: Final = "/nodes?ver=2&nonvoters&timeout=500ms"
 
 
 class RqliteApi:
-    """Calls rqlite on the node with the given address. For one thread. The methods raise OSError."""
+    """Calls rqlite on the node with the given address. Not thread-safe. The methods raise OSError."""
 
     def __init__(self, address: str, ca_file: str, password: str) -> None:
         self.errors = ""  # the messages of the statements that failed in the last query

@@ -3,7 +3,7 @@
 raft.db                 the Raft log and the votes; it reuses its pages, but never shrinks
 rsnapshots/<id>.db      the snapshot: a whole database, into which each Raft snapshot merges the write-ahead log
 db.sqlite, -wal, -shm   the live database; at every start, rqlited deletes it and copies the snapshot
-db.sqlite.ballast       ours: room for deletes on a full disk (voter_space.py)
+db.sqlite.ballast       ours: reserved space, released so that deletes work on a full disk (voter_space.py)
 checked                 ours: its modification time is that of the last check, unless that found damage
 probe                   ours: overwritten now and then while there are no requests, to notice a hung disk
 incomplete              ours: the snapshot or the log is unusable, so rqlited must not start

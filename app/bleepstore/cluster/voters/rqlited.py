@@ -37,8 +37,8 @@ MINOR_MIN: Final = 43
 VERSION_MAX_S: Final = 30.0
 STOP_MAX_S: Final = 10.0  # how long rqlited may take to hand over the leadership and exit
 SILENCE_MAX_S: Final = 60.0  # a process that does not respond for this long is restarted
-SOURCE_LOG_ENTRIES: Final = 512  # what the leader keeps of its log before it sends a member the database
-SNAPSHOT_WAL_BYTES: Final = 16 << 20  # voter_space.py takes snapshots earlier if room is short
+SOURCE_LOG_ENTRIES: Final = 512  # the leader truncates its log to this length before it sends a snapshot
+SNAPSHOT_WAL_BYTES: Final = 16 << 20  # voter_space.py takes snapshots earlier if free space is low
 FEW_CPUS: Final = 2
 
 _ADVICE: Final = (
@@ -151,7 +151,7 @@ class Process:
         try:
             members = self._api.members()
         except OSError as error:
-            # An error without a cause is a response from rqlited, which may still be opening a large database.
+            # Without `__cause__`, the error is an HTTP response: rqlited is alive, and may be opening a large database.
             if error.__cause__ is None:
                 self._responded_s = asked_s
             elif asked_s - self._responded_s > SILENCE_MAX_S:
@@ -209,7 +209,7 @@ class Process:
 
 
 def _go_settings() -> dict[str, str]:
-    """With few cores, a second thread of Go finds none free, and waking it adds a tenth to each call's CPU time."""
+    """Limit Go to one thread on small machines. A second finds no idle core, and adds 10% to each call's CPU time."""
     return {"GOMAXPROCS": "1"} if usable_cpus() <= FEW_CPUS else {}
 
 
@@ -225,7 +225,7 @@ def has_log(directory: str) -> bool:
 
 
 def require_complete(directory: str) -> None:
-    """Raise Refusal if `force_members` would."""
+    """Raise Refusal if a voter's directory is marked as damaged or as lacking commits."""
     if rqlite_files.is_incomplete(directory):
         raise Refusal(f"{directory} is damaged, or lacks commits. Use another node, or restore a backup")
 

@@ -25,7 +25,7 @@ _ROUTINE: Final = re.compile(
 )
 _NO_SPACE: Final = re.compile(r"no space left|disk is full|quota exceeded")
 _OWN_FILES: Final = re.compile(r"failed to open store|^panic:|^fatal error:")
-# New files would not help against these causes.
+# These failures come from the environment, so rebuilding the voter's files would not help.
 _PASSING: Final = re.compile(
     r"already in use|too many open files|permission denied|not permitted|read-only file|file too large"
     r"|cannot allocate|out of memory|temporarily unavailable|failed to create new OS thread"
@@ -47,7 +47,7 @@ class LogRelay:
 
     @property
     def blames_files(self) -> bool:
-        """Whether the process has ended because of what is in its directory."""
+        """Whether the log shows that the process ended because its own files are unusable."""
         return bool(_OWN_FILES.search(self._last_line)) and not (self._has_passing_cause or self.has_lacked_space)
 
     def follow(self, stream: IO[bytes]) -> None:

@@ -78,7 +78,7 @@ class Voter:
         return self._process.report
 
     def is_resting(self) -> bool:
-        """Return whether the next step would be skipped, unless another node has news."""
+        """Return whether the next step would be skipped, unless another node's state has changed."""
         return self._rest.is_resting and self._process.signs() == self._signs
 
     def has_written(self) -> bool:
@@ -87,7 +87,7 @@ class Voter:
         return before != self._log_version
 
     def step(self, layout: Layout, peers: Sequence[Hello], *, may_rest: bool) -> None:
-        """Start rqlited if necessary. Raises: Waiting until it has its role and knows a leader; Refusal, OSError.
+        """Start rqlited if necessary. Raises: Waiting until it has joined and knows a leader; Refusal, OSError.
 
         `peers` are the other nodes of the layout that respond.
         """
@@ -160,9 +160,9 @@ class Voter:
 
     @contextmanager
     def watching_disk(self) -> Iterator[None]:
-        """Kill rqlited if it leads and the block's small reads and writes take more than DISK_MAX_S.
+        """Kill rqlited if it is the leader, and the disk I/O in the `with` block takes more than DISK_MAX_S.
 
-        A leader whose disk hangs keeps sending heartbeats, so it would keep its place while it commits nothing.
+        A leader whose disk hangs keeps sending heartbeats, so it would stay the leader although it commits nothing.
         hung_disk.py reacts sooner, but only on a block device that completes no request at all.
         """
         timer = threading.Timer(DISK_MAX_S, self._process.kill, [f"the disk of {self._directory} does not respond"])
@@ -180,7 +180,7 @@ class Voter:
         check_stamp(self._directory, self._file.state, self._process.refusal)
 
     def stamp(self, changed: NodeState | None = None) -> None:
-        """Record the counter in the checked Raft directory, and then store the state. Raises: OSError."""
+        """Write the counter to `stamp`, and then to node.json. Call `check_directory` first. Raises: OSError."""
         own = changed or self._file.state
         counter = max(own.counter, 1)
         if counter != own.raft_counter:
@@ -189,7 +189,7 @@ class Voter:
         self._file.store(replace(own, raft_counter=counter))
 
     def probe(self) -> None:
-        """Prove that the Raft directory's disk can sync. Raises: OSError."""
+        """Write and sync a small file in the Raft directory, to detect a hung or failed disk. Raises: OSError."""
         rqlite_files.probe(self._directory)
 
     def _tend(self, peers: Sequence[Hello], others: Sequence[Report]) -> None:

@@ -17,9 +17,9 @@ from typing import Final, Literal, NamedTuple
 from bleepstore.cluster import state
 from bleepstore.util import voter_flags
 
-OBJECT: Final = "object "  # starts a finding that concerns only one small object; its sequence number follows
+OBJECT: Final = "object "  # the prefix of a finding about one small object, followed by its sequence number
 UNCHECKED: Final = "unchecked"  # the finding of a check that has failed
-NOT_RUNNING: Final = "rqlited does not run: "  # starts a problem; the reason follows
+NOT_RUNNING: Final = "rqlited does not run: "  # a prefix of `Report.problem`, followed by the reason
 PROBLEMS_FILE: Final = "voters-problems"  # in `cluster.data_dir`: a line for each voter that has a problem
 
 Remedy = Literal["", "restart", "rebuild"]
@@ -52,7 +52,7 @@ class Report(NamedTuple):
 
 
 def announce(data_dir: str, reports: Sequence[Report]) -> None:
-    """Tell this machine's workers whether the metadata may grow, and its commands what is wrong with the voters."""
+    """Write the files that tell workers whether the metadata may grow, and tell commands about the voters' problems."""
     if any(each.leader for each in reports):
         voter_flags.put(data_dir, voter_flags.FULL, value=is_full(reports))
     lines = [f"Voter {each.id}: {each.problem}." for each in reports if each.problem]
@@ -86,7 +86,7 @@ def leader_of(reports: Sequence[Report]) -> Report | None:
 
 
 def better_leader(reports: Sequence[Report]) -> str:
-    """Return the id of a voter that has only a part of the leader's damage, or none of it. Otherwise return ""."""
+    """Return the id of a voter whose damage is a strict subset of the leader's, or "" if there is none."""
     leader = leader_of(reports)
     if leader is None or not is_settled(reports):
         return ""
@@ -95,7 +95,7 @@ def better_leader(reports: Sequence[Report]) -> str:
 
 
 def next_to_repair(reports: Sequence[Report]) -> str:
-    """Return the id of the one running voter that may stop for its remedy now, or ""."""
+    """Return the id of the one running voter that may stop for a restart or a rebuild now, or ""."""
     leader = leader_of(reports)
     if leader is None or not is_settled(reports) or better_leader(reports):
         return ""
@@ -109,7 +109,7 @@ def next_to_repair(reports: Sequence[Report]) -> str:
 
 
 def has_source(reports: Sequence[Report]) -> bool:
-    """Return whether a voter that cannot run may copy the leader, which has no damage that another voter lacks."""
+    """Return whether the leader is safe to copy: it has been checked, and every usable voter shares its damage."""
     leader = leader_of(reports)
     if leader is None or not is_settled(reports) or not _is_usable(leader):
         return False
@@ -117,7 +117,7 @@ def has_source(reports: Sequence[Report]) -> bool:
 
 
 def is_better(source: Report, than: Report) -> bool:
-    """Return whether a copy of `source` would repair something, and spoil nothing."""
+    """Return whether copying `source` over `than` would repair some damage, and add none."""
     return _is_usable(source) and set(source.damage) < set(than.damage) - {UNCHECKED}
 
 

@@ -1,14 +1,15 @@
-"""Keeps room on a voter's disk, so that a full cluster can still restart, read and delete.
+"""Keeps free space on a voter's disk, so that a full cluster can still restart, read and delete.
 
 As free space shrinks:
 
- 1. Snapshots become more frequent and keep less of the Raft log, so that neither log outgrows the remaining room.
- 2. Below the reserve, the voter reports that it is full. The reserve is that of the blobs, but at least the size of the
-    database, because a voter that has fallen behind receives a further copy.
- 3. The ballast is deleted.
+ 1. Snapshots become more frequent and keep less of the Raft log, so that neither log outgrows the free space.
+ 2. Below the reserve, the voter reports that it is full. The reserve is `storage.reserve_bytes`, but at least the size
+    of the database, because a voter that has fallen behind receives a further copy.
+ 3. The ballast, a file that only reserves space, is deleted.
  4. Below FREE_MIN_BYTES, rqlited is killed, because it would skip commits (gaps.py).
 
-Deleting small objects frees pages but no disk space. Free pages therefore count as room, until a VACUUM releases them.
+Deleting small objects frees pages but no disk space. Free pages therefore count as available space until a VACUUM
+releases them.
 """
 
 from __future__ import annotations
@@ -38,14 +39,14 @@ if TYPE_CHECKING:
 
 FREE_MIN_BYTES: Final = 4 * MIB
 START_MIN_BYTES: Final = 2 * FREE_MIN_BYTES
-WORK_MIN_BYTES: Final = 4 * FREE_MIN_BYTES  # the database never grows into this room
+WORK_MIN_BYTES: Final = 4 * FREE_MIN_BYTES  # the database must always leave this much space free
 BALLAST_MAX_BYTES: Final = 64 * MIB
-AMPLE_BYTES: Final = 2_048 * MIB  # with this much room, rqlite's own schedule of snapshots is enough
+AMPLE_BYTES: Final = 2_048 * MIB  # with this much free space, rqlite's own schedule of snapshots is enough
 WAL_SHARE: Final = 8  # the write-ahead log may take an eighth of the free space
 BYTES_PER_ENTRY: Final = 256 * 1_024  # a snapshot keeps one entry of the Raft log for this much free space
 POLL_S: Final = 1.0
 QUICK_POLL_S: Final = 0.1
-LOOK_EVERY_S: Final = 30.0  # for free pages, while there is room
+LOOK_EVERY_S: Final = 30.0  # how often to count the free pages while the disk is not full
 QUICK_VACUUM_BYTES: Final = 64 * MIB  # a VACUUM of this many used bytes holds up requests for about a second
 UNUSED_MIN_BYTES: Final = 16 * MIB
 VACUUM_EVERY_S: Final = 10.0
@@ -77,7 +78,7 @@ def _is_nearly_full(directory: str) -> bool:
 
 
 class VoterSpace:
-    """The disk of one voter. The caller keeps `reports` up to date, with this voter's first. Methods raise OSError."""
+    """Manages one voter's disk space. The caller updates `reports`, with this voter's first. Methods raise OSError."""
 
     def __init__(self, config: Config, directory: str) -> None:
         self.is_full = False
@@ -89,7 +90,7 @@ class VoterSpace:
         self._vacuum_due_s = self._look_due_s = 0.0
 
     def adjust_ballast(self) -> None:
-        """Delete the ballast if its room is needed, or create it if there is room again. Update `free_bytes`."""
+        """Delete the ballast if the disk is nearly full, or recreate it once there is space. Update `free_bytes`."""
         total_bytes = shutil.disk_usage(self._directory).total
         reserve_bytes = files.default_reserve_bytes(total_bytes) if self._setting is None else self._setting
         self._reserve_bytes = max(reserve_bytes, 2 * WORK_MIN_BYTES)
@@ -102,12 +103,13 @@ class VoterSpace:
         self.free_bytes = disk.free_bytes()
 
     def prepare_start(self) -> int:
-        """Make what room can be made for a stopped voter, and return how many more bytes it needs in order to start."""
+        """Free as much space as possible for a stopped voter. Return how many more bytes it needs in order to start."""
         self.adjust_ballast()
         snapshot_bytes = max(map(os.path.getsize, rqlite_files.paths(self._directory, SNAPSHOT)), default=0)
         room_bytes = self.free_bytes + size_bytes(self._directory, DATABASE, WAL, *SCRATCH) - snapshot_bytes
         if room_bytes < snapshot_bytes + WORK_MIN_BYTES:
-            # A failed snapshot asks for a whole copy. After a start, the database equals the snapshot anyway.
+            # After a failed snapshot, rqlited wants to take a full one, which would not fit. It is also unnecessary,
+            # because a start recreates the database from the snapshot.
             files.unlink(os.path.join(self._directory, rqlite_files.FULL_NEEDED))
         self.is_full = self.free_bytes < self._reserve_bytes
         return max(0, START_MIN_BYTES - room_bytes)
@@ -119,7 +121,7 @@ class VoterSpace:
         return shutil.disk_usage(self._directory).free + released_bytes >= needed_bytes
 
     def watch(self, process: subprocess.Popen[bytes], api: RqliteApi, kill: Callable[[str], None]) -> None:
-        """Look after the disk in a new thread, which owns `api`, until the process ends."""
+        """Monitor the free space in a new thread, which owns `api`, until the process ends."""
         threading.Thread(target=self._run, args=(process, api, kill), name="space-watch", daemon=True).start()
 
     def _run(self, process: subprocess.Popen[bytes], api: RqliteApi, kill: Callable[[str], None]) -> None:
@@ -158,14 +160,18 @@ class VoterSpace:
     def _entries_to_keep(self) -> int:
         """Return how many log entries a snapshot should keep, or 0 for the usual number.
 
-        While there is room, an absent voter gets the usual number, because it may have no room for a whole copy.
+        While a voter is absent and this disk has space, keep the usual number. That voter can then catch up from the
+        log, and needs no space for a whole copy of the database.
         """
         reports = self.reports
         is_complete = reports and reports[0].leader and {*reports[0].voters} <= {r.id for r in reports if r.leader}
         return self.free_bytes // BYTES_PER_ENTRY if is_complete or self.free_bytes < WORK_MIN_BYTES else 0
 
     def _should_vacuum(self, used_bytes: int, unused_bytes: int) -> bool:
-        """A VACUUM runs on every voter, needs two copies of the used pages, and holds up all requests."""
+        """Return whether this voter should start a VACUUM now.
+
+        A VACUUM runs on every voter, needs space for two copies of the used pages, and blocks all requests.
+        """
         running = [each for each in self.reports if each.leader]
         is_cheap = used_bytes <= QUICK_VACUUM_BYTES and unused_bytes >= max(UNUSED_MIN_BYTES, used_bytes)
         return (
