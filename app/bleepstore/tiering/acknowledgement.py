@@ -1,4 +1,4 @@
-"""Holds the response to a write until the cold tier has it, for `ack: cold`."""
+"""Delays the response to a write until the cold tier has that write, for `ack: cold`."""
 
 from __future__ import annotations
 

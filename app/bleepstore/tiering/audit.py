@@ -19,7 +19,7 @@ MISSING_MAX: Final = 100  # `count_missing` stops here
 
 
 def audit_blobs(tier: Tier, state: State) -> None:
-    """Upload again the blobs that are missing or lost, and let unknown ones expire.
+    """Upload missing and lost blobs again, and schedule the cold tier's unknown blobs for expiry.
 
     Unknown blobs come from commits that a lost machine did not finish shipping, or that a rebuild has left out.
     """
@@ -43,7 +43,10 @@ def count_missing(log: CommitLog, cold: ColdTier) -> int:
 
 
 def _differences(log: CommitLog, cold: ColdTier, hwm: int) -> Iterator[Blob | BlobInfo]:
-    """Join the two lists. A service that lists out of order causes false differences, which cost only time."""
+    """Yield a Blob for each blob that the cold tier lacks, and a BlobInfo for each that the log does not know.
+
+    If a service lists out of order, some differences are false. They only cost time.
+    """
     expected = chain.from_iterable(log.all_blobs())
     sources: list[Iterator[Blob | BlobInfo]] = [expected, cold.storage.scan(FAR_FUTURE_MS)]
     for _, (first, *listed) in groupby(merge(*sources, key=lambda each: each.ref), key=lambda each: each.ref):

@@ -1,4 +1,4 @@
-"""The `tiered` backend, as the registry and other programs know it. two_tiers.py has its behaviour."""
+"""The public class of the `tiered` backend, which the registry loads. two_tiers.py implements its behaviour."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class TieredStorage(TwoTiers, LocalStorage):
-    """The backend of one machine. The further methods of `LocalStorage`, such as `path`, concern the hot tier."""
+    """The tiered backend of a single machine. Methods from `LocalStorage`, such as `path`, act on the hot tier."""
 
     name = "tiered"
     _below: LocalStorage

@@ -22,7 +22,8 @@ from bleepstore.tiering.tier import Tier
 def upload_checkpoint(tier: Tier, timeline: str, scratch_name: str, ship_blobs: Callable[[int], object]) -> LogFile:
     """Take a snapshot while writes go on, and upload it.
 
-    `ship_blobs` gets the snapshot's position, and returns when the cold tier has all blobs up to there (T4).
+    `ship_blobs` is called with the snapshot's log position. It must return only when the cold tier has all blobs up to
+    that position (T4).
     """
     metadata = tier.log.metadata
     path = tier.hot.state_path(scratch_name)

@@ -1,4 +1,4 @@
-"""The cold tier: verified transfers of blobs and of the files in history.py."""
+"""Transfers blobs, checkpoints and segments to and from the cold tier, and verifies them."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from bleepstore.tiering import history
 from bleepstore.tiering.history import SEGMENT, LogFile
 from bleepstore.tiering.log import Blob, Commit
 
-READS_MAX: Final = 4  # a stored copy counts as damaged if this many downloads in a row are
+READS_MAX: Final = 4  # a stored copy counts as damaged after this many bad downloads in a row
 TRANSFERS_MAX: Final = 16  # concurrent uploads or downloads of a background task
 _GZIP: Final = 31  # zlib's `wbits`
 
@@ -26,7 +26,7 @@ T = TypeVar("T")
 
 
 class ColdTier:
-    """Thread-safe. Every method raises the errors of the storage service."""
+    """A client of the cold tier. It is thread-safe, and every method raises the errors of the storage service."""
 
     def __init__(self, storage: RemoteStorage, address: str) -> None:
         self.address = address
@@ -76,7 +76,7 @@ class ColdTier:
 
     def put(self, file: LogFile, contents: Iterable[bytes]) -> None:
         """Store a checkpoint or a segment, and read it back. Raises: ServiceUnavailable if the copy is damaged."""
-        with suppress(InternalError):  # the service has other bytes under this name, which the next step finds
+        with suppress(InternalError):  # the name already has other contents; the read below detects that
             write_all(self.storage.create_file(file.name, file.size_bytes), _compressed(contents))
         try:
             rereading(lambda: sum(map(len, self.read(file))))
@@ -103,7 +103,7 @@ class ColdTier:
 
 
 def rereading(download: Callable[[], T]) -> T:
-    """Repeat a download whose bytes were wrong, because the damage may have happened on the way."""
+    """Run `download`, and retry it if it raises Damaged. The bytes may have been corrupted only in transit."""
     for _ in range(READS_MAX - 1):
         with suppress(Damaged):
             return download()

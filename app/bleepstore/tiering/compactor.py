@@ -1,4 +1,4 @@
-"""Maintains the cold tier: takes checkpoints, merges small segments, and deletes what is too old to be rebuilt."""
+"""Maintains the cold tier: takes checkpoints, merges small segments, and deletes history older than `keep_hours`."""
 
 from __future__ import annotations
 
@@ -19,14 +19,15 @@ from bleepstore.tiering.shipper import SEGMENT_BYTES
 from bleepstore.tiering.tier import Tier
 
 DAY_MS: Final = 86_400_000
-REPLAY_MIN_BYTES: Final = 64 << 20  # segments cause a checkpoint when they exceed both this and the last checkpoint
-MERGE_MIN: Final = 10  # segments
+# Take a checkpoint when the segments since the last one exceed both this and that checkpoint's size.
+REPLAY_MIN_BYTES: Final = 64 << 20
+MERGE_MIN: Final = 10  # the fewest segments that are worth merging
 
 _log = getLogger("bleepstore.tier")
 
 
 class Compactor:
-    """`await_shipped` returns when the high-water mark has reached the given position, or raises an S3Error."""
+    """Runs the maintenance. `await_shipped` must wait for the high-water mark to reach a position, or raise S3Error."""
 
     def __init__(self, tier: Tier, await_shipped: Callable[[int], object]) -> None:
         self._tier = tier
@@ -34,7 +35,7 @@ class Compactor:
         self._audited_ms: int | None = None
 
     def step(self, *, forces_checkpoint: bool = False) -> None:
-        """Do whatever is due. Raises: S3Error, OSError."""
+        """Merge segments, take a checkpoint, prune and audit, as far as each is due. Raises: S3Error, OSError."""
         with self._tier.hot.lock("compactor", waits=True):
             state = self._tier.log.state()
             if state.is_owner and state.hwm and not state.fence:
@@ -93,7 +94,7 @@ class Compactor:
         if not old:
             return
         horizon = by_name[old[-1].name]
-        # Another checkpoint of the same position stays, because it may be the horizon of another node's compactor (T9).
+        # Keep other checkpoints at the same position: another node's compactor may rely on one of them (T9).
         obsolete = [file for file in files if (*file[:2], file.kind == CHECKPOINT) < (*horizon[:2], True)]
         # Checkpoints go first and blobs last, so that every state that can still be rebuilt is complete.
         for is_checkpoint in (True, False):

@@ -12,10 +12,10 @@ from bleepstore.tiering.log import Blob
 from bleepstore.tiering.tier import Tier
 from bleepstore.tiering.uploads import ship_blob
 
-# Eviction starts before the tier is full, so that writers need not wait. It frees enough to pay for its scan.
+# Eviction starts before the tier is full, so that writers need not wait. Each run frees a tenth, so scans are rare.
 START_SHARE: Final = 0.9
 STOP_SHARE: Final = 0.8
-BATCH_BLOBS: Final = 128  # confirmed together; few, because writers may be waiting for the space
+BATCH_BLOBS: Final = 128  # blobs per check of the cold copies; small, because writers may be waiting for space
 
 
 class Evictor:
@@ -43,8 +43,8 @@ class Evictor:
         return True
 
     def evict(self, refs: Sequence[BlobRef], excess_bytes: float = inf) -> None:
-        """Evict those of the blobs that have been shipped, in order, until `excess_bytes` are free."""
-        # The blob of an upload in progress has no row, and is kept like one beyond the high-water mark (T5).
+        """Evict the shipped blobs among `refs`, in order, until `excess_bytes` have been freed."""
+        # The blob of an upload in progress has no row, so it is kept, like any blob that is not shipped (T5).
         safe = {blob.ref: blob for blob in self._tier.log.blobs(refs) if blob.is_shipped and not blob.is_lost}
         batch = []
         for ref in refs:

@@ -1,4 +1,4 @@
-"""The files that hold a store's history in the cold tier, and the way through them to any kept position.
+"""The format of the cold tier's history files, and the choice of the files that rebuild a given log position.
 
     log/TIMELINE/LAST-FIRST-LAST_MS-FIRST_MS-SIZE-LINK.KIND
 
@@ -38,7 +38,7 @@ class Gap(ServiceUnavailable):
 
 
 class LogFile(NamedTuple):
-    """A file's name. Files sort from the oldest to the newest."""
+    """The parsed name of a history file. Files sort from the oldest to the newest."""
 
     timeline: str
     last: int
@@ -84,7 +84,7 @@ def decode(contents: bytes) -> Iterator[Commit]:
 
 
 def route(files: Iterable[LogFile], timeline: str, position: int) -> tuple[LogFile, list[Replay]]:
-    """Return the nearest checkpoint before a position, and what to replay on it. Raises: Gap."""
+    """Return the last checkpoint at or before a position, and the segments to replay on it. Raises: Gap."""
     by_timeline = defaultdict(list)
     for file in files:
         by_timeline[file.timeline].append(file)

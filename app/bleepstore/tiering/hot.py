@@ -1,4 +1,4 @@
-"""What the backend and its tasks need from a hot tier: a directory (hot_directory.py) or a pool (raft/hot_pool.py)."""
+"""The interface of a hot tier, which is a directory (hot_directory.py) or a pool (raft/hot_pool.py)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ STATE_DIRECTORY: Final = ".tier"  # in the data directory; it has file locks, an
 
 
 class HotTier(ABC):
-    """Thread-safe. `storage` has the hot copies, and `address` names it for operators.
+    """The local copies of blobs. Thread-safe. `storage` holds them, and `address` names it in messages.
 
     `reserve_bytes` is the free space below which a disk rejects writes, or None for the default.
     """
@@ -45,7 +45,7 @@ class HotTier(ABC):
 
     @abstractmethod
     def budget_bytes(self, database_bytes: int) -> int:
-        """Return `max_bytes`, or less if a disk would otherwise have no room for writes and a checkpoint."""
+        """Return `max_bytes`, or less if a disk would otherwise lack the space for writes and a checkpoint."""
 
     @abstractmethod
     def has(self, ref: BlobRef) -> bool: ...
@@ -65,7 +65,7 @@ class HotTier(ABC):
         return runtime.offload(self.has, ref)
 
     def evicted(self, refs: Sequence[BlobRef]) -> set[BlobRef]:
-        """Return the blobs that are recorded as evicted, whatever the disks still have of them."""
+        """Return the blobs among `refs` that are recorded as evicted, even if some fragments are still on disk."""
         return set()
 
     def create(self, size_hint: int | None) -> BlobWriter:
@@ -79,11 +79,11 @@ class HotTier(ABC):
         write_all(self.storage.restore(blob.ref, blob.size_bytes), contents)
 
     def holding(self, blob: Blob, timeline: str) -> AbstractContextManager[None]:
-        """Keep the evictors of other machines away from a blob while its cold copy is replaced."""
+        """Put a *hold* on a blob, which stops other nodes from evicting it while its cold copy is replaced."""
         return nullcontext()
 
     def held(self) -> Sequence[BlobRef]:
-        """Return the newest shipped blobs whose `holding` has not ended."""
+        """Return the newest shipped blobs that still have a hold."""
         return ()
 
     def note_read(self, ref: BlobRef) -> None:
@@ -102,7 +102,7 @@ class HotTier(ABC):
 
     @contextmanager
     def lock(self, name: str, *, waits: bool = False) -> Iterator[bool]:
-        """Try to exclude all other threads and processes of this machine, and yield whether that succeeded."""
+        """Try to take a named lock among this machine's threads and processes, and yield whether that succeeded."""
         with open(file_modes.open_file(self.state_path(f"{name}.lock"), os.O_RDWR), "rb", buffering=0) as file:
             is_held = False
             with suppress(BlockingIOError):

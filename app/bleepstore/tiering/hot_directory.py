@@ -1,8 +1,8 @@
 """The hot tier of one machine: a directory of the `local` backend.
 
 A blob's modification time is the time when it was last written or read. All processes share two numbers through the
-file DATA_DIR/.tier/sizes: an estimate of the tier's size, which each scan corrects, and the size of the last upload for
-which the disk had no room.
+file DATA_DIR/.tier/sizes: an estimate of the tier's size, which each scan corrects, and the size of the last upload
+that did not fit on the disk.
 """
 
 from __future__ import annotations
@@ -75,12 +75,12 @@ class HotDirectory(HotTier):
         try:
             return self.storage.create(size_hint)
         except SlowDown:
-            self._sizes[_WANTED] = size_hint or 0  # the evictor makes room for the client's next attempt
+            self._sizes[_WANTED] = size_hint or 0  # the evictor frees space for the client's next attempt
             raise
 
     def _save_reads(self, reads_ns: dict[BlobRef, int]) -> None:
         for ref, read_ns in reads_ns.items():
-            with suppress(OSError):  # the blob may have been evicted, and the order is only advice
+            with suppress(OSError):  # the blob may have been evicted, and the eviction order need not be exact
                 os.utime(self.files.path(ref), ns=(read_ns, read_ns))
 
     def _scan(self) -> Iterator[tuple[int, BlobRef]]:

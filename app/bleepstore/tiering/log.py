@@ -61,7 +61,7 @@ class Blob(NamedTuple):
     position: int
     is_dropped: bool
     is_lost: bool
-    is_shipped: bool  # whether the high-water mark has passed it, which it also does if the blob is lost
+    is_shipped: bool  # whether the high-water mark has passed it; this can also be true of a lost blob
 
 
 class Checkpoint(NamedTuple):
@@ -96,7 +96,7 @@ class CommitLog:
         return State(*self.read(READ_STATE)[0])
 
     def recent_state(self) -> State:
-        """Return the state for a caller that polls it. It may be a moment old."""
+        """Return the state, possibly from a short-lived cache. This is for callers that poll."""
         return self.state()
 
     def database_bytes(self) -> int:
@@ -120,7 +120,10 @@ class CommitLog:
         self.write(f"UPDATE tier_state SET {_assigned(columns)}", **columns)
 
     def swap(self, before: State, **columns: Value) -> bool:
-        """Change the state unless its watermark or its timelines have changed, and trim the log (T1, T8)."""
+        """Update the state and trim the log, unless HWM or a timeline has changed since `before` (T1, T8).
+
+        Return whether the update took place.
+        """
         unchanged = "(hwm, timeline, next_timeline) = (:was_hwm, :was_timeline, :was_next)"
         trim = Step(f"DELETE FROM tier_log WHERE position < (SELECT :hwm FROM tier_state WHERE {unchanged})")
         result = f"UPDATE tier_state SET {_assigned(columns)} WHERE {unchanged} RETURNING 1"
@@ -179,7 +182,7 @@ class CommitLog:
             after = page[-1].ref
 
     def expired(self, position: int) -> list[Blob]:
-        """Return a page of the blobs that no state from `position` on refers to."""
+        """Return a page of the blobs that are not needed to rebuild `position` or any later one."""
         return self._blobs(
             "dropped <= :position AND NOT EXISTS (SELECT 1 FROM versions WHERE blob = ref) "
             f"AND NOT EXISTS (SELECT 1 FROM parts WHERE blob = ref) LIMIT {PAGE_ROWS}",
@@ -190,7 +193,7 @@ class CommitLog:
         return int(self.read("SELECT count(*) FROM tier_blobs WHERE is_lost AND dropped IS NULL")[0][0])
 
     def has_lost_since(self, commit: Commit, bucket: str | None, key: str | None) -> bool:
-        """Return whether a later commit has added a blob that is lost, or a version of this key that needs one."""
+        """Return whether a commit after `commit` has added a lost blob, or a version of this key with a lost blob."""
         return bool(self.read(_LOST_SINCE, position=commit.position, sequence=commit.sequence, bucket=bucket, key=key))
 
     def mark(self, blobs: Sequence[Blob], **columns: Value) -> None:

@@ -34,7 +34,7 @@ class Overtaken(ServiceUnavailable):
 
 
 class Ownership:
-    """A database's claim to a cold tier. `seen_as` names this database in the errors that other servers show."""
+    """Checks and takes a database's ownership of a cold tier. `seen_as` names the database in other servers' errors."""
 
     def __init__(self, log: CommitLog, cold: ColdTier, seen_as: str, now_ms: Callable[[], int]) -> None:
         self._log = log
@@ -49,7 +49,7 @@ class Ownership:
             raise Overtaken(f"{self._cold.address} is no longer on this server's timeline.")
 
     def check_at_start(self) -> str:
-        """Set or lift the fence, and return its reason. If the service is slow or fails, the shipper does so later."""
+        """Set or lift the fence, and return its reason. If the service is slow or down, the shipper checks later."""
         state = self._log.state()
         seen = []
 
@@ -76,7 +76,7 @@ class Ownership:
         self._judge(state, marker, files)
         known = [state.timeline, "" if marker is None else marker.timeline, *(file.timeline for file in files[-1:])]
         timeline = state.next_timeline or f"{max(map(generation, known)) + 1:010}_{secrets.token_hex(4)}"
-        # The database learns the name first, so that it recognises the marker after a crash. It also freezes HWM.
+        # Store the timeline's name first, so that the database recognises the marker after a crash. This freezes HWM.
         if not self._log.swap(state, next_timeline=timeline):
             raise Overtaken
         ours = marker
@@ -92,7 +92,10 @@ class Ownership:
             raise Overtaken
 
     def _give_way_if_late(self, state: State, ours: OwnershipMarker) -> None:
-        """Give the marker back if the previous owner shipped during the takeover: it may have confirmed writes."""
+        """Abort the takeover and return the marker to the previous owner, if that has shipped more in the meantime.
+
+        The previous owner may already have acknowledged those writes to its clients.
+        """
         history = followed(ours, self._cold.files())
         seen = parse_name(ours.newest_file)
         if not history or (seen is not None and history[-1][:2] == seen[:2]):
@@ -103,7 +106,7 @@ class Ownership:
             return
         current = self._log.state().timeline
         if current != ours.timeline:  # otherwise a second shipper has finished this takeover
-            store = ours.store if current else ""  # the rival of a new store has another id
+            store = ours.store if current else ""  # if this store is new, the other owner has a different store id
             theirs = OwnershipMarker("", store, newest.timeline, FORMAT + 1, metadata="another database")
             self._cold.storage.write_mark(dump(theirs._replace(timeline=newest.timeline)).encode())
         raise Overtaken(f"Another server has shipped to {self._cold.address} during the takeover.")
@@ -116,7 +119,7 @@ class Ownership:
         return marker, files
 
     def _is_late(self, state: State, marker: OwnershipMarker, files: Sequence[LogFile]) -> bool:
-        """Return whether a node of this cluster was paused during an earlier takeover, and wrote its marker only now."""
+        """Return whether the marker is a delayed write by one of this cluster's nodes, from an earlier takeover."""
         own = generation(state.timeline)
         is_older = 0 < generation(marker.timeline) < own
         if not (self._log.is_shared and state.is_owner and is_older):
@@ -127,6 +130,7 @@ class Ownership:
         return all(generation(each.timeline) < own or each.timeline in own_timelines for each in files)
 
     def _judge(self, state: State, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> None:
+        """Fence the store and raise Fenced, unless this database may continue the cold tier's history."""
         if state.fence == READ_ONLY:
             raise Fenced(READ_ONLY)
         token = takeover_token(self._cold, marker, files)
@@ -147,7 +151,7 @@ class Ownership:
             return (
                 f"was last used by the server that started on {marker.seen or 'an unknown date'} with {marker.metadata}"
             )
-        # A shipper that was killed after an upload leaves files beyond the mark, but their commits are in the log.
+        # A shipper that was killed after an upload leaves files beyond HWM, but their commits are in the log.
         beyond = (file for file in files if file.timeline == marker.timeline and file.last > state.hwm)
         if any(self._log.committed_ms(file.last) != file.last_ms for file in beyond):
             return "has newer commits than this database, which must be an old copy"
@@ -192,6 +196,6 @@ def read_marker(cold: ColdTier, expected: Collection[str] = ()) -> OwnershipMark
 
 
 def takeover_token(cold: ColdTier, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> str:
-    """Identify the state of a cold tier. The token changes as long as a server ships to that tier."""
+    """Return a token for the cold tier's current state. It changes whenever a server ships to that tier."""
     newest = (f"{file.timeline} {file.last}" for file in followed(marker, files)[-1:])
     return token_of(cold.address, "" if marker is None else marker.session, *newest)

@@ -24,7 +24,7 @@ from bleepstore.tiering.log import Commit
 from bleepstore.tiering.ownership import READ_ONLY, read_marker, takeover_token
 from bleepstore.tiering.timelines import followed
 
-DETOURS_MAX: Final = 10  # damaged or vanished files that one rebuild tries to get around
+DETOURS_MAX: Final = 10  # a rebuild gives up after this many damaged or missing files
 
 # The schema version 0 makes the first start add a barrier, which covers the system properties that a rebuild edits.
 _RESET: Final = """

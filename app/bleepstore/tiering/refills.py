@@ -19,15 +19,15 @@ from bleepstore.tiering.cold import ColdTier, rereading
 from bleepstore.tiering.hot import HotTier
 from bleepstore.tiering.log import Blob
 
-REFILL_WAIT_MAX_BYTES: Final = 64 << 20  # a reader does not wait until a larger blob is in the hot tier
-REFILL_SHARE: Final = 4  # a blob that exceeds this fraction of the hot tier would displace too many others
+REFILL_WAIT_MAX_BYTES: Final = 64 << 20  # larger blobs are refilled in the background, and the reader does not wait
+REFILL_SHARE: Final = 4  # a blob larger than 1/4 of the hot tier is not refilled: it would displace too many others
 BACKGROUND_REFILLS_MAX: Final = 2
 
 _log = getLogger("bleepstore.tier")
 
 
 class Refills:
-    """Thread-safe. The methods block, and raise S3 errors."""
+    """Reads and refills evicted blobs. Thread-safe. The methods block, and raise S3 errors."""
 
     def __init__(self, hot: HotTier, cold: ColdTier) -> None:
         self._hot = hot
@@ -68,7 +68,7 @@ class Refills:
         with self._hot.lock("repair", waits=True):  # concurrent readers of the blob then download it only once
             try:
                 self.fetch(blob, repairs=True)
-            except SlowDown:  # the disk has no room for a second copy, so reads go to the cold tier
+            except SlowDown:  # the disk has no space for a second copy, so reads go to the cold tier
                 if not (blob.is_shipped and self._cold.has_blob(blob, reads=True)):
                     raise
                 self._hot.remove([blob])
@@ -81,7 +81,7 @@ class Refills:
         return False
 
     def _fetch_once(self, blob: Blob) -> None:
-        """Fetch a blob, or wait for the reader in any process of this machine that is fetching it."""
+        """Fetch a blob. If another thread or process on this machine is already fetching it, wait for that instead."""
         with self._hot.lock(blob.ref) as is_first:
             try:
                 if is_first:

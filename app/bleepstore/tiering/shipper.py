@@ -17,17 +17,17 @@ BATCH_BYTES: Final = 256 << 20  # or with the commit at which it and its blobs r
 
 
 class Shipper:
-    """Use an instance from one thread. A second shipper wastes work, but does no harm."""
+    """Ships the log in batches. Not thread-safe. A second shipper of the same database wastes work, but is safe."""
 
     def __init__(self, tier: Tier) -> None:
         # The lag falls only at the end of a batch, so a batch must be much smaller than the limit of the lag.
         self.batch_bytes = min(BATCH_BYTES, tier.settings.lag_limit_bytes // 4)
         self.is_owner = False
         self._tier = tier
-        self._shipped: set[BlobRef] = set()  # of the current batch, so that a retry skips them
+        self._shipped: set[BlobRef] = set()  # the uploaded blobs of the current batch, which a retry skips
 
     def step(self) -> None:
-        """Ship one batch, if any commit waits. Raises: Fenced, S3Error, OSError."""
+        """Ship one batch, if there are unshipped commits. Raises: Fenced, S3Error, OSError."""
         tier = self._tier
         try:
             if not self.is_owner:
@@ -44,7 +44,7 @@ class Shipper:
                 tier.concurrently(partial(self._ship, state), blobs)
                 tier.cold.put_segment(state.timeline, commits)
                 self._advance(state, commits[-1].position)
-                # The sweep has left these files alone, because the history needs them.
+                # The sweep kept the hot copies of deleted blobs until they were shipped, so remove them now.
                 tier.hot.remove(each for each in tier.log.blobs([blob.ref for blob in blobs]) if each.is_dropped)
             else:
                 self._pass_barrier(state)
@@ -54,7 +54,7 @@ class Shipper:
 
     def _pass_barrier(self, state: State) -> None:
         """Ship changes that the log has not recorded, such as all earlier contents of the store, as a checkpoint."""
-        self._ship_through(state, state.lwm)  # this may take days, for which no snapshot should fill the disk
+        self._ship_through(state, state.lwm)  # this may take days, so do it before the snapshot occupies the disk
         file = upload_checkpoint(self._tier, state.timeline, "barrier.db", partial(self._ship_through, state))
         self._advance(state, file.last)
         record_checkpoint(self._tier, file)
@@ -71,7 +71,7 @@ class Shipper:
         while blobs := tier.log.published(state.hwm, last, PAGE_ROWS):
             tier.concurrently(ship, blobs)
             tier.ownership.require(state.timeline)
-            # A lost blob keeps its position, by which a waiting request finds it.
+            # Position 0 marks a blob as shipped. A lost blob keeps its position, so that `has_lost_since` finds it.
             shipped = [each for each in tier.log.blobs([blob.ref for blob in blobs]) if not each.is_lost]
             tier.log.mark(shipped, position=0)
             self._shipped.clear()

@@ -37,7 +37,7 @@ _CATCH_UP: Final = f"""
 
 
 def prepare(config: Config, connection: apsw.Connection, now_ms: Callable[[], int] = runtime.now_ms) -> None:
-    """Create the commit log, or mark the changes that it has missed. Carry out an adoption of the cold tier."""
+    """Create the commit log, or add a barrier if it has missed changes. Apply `storage.adopt` to the cold tier."""
     with connection:
         if not has_commit_log(connection):
             connection.execute(commit_log.CREATE)
@@ -56,7 +56,7 @@ def prepare(config: Config, connection: apsw.Connection, now_ms: Callable[[], in
 
 
 def mark_empty_hot_tier(config: Config, hot: ObjectStorage, store_id: str) -> None:
-    """Claim the hot tier of a rebuilt or restored store. Being empty, it would be taken for an unmounted disk."""
+    """Write the ownership marker of a rebuilt or restored store's empty hot tier, or it would look unmounted."""
     if hot.read_mark() is None and not first_blobs(hot, 1):
         marker = OwnershipMarker(token_of(store_id, MAIN), store_id, "", beats=HEARTBEATS_MIN)
         hot.write_mark(dump(marker._replace(home=home_in(config.data_dir))).encode())

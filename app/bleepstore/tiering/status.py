@@ -1,4 +1,4 @@
-"""The state of a tiered store, for `tier status`, the health check and the metrics. Nothing here asks the service."""
+"""The state of a tiered store, for `tier status`, the health check and the metrics. It makes no cold-tier calls."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def read_status(tier: Tier) -> Status:
 
 
 def shared_problems(state: State, lost: int) -> dict[str, str]:
-    """Return the problems that do not depend on the node that asks, by their kind. `lost` counts the lost blobs."""
+    """Return the problems that are the same on every node, by their kind. `lost` counts the lost blobs."""
     problems = {
         "fenced": state.fence,
         "shipping fails": "" if state.fence else state.shipping_error,

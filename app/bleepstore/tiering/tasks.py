@@ -24,29 +24,29 @@ from bleepstore.tiering.tier import Tier
 
 POLL_S: Final = 0.05
 ACK_POLL_S: Final = 0.005  # while clients wait for the shipper
-SEAL_AFTER_S: Final = 1.0  # commits wait this long for others, because a service charges for each segment
+SEAL_AFTER_S: Final = 1.0  # commits are batched for this long, because services charge for each upload
 CHECK_OWNER_EVERY_S: Final = 30.0
 MAINTAIN_EVERY_S: Final = 600.0
 RESCAN_AFTER_S: Final = 5.0
 RETRY_MIN_S, RETRY_MAX_S = 0.1, 10.0
-PASS_ON_AFTER: Final = 5  # failures in a row; another node may still reach the service
+PASS_ON_AFTER: Final = 5  # give up the lease after this many failures in a row; another node may reach the service
 CHECKPOINT_WAIT_MAX_S: Final = 3_600.0
 
 _log = getLogger("bleepstore.tier")
 
 
 class Lease:
-    """Says whether it is this process's turn to work. On a single machine, it always is."""
+    """The right to ship, evict and compact. A single machine always has it; raft/tasks.py has a cluster's lease."""
 
     def is_held(self) -> bool:
         return True
 
     def pass_on(self) -> None:
-        """Let another machine try."""
+        """Release the lease, so that another node can take it."""
 
 
 def run(tier: Tier, finishing: threading.Event, lease: Lease) -> None:
-    """Work until `finishing` is set, and then until everything so far is shipped or an attempt fails."""
+    """Run the three tasks until `finishing` is set. Then ship the remaining commits, unless an attempt fails."""
     is_held = tier.is_read_only or tier.store.why_root_only()
     if is_held or (not tier.log.is_shared and tier.log.state().fence == READ_ONLY):
         finishing.wait()

@@ -47,7 +47,7 @@ class Tier:
         )
 
     def concurrently(self, transfer: Callable[[T], R], items: Iterable[T]) -> list[R]:
-        """Return the results in order. After an error, the running transfers finish, and the others are cancelled."""
+        """Run `transfer` on the items in threads, and return the results in order. An error cancels those not begun."""
         if self.transfers_max == 1:
             return list(map(transfer, items))
         with ThreadPoolExecutor(self.transfers_max) as pool:

@@ -1,7 +1,7 @@
 """Selects the files that are the store's history, by the cold tier's ownership marker (I12).
 
 A timeline's name is a *generation* and random digits. Servers that start at the same moment begin timelines of the same
-generation, and the loser may leave files behind. The order of names therefore does not say which server went on.
+generation, and the loser may leave files behind. The order of names therefore does not show which server won.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from bleepstore.tiering.history import FORK, TIMELINE, LogFile, parse_name
 def followed(marker: OwnershipMarker | None, files: Sequence[LogFile]) -> list[LogFile]:
     """Return the files of one timeline per generation, oldest first. The last one has the store's newest state.
 
-    Timelines that an adoption or a rebuild has abandoned are included, because they were the store's at their time.
+    Timelines that an adoption or a rebuild has abandoned are included, because each was once the store's history.
     """
     if not files:
         return []
@@ -39,7 +39,7 @@ def generation(timeline: str) -> int:
 
 
 def _candidates(marker: OwnershipMarker | None, files: Sequence[LogFile]) -> list[LogFile]:
-    """Return the files that may have the newest state, or none if the marker does not tell."""
+    """Return the files that may have the newest state, or [] if the marker does not identify any."""
     if marker is None:
         return []
     shipped = [file for file in files if file.kind != FORK]
@@ -56,5 +56,5 @@ def _candidates(marker: OwnershipMarker | None, files: Sequence[LogFile]) -> lis
 
 
 def _progress(file: LogFile) -> tuple[int, int, int]:
-    """Order rival timelines by how far they got, because a loser stops after its first unconfirmed upload."""
+    """Return a sort key that ranks competing timelines by progress. The loser stops after one unconfirmed upload."""
     return generation(file.timeline), file.last, file.last_ms

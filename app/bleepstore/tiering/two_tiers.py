@@ -36,7 +36,9 @@ _log = getLogger("bleepstore.tier")
 
 
 class TwoTiers(Wrapper):
-    """The ownership marker, the health check and `scan` concern the hot tier, so none of them waits for the service.
+    """A backend that writes to the hot tier, and reads from the cold tier when a blob is not hot.
+
+    The ownership marker, the health check and `scan` use only the hot tier, so they never wait for the storage service.
 
     `log` is None while a backup is being restored, because the metadata comes last.
     """
@@ -147,7 +149,7 @@ class TwoTiers(Wrapper):
             return self._read_hot(ref, start, length)
         except (InternalError, ServiceUnavailable) as error:
             if not self._is_open or isinstance(error, PlaceGone):
-                raise  # the check of ownership wants to know what the disks have
+                raise  # the ownership check must see the state of the disks, not of the cold tier
             with suppress(BlobMissing):
                 return self._read_cold(ref, start, length, refills=self.refills and isinstance(error, BlobMissing))
             raise
@@ -219,7 +221,10 @@ class TwoTiers(Wrapper):
     def _outlasting_eviction(
         self, body: Iterator[bytes], ref: BlobRef, start: int, length: int | None
     ) -> Iterator[bytes]:
-        """A pool's reader holds no file open, so the rest of a download may have to come from the cold tier."""
+        """Yield a hot blob's chunks, and continue from the cold tier if the blob is evicted during the read.
+
+        That can happen in a cluster, because a pool's reader holds no file open.
+        """
         done_bytes = 0
         try:
             for chunk in body:
@@ -249,13 +254,13 @@ class TwoTiers(Wrapper):
             raise
 
     def _require_own_tier(self) -> None:
-        """A blob is not lost just because a cold tier that may be the wrong one lacks it."""
+        """Raise ServiceUnavailable if the cold tier may be the wrong one. A blob that it lacks may then not be lost."""
         log = self._active_log()
         if log and (log.state().fence or log.why_unused()):
             raise ServiceUnavailable("This cold tier lacks the object. See `bleepstore tier status`.") from None
 
     def _without_dropped(self, found: Iterator[BlobInfo]) -> Iterator[BlobInfo]:
-        """A deleted blob that waits to be shipped is no orphan."""
+        """Leave out deleted blobs that have yet to be shipped, so that the sweep does not treat them as orphans."""
         while page := list(islice(found, PAGE_ROWS)):
             dropped = {blob.ref for blob in self._blobs([each.ref for each in page]) if blob.is_dropped}
             yield from (each for each in page if each.ref not in dropped)
@@ -272,7 +277,7 @@ class TwoTiers(Wrapper):
         return self.log if self.log is not None and self.log.is_active else None
 
     def _confirming_log(self) -> CommitLog | None:
-        """Return the log if writes wait for the cold tier. Raises: ServiceUnavailable if they would wait in vain."""
+        """Return the log if writes wait for the cold tier. Raises: ServiceUnavailable if tiering is not active."""
         if self.settings.ack == "hot" or self.log is None:
             return None
         if not self.log.is_active:

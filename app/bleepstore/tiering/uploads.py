@@ -18,7 +18,7 @@ _log = getLogger("bleepstore.tier")
 
 
 def ship_blob(tier: Tier, timeline: str, blob: Blob) -> bool:
-    """Return True when the cold tier has a verified copy of a blob, or False when it has been recorded as lost.
+    """Upload a blob. Return True once the cold tier has a verified copy, or False if the blob is recorded as lost.
 
     A lost blob does not stop the log, because that would leave every later write unprotected.
     """
@@ -35,7 +35,7 @@ def ship_blob(tier: Tier, timeline: str, blob: Blob) -> bool:
 
 
 def _upload(tier: Tier, timeline: str, blob: Blob) -> None:
-    """Raises: BlobMissing or Damaged if the hot tier has no good copy; S3Error."""
+    """Upload a blob, replacing a bad cold copy. Raises: BlobMissing or Damaged without a good hot copy; S3Error."""
     if _store(tier, blob):
         return
     with tier.hot.holding(blob, timeline):  # this process may be paused just before a delete (T9)
@@ -62,7 +62,7 @@ def _store(tier: Tier, blob: Blob) -> bool:
 
 
 def _open_hot(tier: Tier, ref: BlobRef) -> Body:
-    """Raises: Damaged if the hot copy is missing or unreadable; ServiceUnavailable if a disk that may have it is away."""
+    """Open a hot copy. Raises: Damaged if it is missing or unreadable; ServiceUnavailable if its disk may be down."""
     with suppress(S3Error):
         return tier.hot.storage.read(ref)
     try:

@@ -1,1 +1,1 @@
-"""What differs in a cluster: the log is in rqlite, the hot tier is the pool of disks, and a lease picks the shipper."""
+"""Tiering in a cluster: the log is in rqlite, the hot tier is the pool of disks, and a lease picks the shipper."""

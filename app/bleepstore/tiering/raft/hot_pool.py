@@ -38,9 +38,9 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
 
 MEASURE_EVERY_S: Final = 2.0
-DATABASE_COPIES: Final = 2  # a disk keeps room for a checkpoint, and for the snapshot that a voter may receive
+DATABASE_COPIES: Final = 2  # each disk keeps space free for a checkpoint, and for the snapshot that a voter may receive
 DELETES_AT_ONCE: Final = 4
-REMOVAL_SHARE: Final = 64  # this fraction of the tier may count as free while its fragments are still being deleted
+REMOVAL_SHARE: Final = 64  # at most 1/64 of the tier counts as free while its fragments are still being deleted
 SAVED_READS_MAX: Final = 2_000  # per process and `save_reads`, because they go through the Raft log
 
 _ADD: Final = f"""
@@ -70,7 +70,10 @@ _USE: Final = f"UPDATE tier_hot SET used = ({NEWEST}) WHERE {REFS}"
 
 
 class HotPool(HotTier):
-    """Sizes are those of the blobs, without their copies or parity. Only `storage` works until the log is active."""
+    """A pool of disks as the hot tier. Sizes count each blob once, without its copies or parity.
+
+    Until the log is active, only the attribute `storage` may be used.
+    """
 
     storage: ErasureStorage
     log: RaftLog
@@ -133,7 +136,7 @@ class HotPool(HotTier):
         return self.storage.read(ref, start, length)
 
     def refill(self, blob: Blob, contents: Iterator[bytes]) -> None:
-        first = next(contents, b"")  # an outage of the service is raised as it is
+        first = next(contents, b"")  # outside the `try`, so that a cold-tier outage does not become SlowDown
         self.log.spend(blob.size_bytes)
         try:
             super().refill(blob, chain([first], contents))
@@ -143,7 +146,7 @@ class HotPool(HotTier):
 
     @contextmanager
     def holding(self, blob: Blob, timeline: str) -> Iterator[None]:
-        """If the caller is killed, or fails after another shipper has taken over, the blob stays hot for good (T9)."""
+        """Hold a blob. The hold is never released if the caller is killed, or fails after losing its timeline (T9)."""
         self.log.write(_HOLD, ref=blob.ref, size_bytes=blob.size_bytes)
         try:
             yield
@@ -157,7 +160,10 @@ class HotPool(HotTier):
         return [ref for (ref,) in self.log.read(_HELD)]
 
     def recount(self) -> Iterator[list[BlobRef]]:
-        """List the whole blobs that the table lacks, as the oldest. Yield pages of the remnants of evicted blobs."""
+        """Add the blobs that the disks have but `tier_hot` lacks to that table, as the least recently used.
+
+        Yield pages of the evicted blobs that have left some fragments on the disks.
+        """
         found = self.storage.scan_roughly(FAR_FUTURE_MS)
         while page := {each.ref: each.is_remnant for each in islice(found, PAGE_ROWS)}:
             unlisted = sorted(self._select(_UNLISTED, list(page)))
@@ -168,12 +174,12 @@ class HotPool(HotTier):
             yield [ref for ref in unlisted if page[ref]]
 
     def _save_reads(self, reads_ns: dict[BlobRef, int]) -> None:
-        with suppress(S3Error):  # the order is only advice
+        with suppress(S3Error):  # the eviction order need not be exact
             if self.log.is_active:
                 self.log.write(_USE, refs=json.dumps(list(islice(reads_ns, SAVED_READS_MAX))))
 
     def _spare_room(self, database_bytes: int) -> Iterator[int]:
-        """Yield for each disk the size of the further blobs whose fragments would fill it."""
+        """Yield, for each disk, how many more bytes of blobs the pool can store before that disk is full."""
         layout = self.storage.pool.layout
         states = successes(self.storage.calls.each(layout.disks, lambda disk: disk.state()))
         self.answering = {member.id for member in states}
@@ -188,7 +194,7 @@ class HotPool(HotTier):
 
 
 def _batches(blobs: Iterable[Blob], batch_bytes: int) -> Iterator[list[BlobRef]]:
-    """A batch ends with the blob at which it reaches `batch_bytes`."""
+    """Yield the blobs' references in batches. Each ends with the blob that brings its size to `batch_bytes`."""
     refs: list[BlobRef] = []
     size_bytes = 0
     for blob in blobs:

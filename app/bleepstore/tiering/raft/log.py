@@ -1,4 +1,4 @@
-"""The commit log in rqlite. Every query goes to the leader, so a process shares one recent view of the tier's state."""
+"""The commit log in rqlite. Every query goes to the leader, so each process caches a *view* of the tier's state."""
 
 # ruff: noqa: S608 - the statements are built from constants
 from __future__ import annotations
@@ -16,11 +16,11 @@ from bleepstore.metadata.sql.mutation import Value
 from bleepstore.metadata.sqlite.commit_log import rejection
 from bleepstore.tiering.log import READ_STATE, CommitLog, State
 
-DETACHED: Final = "detached"  # the property COLD_TIER from `tier detach` until a node starts with another backend
+DETACHED: Final = "detached"  # the value of COLD_TIER after `tier detach`, until a node starts with another backend
 VIEW_MAX_S: Final = 0.5
 POLL_S: Final = 0.2
-EAGER_S: Final = 0.02  # the age of the view while clients wait for the shipper, or a limit is near
-ROOM_SHARE: Final = 32  # a process looks again when it has used this fraction of the room that it saw
+EAGER_S: Final = 0.02  # the view's maximum age while clients wait for the shipper, or a limit is near
+ROOM_SHARE: Final = 32  # a process refreshes its view early once it has used 1/32 of the remaining capacity
 
 _READ_VIEW: Final = f"""
 SELECT state.*, hot_bytes, page_count * page_size, (SELECT body FROM notes WHERE name = '{properties.COLD_TIER.name}')
@@ -36,7 +36,7 @@ class View(NamedTuple):
 
 
 class RaftLog(CommitLog):
-    """`cold_tier` is the address of the cold tier in this node's settings."""
+    """The commit log that all nodes share. `cold_tier` is the address of the cold tier in this node's settings."""
 
     is_shared = True
     metadata: RqliteStore
@@ -70,7 +70,7 @@ class RaftLog(CommitLog):
         return ""
 
     def view(self, age_max_s: float | None = None) -> View:
-        """Return the last view, or a new one if it is older than `age_max_s`. Only one of many callers waits for that."""
+        """Return the cached view, or refresh it after `age_max_s`. During a refresh, other callers get the old one."""
         if age_max_s is None:
             age_max_s = VIEW_MAX_S if self._allowance_bytes > 0 else EAGER_S
         view = self._view

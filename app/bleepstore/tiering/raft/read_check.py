@@ -2,7 +2,7 @@
 
     DATA_DIR/cold-tier-error    why the last read failed; absent after a success
 
-The shipper's process makes the reads, and everything else looks at the file, so no status waits for the service.
+The shipper's process makes the reads. Status checks only read this file, so they never wait for the storage service.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def last_error(data_dir: str) -> str:
 
 
 def run(tier: Tier) -> None:
-    """Read the cold tier's ownership marker again and again, and record the outcome. This never returns."""
+    """Read the cold tier's ownership marker periodically, and record the outcome. This never returns."""
     from bleepstore.tiering.cold import reason_of  # the supervisor needs only `last_error`
     from bleepstore.tiering.tasks import log_failure
 

@@ -44,7 +44,7 @@ _DETACH: Final = f"REPLACE INTO notes (name, body) VALUES ('{properties.COLD_TIE
 
 
 def connect(backend: TwoTiers, metadata: MetadataStore) -> None:
-    """Give a node's backend its log."""
+    """Create the commit log of a node's backend, on the cluster's metadata."""
     assert isinstance(backend.hot, HotPool)
     assert isinstance(metadata, RqliteStore)
     backend.log = backend.hot.log = RaftLog(metadata, backend.settings, backend.cold.address)
@@ -91,14 +91,18 @@ def detach(tier: Tier) -> None:
 
 
 def _is_agreed(own: str, found: Sequence[str | None], was_tiered: bool) -> bool:
-    """A node that is away may be one that cannot read evicted blobs, unless the cluster is tiered already."""
+    """Return whether the nodes agree on the cold tier `own`.
+
+    To begin tiering, all must answer, because a node without the setting could not read evicted blobs. Later, it is
+    enough that a majority agrees and no node that answers disagrees.
+    """
     if was_tiered:
         return {*found} <= {own, None} and 2 * found.count(own) > len(found)
     return {*found} == {own}
 
 
 def _knows_schema(log: RaftLog) -> bool:
-    """After a newer release has migrated the schema, this release's triggers would log too few columns."""
+    """Return False if a newer release has migrated the schema. This release's triggers would miss its new columns."""
     return int(log.metadata.note(VERSION_NOTE) or 0) <= SCHEMA_VERSION
 
 

@@ -1,4 +1,4 @@
-"""Every node has a shipper's process, and the one that holds a lease runs the tasks of tiering/tasks.py."""
+"""Runs a shipper's process on each node. Only the one that holds the lease runs the tasks of tiering/tasks.py."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ from bleepstore.tiering.tier import Tier
 LEASE: Final = "tier.shipper"
 LOOK_EVERY_S: Final = 1.0
 ABSTAIN_S: Final = 3.0
-RECOUNT_SHARE: Final = 20  # recounts take at most this fraction of the time
+RECOUNT_SHARE: Final = 20  # recounts run for at most 1/20 of the time
 
 _log = getLogger("bleepstore.tier")
 
 
 class NodeLease(tasks.Lease):
-    """`prepare` is called for as long as the nodes have not agreed on this node's cold tier."""
+    """The shipper's lease in a cluster. Until the nodes agree on this node's cold tier, `keep` calls `prepare`."""
 
     def __init__(self, tier: Tier, node: str, prepare: Callable[[], object]) -> None:
         self._tier = tier
