@@ -1,4 +1,4 @@
-"""A process's configured origins, through which `core` reads the bytes that have not been copied."""
+"""Gives `core` access to the configured origins, from which it reads the objects that have not been copied."""
 
 from __future__ import annotations
 
@@ -45,21 +45,21 @@ class Origins:
         self._quiet_until_s: dict[str, float] = {}
 
     def source(self, store: Store, name: str) -> Source:
-        """Raises: OriginUnavailable."""
+        """Return the cached reader of an origin. Raises: OriginUnavailable."""
         if name not in self._sources:
             store_id = lookup.store_id(store) or ""
             self._sources.setdefault(name, source_for(self._settings(name), self._config, store_id))
         return self._sources[name]
 
     def source_excluding(self, store: Store, name: str, patterns: tuple[str, ...]) -> Source:
-        """Return a source with other patterns than the configured ones. Raises: OriginUnavailable."""
+        """Return a reader that excludes `patterns` instead of the configured ones. Raises: OriginUnavailable."""
         source = self.source(store, name)
         if source.settings.exclude == patterns:
             return source
         return source_for(replace(source.settings, exclude=patterns), self._config, lookup.store_id(store) or "")
 
     def location(self, name: str) -> str:
-        """Raises: OriginUnavailable."""
+        """Return the path or address that the settings give an origin. Raises: OriginUnavailable."""
         return origin_location(self._settings(name))
 
     def open(self, store: Store, version: Version, ref: BlobRef, start: int, length: int, is_copy: bool) -> Body:
@@ -76,7 +76,7 @@ class Origins:
     def require_unchanged(self, store: Store, bucket: Bucket, version: Version) -> None:
         attachment = attachment_of(bucket)
         assert attachment is not None
-        with self._logging_outage(store, attachment.origin), suppress(Unreadable):  # its GET gives that error
+        with self._logging_outage(store, attachment.origin), suppress(Unreadable):  # a GET reports this error
             if has_changed(self.source(store, attachment.origin), version):
                 error = ObjectChanged()
                 self._on_failure(store, version, error)
@@ -89,7 +89,7 @@ class Origins:
     def screen(self, bucket: Bucket) -> Screen | None:
         attachment = attachment_of(bucket)
         settings = attachment and self.configured.get(attachment.origin)
-        if settings and self._is_command:  # it may lack the server's flags
+        if settings and self._is_command:  # a command may lack the server's --origin-exclude flags
             settings = replace(
                 settings, exclude=tuple(dict.fromkeys((*findings_of(bucket).patterns, *settings.exclude)))
             )
@@ -173,7 +173,7 @@ class Origins:
 
 
 def has_changed(source: Source, version: Version) -> bool:
-    """Raises: OriginUnavailable, Unreadable."""
+    """Return whether the origin's object no longer matches a version. Raises: OriginUnavailable, Unreadable."""
     if (ref := version.content.origin_ref) is None:
         found = source.describe(version.key)
         return found is None or bool(found.entry.size_bytes)

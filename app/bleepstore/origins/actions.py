@@ -1,4 +1,4 @@
-"""What a round can do: scan, take over, detach and discard. Each is safe to interrupt and to repeat."""
+"""The actions on an attached bucket: scan, take over, detach and discard. Each is safe to interrupt and to repeat."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from bleepstore.origins.scan import Scan
 from bleepstore.origins.sources.base import OriginUnavailable, Source, Unreadable
 from bleepstore.origins.status import Action, Depth, Problem, Request, ScanResult
 
-COPY_PASSES_MAX: Final = 3  # a row that changes during its copy needs another
+COPY_PASSES_MAX: Final = 3  # a row that changes during its copy needs another pass
 
 
 def scan(round_: OriginRound, request: Request) -> None:
@@ -74,7 +74,7 @@ def take_over(round_: OriginRound, request: Request) -> None:
         fingerprint = None if result is None else result.fingerprint
         round_.amend(lambda old: old._replace(state=State.TAKEN_OVER, taken_over=fingerprint))
     round_.record(lambda old: old._replace(scan_error=""))
-    # Clients may write only now that no scan can.
+    # Allow clients to write, now that no scan can change the rows any more.
     round_.store.metadata.put_document(round_.confirm().name, READ_ONLY, None, new_op_id())
 
 
@@ -134,7 +134,7 @@ def _source(round_: OriginRound) -> Source:
 
 
 def _record_patterns(round_: OriginRound) -> None:
-    """Tell commands, and servers that lack the origin's settings, what is excluded."""
+    """Store the exclusion patterns in the bucket, for commands and for servers that lack the origin's settings."""
     settings = origins_of(round_.store).configured.get(round_.attachment.origin)
     known = findings_of(round_.bucket)
     if settings is not None and settings.exclude != known.patterns:
@@ -167,7 +167,7 @@ def _check_complete(result: ScanResult) -> None:
 
 
 def _drop_excluded(round_: OriginRound, request: Request) -> None:
-    """An ordinary bucket serves all its rows, so the hidden ones have to go."""
+    """Remove the hidden rows of excluded names, because an ordinary bucket would serve them."""
     store = round_.store
     bucket = round_.confirm()
     if (screen := origins_of(store).screen(bucket)) is None:

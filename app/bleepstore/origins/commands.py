@@ -1,4 +1,4 @@
-"""The operator's commands. They only record what is wanted, and the background task does the work."""
+"""The operator's commands. They only record a request, and the background task does the work."""
 
 from __future__ import annotations
 
@@ -63,7 +63,10 @@ def attach(
 
 
 def submit(store: Store, bucket: Bucket, request: Request) -> None:
-    """Ask for an action, unless it is done or running already. It replaces any other. Raises: InvalidBucketState."""
+    """Request an action, unless it is done already. Raises: InvalidBucketState.
+
+    The request replaces any pending one, except that a scan cannot replace another kind of action.
+    """
     attachment = require_attachment(bucket)
     action = request.action
     is_writable = READ_ONLY not in bucket.documents
@@ -81,7 +84,7 @@ def submit(store: Store, bucket: Bucket, request: Request) -> None:
     def edit(old: Status) -> Status:
         if action is Action.SCAN and old.request is not None and old.request.action is not action:
             raise InvalidBucketState(f"The bucket's {old.request.action} is still running.")
-        # A running scan may have listed before the change that this request is meant to find.
+        # Scans and take-overs start again, because the running one may have listed the origin before a recent change.
         is_running = old.request == request and action in (Action.DETACH, Action.DISCARD)
         return old if is_running else old._replace(round=old.round + 1, request=request, refusal="")
 

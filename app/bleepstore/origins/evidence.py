@@ -1,4 +1,4 @@
-"""What a detach checks before it says that the origin may be deleted (I14). Each check raises Refused."""
+"""The checks that a detach must pass before the origin may be deleted (I14). Each check raises Refused."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ from bleepstore.origins.scan import REQUESTS_AT_ONCE, including
 from bleepstore.origins.sources.base import Entry, OriginUnavailable, Source, Unreadable
 from bleepstore.origins.status import Problem, log_skipped
 
-RETAGGED_MAX: Final = 10_000  # keys in the log
+RETAGGED_MAX: Final = 10_000  # at most this many keys with changed tags are logged
 EXAMPLES_MAX: Final = 3
 
 _REMEDY: Final = "Repeat the changes that you need here, and then add --accept-skipped."
 
 
 def require_copies(round_: OriginRound) -> None:
-    """Open each copy. A disk may have lost one since it was made."""
+    """Check that every copied object can still be opened, in case a disk has lost one."""
     store = round_.store
     rules = rules_of(round_.confirm())
     done = 0
@@ -54,7 +54,7 @@ def require_copies(round_: OriginRound) -> None:
 
 
 def digest_of_tags(objects: Iterable[tuple[str, Tags]]) -> int:
-    """Sum up the tags of (key, tags) pairs in any order."""
+    """Return a checksum of the objects' keys and tags, which does not depend on their order."""
     return sum(crc32(ascii((key, sorted(map(tuple, tags)))).encode()) for key, tags in objects if tags)
 
 
@@ -72,7 +72,7 @@ class LateWrites:
         self._retagged: list[str] = []
 
     def refuse(self) -> None:
-        """Raises: Refused; OriginUnavailable if the origin cannot be checked."""
+        """Raise Refused if the origin has changed since the take-over, or OriginUnavailable if it cannot be checked."""
         known = self._round.attachment.taken_over
         if known is None:
             raise OriginUnavailable("the bucket was taken over without a scan, so there is nothing to compare with")
@@ -87,7 +87,7 @@ class LateWrites:
                 " To find objects that were deleted, renamed or added with old dates, compare both sides, for example "
                 f"with `rclone check`. {_REMEDY}"
             )
-        # If the origin's tags are still those of the take-over, the differences are the work of our own clients.
+        # If the origin's tags are unchanged since the take-over, this store's clients have caused the differences.
         if self._retagged and self._tags_digest != findings_of(self._round.confirm()).tags_digest:
             for key in self._retagged:
                 log_skipped(self._round.bucket, Problem.of(key, "its tags were changed here or in the origin"))

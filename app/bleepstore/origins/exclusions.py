@@ -15,7 +15,7 @@ CACHED_MAX: Final = 256
 EXPORT_START: Final = b'{"kind":"metadata","format":'
 START_BYTES: Final = 1_024  # enough for a gzip header, a table of codes, and EXPORT_START
 
-# The layout is that of backup/format.py. A snapshot identifies a repository that has lost its first file.
+# The layout is that of backup/format.py. Snapshots match too, in case bleepstore-backup.json is missing.
 _REPOSITORY_SIGN: Final = re.compile(
     r"(.*/)?(bleepstore-backup\.json|snapshots/[\d-]{10}T\d{6}Z-[0-9a-f]{4}/metadata\.txt)", re.DOTALL
 )
@@ -24,7 +24,10 @@ _WILDCARDS: Final = {"**/": "(?:.*/)?", "**": ".*", "*": "[^/]*", "?": "[^/]"}
 
 
 class Exclusions:
-    """`own_names` are those of this product's own backups and exports: keys, or folders with their slash."""
+    """Matches keys against the operator's patterns and the *own names*.
+
+    Own names are those of BleepStore's own backups and exports in the origin: keys, or folders that end with a slash.
+    """
 
     def __init__(self, patterns: tuple[str, ...], own_names: tuple[str, ...] = ()) -> None:
         self._regex = re.compile("|".join(map(_regex_of, patterns)), re.DOTALL) if patterns else None
@@ -32,12 +35,12 @@ class Exclusions:
         self._own_folders = tuple(each for each in own_names if each.endswith("/"))
 
     def matched(self, key: str) -> str:
-        """Return the key, or its folder with the slash, if a pattern matches that. Otherwise return ""."""
+        """Return the key, or its folder with the final slash, if a pattern matches it. Otherwise return ""."""
         found = self._regex and self._regex.search(key)
         return key[: found.end()] if found else ""
 
     def own(self, key: str) -> str:
-        """Return the own name that covers the key, or ""."""
+        """Return the backup or export that the key belongs to, or ""."""
         if key.startswith(self._own_folders):
             return next(each for each in self._own_folders if key.startswith(each))
         return key if key in self._own_keys else ""
@@ -52,7 +55,7 @@ def exclusions(patterns: tuple[str, ...], own_names: tuple[str, ...] = ()) -> Ex
 
 
 def repository_names(key: str) -> list[str]:
-    """Return the parts of the backup repository that this key reveals, if it does."""
+    """If the key identifies a backup repository, return the names of its files and folders. Otherwise return []."""
     found = key.endswith(("backup.json", "metadata.txt")) and _REPOSITORY_SIGN.fullmatch(key)
     return [(found[1] or "") + each for each in _REPOSITORY_PARTS] if found else []
 
@@ -63,7 +66,11 @@ def may_be_export(source: Source, entry: Entry) -> bool:
 
 
 def is_export(source: Source, entry: Entry) -> bool:
-    """Look at an object's first bytes. If it has changed, the entry's token cannot read it anyway."""
+    """Return whether an object begins like a metadata export.
+
+    An object that has changed since it was listed counts as no export. That is safe, because its old token cannot read
+    it.
+    """
     with suppress(ObjectChanged, Unreadable, zlib.error):
         opened = source.read(entry.key, entry.token, 0, min(entry.size_bytes, START_BYTES))
         with closing(Chunks(opened, iter(()))) as chunks:
@@ -80,7 +87,7 @@ def is_dot_file(key: str) -> bool:
 
 
 def _regex_of(pattern: str) -> str:
-    """As in .gitignore, a slash at the end means a folder, and any other slash ties the pattern to the top."""
+    """Translate a pattern. As in .gitignore, a final slash means a folder, and any other anchors it at the root."""
     name = pattern.rstrip("/")
     start = r"\A" if "/" in name else r"(?:\A|/)"
     pieces = re.split(r"(\*\*/|\*\*|\*|\?)", name.removeprefix("./").lstrip("/"))

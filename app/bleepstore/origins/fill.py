@@ -26,8 +26,8 @@ from bleepstore.runtime.back_off import retry
 COPIES_AT_ONCE: Final = 8
 BATCH_OBJECTS: Final = 128
 FAILURES_IN_A_ROW_MAX: Final = 24
-PAUSES_S: Final = (0.5, 2.0, 5.0)  # while the store is busy
-SETTLE_S: Final = 2.0  # a file system's clock may tick this rarely, so a younger file can change and keep its token
+PAUSES_S: Final = (0.5, 2.0, 5.0)  # between retries after SlowDown
+SETTLE_S: Final = 2.0  # file times can be this coarse, so a newer file could change and keep its token
 
 
 def copy_in(store: Store, version: Version) -> None:
@@ -64,7 +64,7 @@ def require_unencrypted(store: Store, bucket: Bucket, subject: str = "an object"
 
 
 class CopyPass:
-    """Copies a bucket's objects from the stored cursor on. One that fails does not hold up those after it."""
+    """Copies a bucket's objects, starting at the stored cursor. A failed copy does not stop the later ones."""
 
     def __init__(self, round_: OriginRound) -> None:
         self._round = round_

@@ -1,4 +1,4 @@
-"""Sorts an origin's listing in a temporary file. Directories have no order, and not every service has S3's."""
+"""Sorts an origin's listing in a temporary file. Directories and some services do not list in S3's order."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.origins.sources.base import Entry
 
-RUN_ROWS: Final = 20_000  # are sorted together, within the cache. Iterating merges these runs
-MERGED_ROWS: Final = 5_000  # are in memory, shared among the runs
+RUN_ROWS: Final = 20_000  # the rows of one sorted run, which fits in SQLite's cache; iteration merges the runs
+MERGED_ROWS: Final = 5_000  # the rows in memory during a merge, divided among the runs
 PAGE_ROWS_MIN: Final = 20
 CACHE_KIB: Final = 2_048
 
@@ -28,7 +28,7 @@ _PAGE: Final = f"SELECT {', '.join(Entry._fields)} FROM entries WHERE run = ? AN
 
 
 class SortedListing:
-    """Yields its entries in the order of their keys (I6), as often as it is iterated. Raises: ServiceUnavailable."""
+    """A listing that can be iterated repeatedly, in key order (I6). The methods raise ServiceUnavailable."""
 
     def __init__(self, directory: str | None) -> None:
         self._directory = directory or tempfile.gettempdir()

@@ -1,4 +1,4 @@
-"""Copies objects in the background after clients have read them, in the buckets that ask for it."""
+"""Copies objects in the background after clients have read them, if the bucket's `copy` option allows that."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BlobRef, Version
 from bleepstore.origins import fill
 
-QUEUE_MAX: Final = 1_000  # an object that finds the queue full is copied after a later read
+QUEUE_MAX: Final = 1_000  # if the queue is full, an object is copied after a later read instead
 COPIES_AT_ONCE: Final = 4
-REFUSAL_KEPT_S: Final = 1.0  # so that a bucket without copies is not looked up for every read
+REFUSAL_KEPT_S: Final = 1.0  # how long to remember that a bucket makes no copies, to save a lookup per read
 
 
 class ReadCopies:

@@ -14,7 +14,7 @@ from bleepstore.origins.exclusions import is_export, may_be_export
 from bleepstore.origins.rows import Rows
 from bleepstore.origins.sources.base import OriginUnavailable, Source, Unreadable
 
-WITNESSES_MAX: Final = 4  # from the start of the bucket, and again after the key
+WITNESSES_MAX: Final = 4  # keys to try after the missing key, and again from the start, to rule out an outage
 
 
 def refresh(store: Store, bucket: Bucket, attachment: Attachment, source: Source, row: Version) -> None:
@@ -35,6 +35,7 @@ def refresh(store: Store, bucket: Bucket, attachment: Attachment, source: Source
 
 
 def _has_other_objects(store: Store, source: Source, row: Version) -> bool:
+    """Return whether the origin still has some of the bucket's objects, which shows that it is mounted."""
     for after in (row.key, ""):
         for other in store.metadata.list_current(ListQuery(row.bucket, after=after, limit=WITNESSES_MAX)).entries:
             with suppress(Unreadable):

@@ -63,8 +63,8 @@ def of_store(store: Store, after: str = "") -> Iterator[Report]:
 
 
 def of_bucket(store: Store, bucket: Bucket) -> Report:
-    """Raises: InvalidBucketState if the bucket has no origin, and NoSuchBucket."""
-    # The bucket and its status must be of one moment, or a take-over could seem to have ended without effect.
+    """Describe one bucket. Raises: NoSuchBucket; InvalidBucketState if it has no origin."""
+    # Read the bucket and its status consistently, or a finished take-over could seem to have had no effect.
     for _ in attempts_at("the bucket's origin"):
         attachment = require_attachment(bucket)
         found = status.read(store, bucket)
@@ -108,7 +108,7 @@ def of_bucket(store: Store, bucket: Bucket) -> Report:
 
 
 def exposure(store: Store, bucket: Bucket) -> str:
-    """Return a warning if a public bucket has hidden files, and otherwise ""."""
+    """Return a warning if a public bucket serves dot files, and otherwise ""."""
     key = findings_of(bucket).dot_file
     if not (key and is_public(bucket) and lookup.version(store, bucket.name, key, None).version):
         return ""

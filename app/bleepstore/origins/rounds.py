@@ -21,7 +21,7 @@ PROGRESS_EVERY_S: Final = 0.5
 
 
 class OriginRound(Round[Status]):
-    """Every method raises Superseded or NoSuchBucket once the round must stop."""
+    """A round on one bucket. Every method raises Superseded or NoSuchBucket once the round must stop."""
 
     attachment: Attachment
 
@@ -36,9 +36,10 @@ class OriginRound(Round[Status]):
         return self.stored
 
     def confirm(self) -> Bucket:
-        """Return the bucket as it is now, to guard the round's next commits with.
+        """Check that this is still the newest round, and return the current bucket for the guards of its next commits.
 
-        The bucket is read before the round's number. A later round that changes the bucket therefore fences them.
+        The bucket is read before the round's number is checked. If a later round changes the bucket, those guards
+        therefore fail.
         """
         self.store.require_writable()
         bucket = self.store.metadata.bucket(self.bucket.name)
@@ -57,7 +58,7 @@ class OriginRound(Round[Status]):
 
     @contextmanager
     def recording(self, field: Literal["scan_error", "copy_error"]) -> Iterator[None]:
-        """Record in the status why the block has failed."""
+        """If the `with` block raises, store the reason in this field of the status."""
         try:
             yield
         except Exception as error:
@@ -66,7 +67,7 @@ class OriginRound(Round[Status]):
             raise
 
     def amend(self, edit: Callable[[Attachment], Attachment]) -> None:
-        """Change the attachment. Even an unchanged one gives the bucket a new generation."""
+        """Edit the bucket's `origin` document. This gives the bucket a new generation even if nothing changes."""
         for _ in attempts_at("the bucket's origin"):
             bucket = self.confirm()
             amended = edit(self.attachment)
@@ -76,7 +77,7 @@ class OriginRound(Round[Status]):
                 return
 
     def note(self, **changes: Any) -> None:
-        """Change the bucket's findings."""
+        """Update fields of the bucket's `Findings` document."""
         for _ in attempts_at("the bucket's origin"):
             bucket = self.confirm()
             old = findings_of(bucket)

@@ -15,7 +15,8 @@ from bleepstore.domain.names import check_key
 from bleepstore.domain.types import NULL_VERSION, Bucket, Content, Guard, NewVersion, Removal, Version
 from bleepstore.origins.sources.base import Description, Entry, Source
 
-AHEAD_MAX_MS: Final = 3_600_000  # a later time is not kept, because the key's next versions would inherit it
+# A time further ahead is replaced by the current time, or the key's next versions would inherit it.
+AHEAD_MAX_MS: Final = 3_600_000
 
 _EMPTY_ETAG: Final = md5(usedforsecurity=False).hexdigest()
 _EMPTY: Final = Content(is_inline=True, inline=b"")
@@ -64,12 +65,16 @@ class Rows:
         return has_content(row, entry) and (is_same_second or is_ahead(entry, self._now_ms))
 
     def keeps_copy(self, row: Version, entry: Entry, source: Source) -> bool:
-        """After a new time, the same ETag proves the same bytes only if it is an MD5, which the copy has matched."""
+        """Return whether a row's copy still has the entry's content.
+
+        If the object's time has changed, an equal ETag proves that only if it is an MD5, against which the copy was
+        verified.
+        """
         is_proven = source.has_exact_tokens or bool(is_md5_etag(row.etag)) or self.matches(row, entry)
         return is_copy(row) and has_content(row, entry) and is_proven
 
     def publication(self, found: Description, row: Version | None, source: Source) -> tuple[NewVersion, str] | None:
-        """Return a version with its operation id, or None if `row` is up to date. A copy of the same bytes is kept."""
+        """Return the version to publish and its operation id, or None if `row` is current. It reuses a valid copy."""
         bucket = self._bucket
         entry = found.entry
         checksum = found.checksum

@@ -74,7 +74,7 @@ class Scan:
             doubt = None if self._request.accepts_deletions else self._missing.doubt(round_.bucket, counts["objects"])
             self._is_held = doubt is not None
             held = self._missing.sample(adds_keys=bool(counts["new"])) if doubt and is_upgraded else self._known.held
-            # Hide and hold first (I17). A scan by an older node would neither hide nor hold anything.
+            # Store what to hide and hold back before any row changes (I17). Older nodes' scans would ignore it.
             round_.note(**self._excluded.findings(is_certain=is_upgraded), is_searched=self._is_searched, held=held)
             if doubt and not is_upgraded:
                 raise doubt
@@ -196,7 +196,7 @@ class Scan:
         return self._is_held and row is not None and is_copy(row) and new.content != row.content
 
     def _describe_all(self, batch: Sequence[Pair]) -> list[Described]:
-        """Return each row with the object's state. A row is never replaced or removed on a listing's word alone."""
+        """Pair each row with its object's current state. A listing alone never replaces or removes a row."""
         described: list[Described | None] = []
         questions: list[Callable[[], Described | None]] = []
         for key, entry, row in batch:
@@ -219,7 +219,7 @@ class Scan:
         except Unreadable as error:
             self._skip(key, error.reason)
             return None
-        if entry and not found:  # a deletion must first pass the next scan's check of the missing objects
+        if entry and not found:  # leave the removal to the next scan, which checks how many objects are missing
             self._skip(key, "it was listed, but then not found")
             return None
         if found and entry and found.entry.token == entry.token:  # the next listing must match the row's time
@@ -229,7 +229,7 @@ class Scan:
         return row, found
 
     def _examine(self, row: Version | None, found: Description) -> Described | None:
-        """Leave an object out if it is an export. If its key has a copy, that is hidden and kept."""
+        """Skip an object if it is a metadata export. If its key has a copy here, hide the copy but keep it."""
         is_known = row and self._is_searched and has_content(row, found.entry)
         if is_known or not is_export(self._source, found.entry):
             return row, found
@@ -268,7 +268,7 @@ class Scan:
         problem = Problem.of(key, reason)
         round_ = self._round
         self._counts["skipped"] += 1
-        if problem == self._last_skipped:  # another file in the same part of a repository
+        if problem == self._last_skipped:  # another file in the same folder of a backup repository
             return
         self._skipped = sorted([*self._skipped, problem])[:EXAMPLES_MAX]
         self._last_skipped = problem

@@ -18,13 +18,13 @@ from bleepstore.domain.types import Bucket, ListQuery, Page, Version, VersionQue
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.origins.exclusions import exclusions
 
-SPARE_ROWS: Final = 50  # are read beyond a page's limit, to make up for hidden ones
+SPARE_ROWS: Final = 50  # extra rows to read for each page, to make up for hidden ones
 
 Query = ListQuery | VersionQuery
 
 
 def screen_of(bucket: Bucket, settings: Origin | None) -> Screen | None:
-    """Return None if no row needs hiding. A server that lacks the origin's settings uses the recorded patterns."""
+    """Return a bucket's screen, or None if it has no rows to hide. Without `settings`, use the stored patterns."""
     found = findings_of(bucket)
     patterns = found.patterns if settings is None else settings.exclude
     own_names = () if settings and settings.include_backups else found.own_names
@@ -35,17 +35,19 @@ def screen_of(bucket: Bucket, settings: Origin | None) -> Screen | None:
 
 
 class Screen:
+    """Filters the rows of excluded names out of one bucket's lookups and listings."""
+
     def __init__(self, bucket: Bucket, patterns: tuple[str, ...], own_names: tuple[str, ...]) -> None:
         self.patterns = patterns
         self._excluded = exclusions(patterns, own_names)
         self._rules = rules_of(bucket)
 
     def hides(self, row: Version) -> bool:
-        """Objects that clients write after the take-over are never hidden."""
+        """Return whether a row is hidden. Objects that clients write after the take-over never are."""
         return bool(self._excluded.covering(row.key)) and self._rules.has_origins_date(row)
 
     def page(self, metadata: MetadataStore, query: Query) -> Page[Version]:
-        """Return a page as full as if the hidden rows did not exist. No marker names one of them."""
+        """Return a page of a listing as if the hidden rows did not exist. Its markers never name a hidden row."""
         found = list(islice(self._visible(metadata, query), query.limit + 1 if query.limit else 0))
         shown = found[: query.limit]
         last = shown[-1] if shown else ""
@@ -80,7 +82,7 @@ class Screen:
         return not self._hidden_folder(prefix) and any(self._visible(metadata, below))
 
     def _hidden_folder(self, name: str) -> str:
-        """Return a folder around `name` that has only hidden rows, or ""."""
+        """Return a folder that contains `name` and has only hidden rows, or ""."""
         attachment = self._rules.attachment
         folder = self._excluded.covering(name)
         return folder if folder.endswith("/") and attachment and attachment.is_scanned else ""

@@ -30,7 +30,10 @@ _PACKAGES: Final = {"aws": "botocore", "gcp": "google.cloud.storage", "azure": "
 
 
 def check(config: Config, store: Store) -> Iterator[str]:
-    """Yield warnings. The state of an origin that a bucket already has never stops a server. Raises: ConfigError."""
+    """Check the configured origins, and yield warnings. Raises: ConfigError.
+
+    If a bucket already uses an origin, the server starts even while that origin is unavailable.
+    """
     in_use = {attachment.origin for _, attachment in attached_buckets(store)}
     for origin in config.storage.origins:
         _check_client(origin, config)
@@ -71,7 +74,7 @@ def attach_missing(config: Config, store: Store, owner_id: str) -> bool:
 
 
 def attach_in_cluster(config: Config, store: Store, owner_id: str) -> None:
-    """Attach as soon as this node has heard that all nodes know origins, which may be long after its start."""
+    """Attach the configured buckets once all nodes run a release that supports origins. That may take a long time."""
     logged = ""
     while not (store.why_read_only() or store.retirement.has_begun):
         try:

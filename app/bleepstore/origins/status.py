@@ -1,4 +1,4 @@
-"""What has been asked of an attached bucket, and how its last round of work went. It is one system property."""
+"""An attached bucket's pending request, and the result of its last round. One system property stores both."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ class Status(NamedTuple):
     listing_ms: int = 0  # how long the last scan took to list and compare
     scan_error: str = ""
     copy_error: str = ""
-    failures: int = 0  # consecutive rounds
+    failures: int = 0  # the number of rounds in a row that have failed
     uncopied: int | None = None
     uncopied_bytes: int = 0
     copy_after: str = ""  # the key after which copying resumes
@@ -85,7 +85,10 @@ class Status(NamedTuple):
     has_started: bool = False
 
     def is_suspended(self, attachment: Attachment) -> bool:
-        """A restore drops the status. A scan might then delete the very copies that the restore was meant to rescue."""
+        """Return whether automatic rounds are suspended, because a restore or an import has dropped the status.
+
+        A scan could otherwise delete the copies that the restore was meant to rescue.
+        """
         return not self.has_started and attachment.state in (State.FOLLOWING, State.TAKEN_OVER)
 
 
@@ -98,7 +101,7 @@ def change(store: Store, bucket: Bucket, edit: Callable[[Status], Status]) -> St
 
 
 def report_unreadable(store: Store, bucket: Bucket, key: str, error: S3Error) -> None:
-    """Record that the origin does not deliver bytes which only it has."""
+    """Log and record that an uncopied object cannot be read from its origin."""
     problem = Problem.of(key, reason_of(error))
     log.warning("origin.unreadable", extra={"bucket": bucket.name, **problem._asdict()})
 

@@ -1,4 +1,4 @@
-"""What a scan gathers about the rows that it must not simply remove: the missing ones, and the excluded ones."""
+"""Tracks the rows that a scan must not simply remove: those missing from the origin, and those that are excluded."""
 
 from __future__ import annotations
 
@@ -22,10 +22,11 @@ OWN_NAMES_MAX_BYTES: Final = 100_000  # every engine can store a document of thi
 
 
 class Missing:
-    """Decides whether to doubt an origin that lacks objects. An unmounted disk looks the same as an emptied one.
+    """Decides whether so many objects are missing that the origin may be unmounted rather than emptied.
 
-    The keys that a doubtful scan adds would soon outnumber the missing ones. Such a scan therefore stores a sample of
-    the missing keys, and the doubt lasts until all of these are back.
+    A scan that suspects this is *doubtful*: it adds keys, but removes none. The added keys would soon outnumber the
+    missing ones, so the scan stores a sample of the missing keys. Later scans stay doubtful until the whole sample is
+    back.
     """
 
     def __init__(self, known: Findings) -> None:
@@ -45,7 +46,8 @@ class Missing:
     def doubt(self, bucket: Bucket, objects: int) -> Refused | None:
         count = self._count
         are_most = count > objects / 2 and (count == objects or count > UNCONFIRMED_DELETIONS_MAX)
-        is_back = bool(self._held) and not self._has_copies  # only the keys of the wrong disk are missing
+        # The right disk is back; the missing keys came from another.
+        is_back = bool(self._held) and not self._has_copies
         if not (self._has_held_key or (are_most and not is_back)):
             return None
         return Refused(
@@ -56,24 +58,27 @@ class Missing:
         )
 
     def sample(self, *, adds_keys: bool) -> tuple[str, ...]:
-        """Return what a doubtful scan has to store."""
+        """Return the missing keys that a doubtful scan must store in `Findings.held`."""
         if self._has_held_key:
             return self._held
         return tuple(sorted(key for _, key in self._sample)) if adds_keys else ()
 
 
 class Excluded:
-    """An own name stays excluded for as long as it has rows, even if the origin no longer shows what it is."""
+    """Counts the excluded rows during a scan, and detects backup repositories.
+
+    A backup or an export stays excluded while it has rows, even if the origin's files no longer identify it as one.
+    """
 
     def __init__(self, settings: Origin, known: Findings) -> None:
         self._settings = settings
         self._own_names = set(() if settings.include_backups else known.own_names)
         self._exclusions = Exclusions(settings.exclude, tuple(self._own_names))
-        self._exports: set[str] = set()  # that this scan has found among the rows
+        self._exports: set[str] = set()  # the exports that this scan has found among the rows
         self._rows = Counter[str]()  # by own name, or under "" for the patterns
 
     def unmatched(self, page: Sequence[Entry]) -> list[Entry]:
-        """Return a page without the names that the patterns match, and learn of the repositories in it."""
+        """Return the entries that no pattern excludes, and remember any backup repositories among them."""
         entries = [each for each in page if not self._exclusions.matched(each.key)]
         found = {name for each in entries for name in repository_names(each.key) if is_key(name)}
         if not (found <= self._own_names or self._settings.include_backups):

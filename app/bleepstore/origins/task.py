@@ -1,4 +1,4 @@
-"""Presents each attached bucket to the runner of durable jobs: when it needs a round, and what the round does."""
+"""The durable job of each attached bucket, which decides when a round is due and runs it."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ from bleepstore.runtime.back_off import pause_after
 SCAN_EVERY_S: Final = 300
 DIRECTORY_SCAN_EVERY_S: Final = 10
 IDLE_FACTOR: Final = 20  # an automatic pause is at least this many times as long as a listing
-COUNT_EVERY_S: Final = 3_600  # in a bucket that is not scanned
+COUNT_EVERY_S: Final = 3_600  # how often to count the uncopied objects of a bucket that is not scanned
 RETRY_S: Final = (2.0, 300.0)  # the pause after a failure doubles from the first value to the second
 
 
 class OriginJob(DurableJob):
-    """Measures each pause on this process's clock, from when it last saw a round. The first round is due at once."""
+    """Schedules one bucket's rounds. The first is due at once; pauses count from the last one this process saw."""
 
     def __init__(self, store: Store, bucket: Bucket) -> None:
         super().__init__(store, f"origin.{bucket.id}")
@@ -96,7 +96,7 @@ class OriginJob(DurableJob):
         try:
             ACTIONS[request.action](round_, request)
             if asked is not None:
-                if asked.action is not Action.DISCARD:  # which has deleted the round's record
+                if asked.action is not Action.DISCARD:  # a discard has deleted the round's record
                     round_.await_cold_tier()
                 log.info("origin.done", extra={"bucket": self._bucket.name, "action": asked.action.value})
                 round_.record(lambda old: old._replace(request=None))
@@ -131,7 +131,7 @@ KIND: Final = JobKind(
 
 
 def _is_held(bucket: Bucket) -> bool:
-    """Return whether the origin may be the wrong disk, whose files are not worth copying."""
+    """Return whether scans suspect that the wrong disk is mounted as the origin. Its files are not copied then."""
     attachment = rules_of(bucket).attachment
     return bool(attachment and attachment.is_scanned and findings_of(bucket).held)
 

@@ -13,7 +13,7 @@ from bleepstore.domain.types import Attributes, Tags
 from bleepstore.origins.sources.base import Unreadable
 from bleepstore.util.xml_reader import parse
 
-TEXT_MAX_CHARS: Final = 16_384  # of an object's headers, and again of its tags
+TEXT_MAX_CHARS: Final = 16_384  # the limit for an object's headers, and separately for its tags
 
 _STORED: Final = ("Content-Encoding", "Cache-Control", "Content-Disposition", "Content-Language", "Expires")
 _CONTROL: Final = re.compile("[\x00-\x08\x0a-\x1f\x7f]")
@@ -22,7 +22,7 @@ _NAME_PUNCTUATION: Final = "!#$%&'*+^`|"  # what a header's name may contain bes
 
 
 def attributes_in(headers: Mapping[str, str], metadata_prefix: str) -> Attributes:
-    """Read headers that have one character for each byte. Raises: Unreadable."""
+    """Return the attributes in a response's headers, which must be decoded as Latin-1. Raises: Unreadable."""
     found: dict[str, str] = {}
     for given, value in sorted(headers.items()):
         name = quote(given, _NAME_PUNCTUATION, "latin-1").lower()
@@ -51,7 +51,7 @@ def tags_in(document: bytes) -> Tags:
 
 
 def milliseconds(date: str) -> int:
-    """Raises: ValueError."""
+    """Convert an HTTP date to milliseconds since the epoch. Raises: ValueError."""
     if (seconds := parse_date(date)) is None:
         raise ValueError("an object has no valid date")
     return seconds * 1_000

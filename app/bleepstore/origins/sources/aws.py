@@ -37,7 +37,7 @@ TAGS_MAX_BYTES: Final = 1 << 20
 PAGE_PATIENCE: Final = 6  # a full page may take this many times as long to begin as any other response
 
 _ETAG: Final = re.compile(r"[0-9a-f]{32}(-[0-9]{1,5})?")
-# MinIO's file system mode gives this ETag to every file that did not arrive through S3. Its version includes the time.
+# MinIO's file system mode gives this ETag to every file that did not arrive through S3. We add the time to it.
 _CONSTANT: Final = re.compile(r"(0{32}(?:-[0-9]+)?)(?:@(-?[0-9]+))?")
 _ARCHIVES: Final = ("GLACIER", "DEEP_ARCHIVE")
 # Some services unpack a gzip-encoded object unless the request accepts gzip. Others compress any object if it does.
@@ -56,7 +56,7 @@ class S3Source(remote.RemoteSource):
         self._uses_chain = not (origin.anonymous or origin.aws.access_key_id)
         self._identity = [(READER_HEADER, store_id)] if store_id else []
         self._may_hide_tags = not origin.anonymous
-        self._is_aws = False  # elsewhere, an archive's storage class may be a mere label
+        self._is_aws = False  # other services may serve objects of an archive class without a restore
 
     def _list(self, prefix: str, cursor: str, limit: int) -> remote.Page:
         query = [OBJECTS, ENCODED, ("prefix", prefix), ("max-keys", str(limit)), ("continuation-token", cursor)]
@@ -138,13 +138,17 @@ class S3Source(remote.RemoteSource):
             self._send("GET", name, (), [("range", "bytes=0-0")]).close()
 
     def _is_mere_folder(self, name: str, found: Mapping[str, str]) -> bool:
-        """SeaweedFS answers a HEAD for any folder, whether or not it is an object."""
+        """Return whether `name` is only a folder. SeaweedFS answers a HEAD for any folder as if it were an object."""
         if not (name.endswith("/") and found.get("server", "").startswith("SeaweedFS")):
             return False
         return all(each.key != name for each in self._list(name, "", remote.PROBE_ENTRIES_MAX).entries)
 
     def _tags(self, name: str, count: str | None) -> Tags:
-        """A missing count proves nothing: AWS hides it from keys that may not read the tags, and others omit it."""
+        """Return an object's tags. `count` is the header x-amz-tagging-count.
+
+        An object may have tags although the header is absent. AWS omits it if the credentials may not read tags, and
+        some services never send it.
+        """
         may_have_tags = count != "0" if count else self._may_hide_tags
         if not (self.settings.tags and may_have_tags):
             return ()
@@ -233,7 +237,7 @@ class _Stream(upstream.Download):
 
 @contextmanager
 def _about_object() -> Iterator[None]:
-    """Translate the refusals that may concern only one object."""
+    """Translate the service's errors that may concern only one object, rather than the whole origin."""
     try:
         yield
     except Rejected as error:
@@ -271,7 +275,10 @@ def _entry(name: str, size_bytes: int, modified_ms: int, version: str, etag: str
 
 
 def _checksum(found: Mapping[str, str]) -> Checksum | None:
-    """Return a checksum of the whole object. Garage's composite checksums have neither a type nor a part count."""
+    """Return the checksum of the whole object, if the headers have one.
+
+    Garage does not mark its composite checksums, so without a type, a multipart object's checksum counts as composite.
+    """
     presumed = digests.COMPOSITE if "-" in found.get("etag", "") else digests.FULL_OBJECT
     if found.get("x-amz-checksum-type", presumed) == digests.FULL_OBJECT:
         for algorithm in digests.CHECKSUM_ALGORITHMS:

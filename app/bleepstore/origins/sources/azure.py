@@ -80,7 +80,7 @@ class AzureSource(remote.RemoteSource):
         return errors.classify(error)
 
     def _send(self, method: str, name: str, query: str = "", read: dict[str, str] | None = None) -> Any:
-        """Send a request for a blob. With the headers `read`, the response is a stream."""
+        """Send a request for a blob. If `read` is given, add those headers and stream the response."""
         if obstacle := _obstacle_in(name):
             raise Unreadable(obstacle)
         container = self._container
@@ -93,7 +93,7 @@ class AzureSource(remote.RemoteSource):
             status = error.status_code
             if status not in (403, 404, 412, 416):
                 raise
-        # Raised out here, because `classify` also judges an error by its context.
+        # Raise outside the `except` block, because `classify` also inspects an error's `__context__`.
         if status == 403:
             raise remote.Forbidden
         if status == 404:
@@ -127,5 +127,5 @@ def _is_folder(size_bytes: int, resource_type: str | None, mark: str) -> bool:
 
 
 def _obstacle_in(name: str) -> str:
-    """The HTTP client resolves dot segments, and would ask for another blob, even in another container."""
+    """Return why a name cannot be read, or "". The HTTP client would resolve dot segments to another blob's path."""
     return 'its name has the segment "." or ".."' if {".", ".."} & set(name.split("/")) else ""

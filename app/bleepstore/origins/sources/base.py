@@ -46,7 +46,7 @@ class Entry(NamedTuple):
 
 
 class Description(NamedTuple):
-    """All that a row needs. If `entry.etag` has the form of an MD5, it is the MD5 of the bytes."""
+    """The data for an object's row. If `entry.etag` has the form of an MD5, it is the MD5 of the bytes."""
 
     entry: Entry
     attributes: Attributes = Attributes()
@@ -57,7 +57,7 @@ class Description(NamedTuple):
 class Source(ABC):
     """Reads one origin. The constructor does no I/O.
 
-    Many greenlets call the methods at once, so they must not block the hub (I8). They retry passing failures, and
+    Many greenlets call the methods at once, so they must not block the hub (I8). They retry transient failures, and
     then raise OriginUnavailable. A missing bucket or root directory is such a failure, and never a missing object.
     """
 
@@ -75,11 +75,11 @@ class Source(ABC):
         """Return an object's present state, or None if it does not exist. Raises: Unreadable."""
 
     def attributes_of(self, key: str) -> Attributes | None:
-        """Return an object's attributes if its name alone decides them, and it has no tags."""
+        """Return an object's attributes without I/O if they follow from its name and it has no tags. Otherwise None."""
         return None
 
     def sizes_of(self, keys: Sequence[str]) -> Mapping[str, int]:
-        """Return the present sizes of those objects for which that is cheap enough to ask in every listing."""
+        """Return the current sizes of these objects, or {} if that is too expensive to do in every listing."""
         return {}
 
     def is_worth_examining(self, key: str) -> bool:
@@ -90,5 +90,5 @@ class Source(ABC):
     def read(self, key: str, token: str, start: int, length: int) -> OpenBody:
         """Open a range that is not empty, as bytes or as an iterator with `close`, but never as a `FileSpan`.
 
-        Raises: ObjectChanged, Unreadable. An iterator raises them at the latest in place of its last chunk.
+        Raises: ObjectChanged, Unreadable. An iterator raises them before it yields its last chunk.
         """

@@ -19,7 +19,7 @@ _CLASSES: Final = {
 
 
 def source_for(origin: Origin, config: Config, store_id: str) -> Source:
-    """Return a reader, which uses `store_id` to recognise this very store (I12). Raises: OriginUnavailable."""
+    """Return a reader. It uses `store_id` to detect that the origin is this store (I12). Raises: OriginUnavailable."""
     try:
         module, _, name = _CLASSES[origin.backend].partition(":")
         source: Source = getattr(import_module(f"{__package__}.{module}"), name)(origin, config, store_id)

@@ -27,7 +27,7 @@ from bleepstore.util import extras
 
 PAGE_ENTRIES_MAX: Final = 1_000
 PROBE_ENTRIES_MAX: Final = 10
-LATER_PAGE_ATTEMPTS_MAX: Final = 6  # giving up wastes all earlier pages
+LATER_PAGE_ATTEMPTS_MAX: Final = 6  # more than for the first page, because a failure wastes all earlier pages
 
 ARCHIVED: Final = "it is archived"
 CUSTOMER_KEY: Final = "it is encrypted with a customer's key"
@@ -36,7 +36,7 @@ _VERSION: Final = re.compile(r"[ -~]{1,180}")
 
 
 class Page(NamedTuple):
-    entries: list[Entry]  # under their names
+    entries: list[Entry]  # their keys still include the prefix
     cursor: str  # empty on the last page
 
 
@@ -57,7 +57,11 @@ def entry_of(name: str, size_bytes: int, modified_ms: int, version: str, etag: s
 
 
 class RemoteSource(Source):
-    """The abstract methods make one attempt, in a thread, and raise ValueError or KeyError for a bad response."""
+    """An origin at a storage service.
+
+    Each abstract method runs in a thread, makes one attempt, and raises ValueError or KeyError for a malformed
+    response.
+    """
 
     def __init__(self, origin: Origin, prefix: str) -> None:
         super().__init__(origin)
@@ -88,7 +92,7 @@ class RemoteSource(Source):
 
     @abstractmethod
     def _head(self, name: str) -> Description:
-        """Raises: NotFound, Forbidden, Unreadable."""
+        """Fetch an object's metadata and tags. Raises: NotFound, Forbidden, Unreadable."""
 
     @abstractmethod
     def _get(self, name: str, version: str, size_bytes: int, start: int, end: int) -> Download:
@@ -127,7 +131,7 @@ class RemoteSource(Source):
 
     def _open_range(self, name: str, token: str, start: int, end: int | None) -> Download:
         size, _, version = token.partition(":")
-        if not size.isdecimal():  # the origin has been of another kind
+        if not size.isdecimal():  # the token is from a time when the origin was a directory
             raise ObjectChanged
         try:
             download = self._get(name, version, int(size), start, end or int(size))
@@ -140,7 +144,10 @@ class RemoteSource(Source):
         return download
 
     def _is_listed_despite(self, name: str, refusal: Exception) -> bool:
-        """Explain a refusal by a listing, which fails if the bucket or the keys are at fault. Raises: Unreadable."""
+        """Return whether a listing shows an object whose request was rejected. Raises: Unreadable if access is denied.
+
+        If the bucket or the credentials are at fault, the listing fails too, and its error is raised.
+        """
         entries, has_more = self._list(name, "", PROBE_ENTRIES_MAX)
         is_listed = any(each.key == name for each in entries)
         if isinstance(refusal, Forbidden) and (is_listed or has_more):

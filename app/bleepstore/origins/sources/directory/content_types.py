@@ -10,7 +10,7 @@ from bleepstore.domain.types import Attributes
 _OFFICE: Final = "application/vnd.openxmlformats-officedocument."
 _OPEN_DOCUMENT: Final = "application/vnd.oasis.opendocument."
 
-# Python's own table ignores the machine's. The additions are common types that some versions lack or name differently.
+# Python's built-in table is the same on every machine. We add common types that some versions lack or name differently.
 _TYPES: Final = MimeTypes().types_map[True] | {
     ".7z": "application/x-7z-compressed", ".bz2": "application/x-bzip2", ".gz": "application/gzip",
     ".rar": "application/vnd.rar", ".tgz": "application/gzip", ".xz": "application/x-xz", ".zst": "application/zstd",
@@ -29,7 +29,7 @@ _UNKNOWN: Final = Attributes((("Content-Type", "application/octet-stream"),))
 
 
 def attributes_for(key: str) -> Attributes:
-    """A compressed file gets no Content-Encoding, because clients would then save other bytes than it has."""
+    """Return a file's Content-Type. There is never a Content-Encoding, which would make clients decompress it."""
     return _ATTRIBUTES.get(key[key.rfind(".") :].lower(), _UNKNOWN)
 
 

@@ -1,6 +1,7 @@
 """Reads a file that somebody else may change at any moment.
 
-The bytes are copied, and checked after that. With sendfile, they could still change in the socket's buffer.
+The reader copies the bytes, and then checks that the file is unchanged. It avoids sendfile, with which the bytes could
+still change in the socket's buffer.
 """
 
 from __future__ import annotations
@@ -17,7 +18,8 @@ from bleepstore.origins.sources.directory.walk import has_token
 from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.util import syscalls
 
-AT_ONCE_BYTES: Final = 256 << 10  # the hub's chunks stay in the CPU's cache until they are sent
+# The largest read on the hub; small enough to stay in the CPU's cache until it is sent.
+AT_ONCE_BYTES: Final = 256 << 10
 
 
 def read_short(fd: int, token: str, start: int, length: int) -> bytes | None:
@@ -31,7 +33,10 @@ def read_short(fd: int, token: str, start: int, length: int) -> bytes | None:
 
 
 class FileReader(Iterator[bytes]):
-    """Owns `fd`, and closes it with the last chunk or an error. `is_local` means that fstat and close do not block."""
+    """Yields a range of a file, and closes `fd` at the end or on an error.
+
+    `is_local` means that the file is on a local file system, where fstat and close do not block.
+    """
 
     def __init__(self, fd: int, token: str, start: int, length: int, *, is_local: bool) -> None:
         """Raises: ObjectChanged, OSError."""
@@ -95,7 +100,11 @@ def _cached(fd: int, start: int, length: int) -> bytes | None:
 
 
 def _require_unchanged(before: os.stat_result, now: os.stat_result) -> None:
-    """A writer can restore mtime, but not ctime. Replacing the file also changes ctime, but leaves its bytes."""
+    """Raise ObjectChanged if a file has been written since `before`.
+
+    A writer can reset mtime, but not ctime. A file that was only unlinked or replaced has a new ctime but the same
+    bytes.
+    """
     is_touched = now.st_ctime_ns != before.st_ctime_ns and now.st_nlink > 0
     if is_touched or now.st_mtime_ns != before.st_mtime_ns or now.st_size != before.st_size:
         raise ObjectChanged

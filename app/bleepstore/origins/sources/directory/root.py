@@ -1,7 +1,8 @@
 """Opens paths below an origin's directory, without leaving it or entering the store's own data.
 
-Each name is opened relative to its parent's descriptor, and never through a link. Swapping a part of the path at any
-moment therefore leads nowhere else. Nothing stays open in an idle server, so the directory can be unmounted.
+Each name is opened relative to its parent's descriptor, and never through a link. Replacing a part of the path with a
+link therefore cannot lead outside the directory. Nothing stays open in an idle server, so the directory can be
+unmounted.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ Identity = tuple[int, int]  # device and inode
 
 
 class Root:
-    """All methods except `open_at_once` block, and raise OSError or OriginUnavailable."""
+    """An origin's directory. All methods except `open_at_once` block, and raise OSError or OriginUnavailable."""
 
     def __init__(self, path: str, own_paths: Sequence[str]) -> None:
         self.path = path
@@ -66,7 +67,7 @@ class Root:
             if not names:
                 raise FileNotFoundError(errno.ENOENT, "no file can have this key")
             for name in names[:-1]:
-                if stat.S_ISLNK(os.lstat(name, dir_fd=fd).st_mode):  # its files are not deleted, so their copies stay
+                if stat.S_ISLNK(os.lstat(name, dir_fd=fd).st_mode):  # not reported as missing, so that the copies stay
                     raise Unreadable("one of its folders is a symbolic link")
                 parent_fd = fd
                 fd = self.open_folder(parent_fd, name)
@@ -76,7 +77,7 @@ class Root:
             os.close(fd)
 
     def open_at_once(self, key: str) -> int | None:
-        """Return a descriptor, which need not be a regular file's, or None if opening might block or fails."""
+        """Open a key's path without blocking, or return None. The caller must check that it is a regular file."""
         local = self._local
         if local is None:
             return None
@@ -95,7 +96,7 @@ class Root:
         return fd
 
     def sizes_of(self, keys: Iterable[str]) -> dict[str, int]:
-        """Return the sizes of the keys that exist. This follows links to folders, so it only hints at a change."""
+        """Return the sizes of the keys that exist. This follows links to folders, so treat a size only as a hint."""
         fd = self.open()
         sizes = {}
         try:
@@ -109,6 +110,7 @@ class Root:
         return sizes
 
     def require_foreign(self, status: os.stat_result) -> None:
+        """Raise OriginUnavailable if a file or folder is one of this store's own data paths."""
         if own := self._own.get(_identity(status)):
             raise self._overlap(own)
 

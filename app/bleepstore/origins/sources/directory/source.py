@@ -47,9 +47,9 @@ class DirectorySource(Source):
         self._root = Root(origin.path, [path for _, path in data_paths(config)])
         self._readers = runtime.Threads(READ_THREADS, runtime.QUEUE_WAIT_MAX_S)
         self._lister = runtime.Threads(1)  # so that a walk is never closed during one of its steps
-        self._is_stepping = False  # stays true while a step hangs, so that only one thread does
+        self._is_stepping = False  # stays true while a step hangs, so that no second thread gets stuck
         self._measurers = runtime.Threads(SIZE_THREADS, runtime.QUEUE_WAIT_MAX_S)
-        self._overdue: Event | None = None  # is set when the last `sizes_of` that has timed out ends
+        self._overdue: Event | None = None  # set when the last timed-out `sizes_of` finally returns
 
     def pages(self) -> Generator[Sequence[Entry], None, None]:
         steps = walk(self._root, exclusions(self.settings.exclude))
@@ -100,7 +100,7 @@ class DirectorySource(Source):
         raise self._hung()
 
     def _sizes_in_time(self, keys: Sequence[str]) -> Mapping[str, int]:
-        """While the mount hangs, listings do without the sizes."""
+        """Return the files' sizes, or {} while the mount hangs, so that listings still work."""
         ended = Event()
 
         def measure(_: int) -> Mapping[str, int]:

@@ -1,4 +1,4 @@
-"""Lists a directory tree depth first. Only the folders of the current path are open, so its width costs no memory."""
+"""Lists a directory tree depth first. Only the folders of the current path are open, which bounds the memory."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ FORBIDDEN: Final = "the server has no permission to read it"
 
 
 def token_of(status: os.stat_result) -> str:
-    """Rows store this text, so its form must not change."""
+    """Return a file's token, made of its size and mtime. Rows store this text, so its format must not change."""
     return f"{status.st_size:x}-{status.st_mtime_ns:x}"
 
 
 def has_token(status: os.stat_result, token: str) -> bool:
-    """A file also matches if its time has lost its fraction of a second, as it does in a restore by tar or scp."""
+    """Return whether a file matches a token, even if its mtime was truncated to seconds, as by tar or scp."""
     if token_of(status) == token:
         return True
     found = re.fullmatch(f"{status.st_size:x}-([0-9a-f]+)", token)
