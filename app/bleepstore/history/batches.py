@@ -1,4 +1,4 @@
-"""What rewinds and forks share: deciding about a batch of keys, and publishing copies of their old rows."""
+"""The base of rewinds and forks: decides what to do with each key of a batch, and publishes copies of old rows."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ from bleepstore.metadata.base import BlobCondemned
 from bleepstore.s3.request import S3Request
 
 PAGE_ROWS: Final = 2_000
-WRITES_AT_ONCE: Final = 512  # the writes of clients queue behind them
-INLINE_MAX_BYTES: Final = 2 << 20  # held in memory at once
+WRITES_AT_ONCE: Final = 512  # limited, because clients' writes queue behind them
+INLINE_MAX_BYTES: Final = 2 << 20  # the inline data that a batch holds in memory at once
 ANNOTATED_AT_ONCE: Final = 16  # each may hold one annotation in memory
 
 
@@ -40,6 +40,8 @@ class Outdated(Exception):
 
 
 class Step(NamedTuple):
+    """The decision about one key."""
+
     history: KeyHistory
     outcome: Outcome
     copy: Version | None = None  # `history.then`, with the owner and ACL that its copy gets
@@ -47,7 +49,7 @@ class Step(NamedTuple):
 
 
 class Batch(ABC):
-    """The keys that follow a job's cursor. A batch can be repeated, because it recognises the rows that it wrote."""
+    """Processes the next keys after a job's cursor. It is safe to repeat, because it recognises the rows it wrote."""
 
     def __init__(self, job: Job, request: S3Request, source: Bucket, target: Bucket) -> None:
         self.job = job
@@ -67,14 +69,17 @@ class Batch(ABC):
 
     @abstractmethod
     def decide(self, history: KeyHistory) -> Step:
-        """Raises: AccessDenied."""
+        """Return what to do with one key. Raises: AccessDenied."""
 
     @abstractmethod
     def write(self, steps: Sequence[Step]) -> None:
-        """Raises: Outdated, S3Error."""
+        """Commit the changes that `decide` has planned. Raises: Outdated, S3Error."""
 
     def substitute(self, copy: Version, found: Version | None) -> Version | None:
-        """Return what to publish, if anything, now that `found` has replaced an inline version. Raises: Outdated."""
+        """Return the version to publish, or None, if a client has replaced the inline source of `copy` with `found`.
+
+        Raises: Outdated if the whole batch must be repeated instead.
+        """
         raise Outdated(f"The key {copy.key!r} keeps changing.")
 
     def require_listing(self) -> None:
@@ -117,7 +122,7 @@ class Batch(ABC):
         return Step(history, outcome, copy)
 
     def publish(self, copies: Iterable[tuple[Version, Version | None]], operation: str) -> None:
-        """Publish each copy, provided that the row that comes with it is still its key's newest in the target."""
+        """Publish the copy of each (copy, newest) pair, provided that `newest` is still the key's newest target row."""
         group = []
         size_bytes = 0
         for copy, newest in copies:
@@ -138,7 +143,7 @@ class Batch(ABC):
         return max(self.store.now_ms(), self.job.began_ms + 1)
 
     def version_id(self, key: str) -> str:
-        """Return a new id. Its part after the time is the same whenever this job writes this key."""
+        """Return a new version id. The part after its timestamp depends only on the job and the key."""
         digest = hashlib.blake2b(f"{self.job.id}{key}".encode()).hexdigest()
         return new_version_id(digest[: IDENTIFIER_LENGTH - VERSION_TIME_DIGITS])
 
@@ -180,7 +185,8 @@ class Batch(ABC):
             copy = self._with_bytes(planned, next(inline)) if planned.content.is_inline else planned
             if copy is None:
                 continue
-            if copy.attributes.restored is not None:  # its bytes return to their class's backend only when that expires
+            # Lifecycle must move its bytes back when the RestoreObject expires.
+            if copy.attributes.restored is not None:
                 restored.append((copy, copy.key))
             row = self._prepare(copy, newest, operation)
             if self.likeness.is_annotated(copy):
@@ -203,7 +209,7 @@ class Batch(ABC):
         return copy._replace(content=found.content)
 
     def _prepare(self, copy: Version, newest: Version | None, operation: str) -> tuple[NewVersion, str]:
-        """Return the arguments for `publish_each`. Only the job's own greenlet knows the request that events name."""
+        """Return the arguments for `publish_each`. Call it in the job's greenlet, where events can name the caller."""
         target = self.target
         attributes = copy.attributes
         state = replication_state(target, copy.key, copy.tags, copy.encryption)
@@ -240,7 +246,7 @@ def _reverts_encryption(newest: Version | None, copy: Version) -> bool:
 
 
 def commit_removals(store: Store, removals: Sequence[tuple[Removal, None, str]]) -> None:
-    """Raises: Outdated, Refused, S3Error."""
+    """Commit removals in groups of WRITES_AT_ONCE. Raises: Outdated, Refused, S3Error."""
     for start in range(0, len(removals), WRITES_AT_ONCE):
         group = removals[start : start + WRITES_AT_ONCE]
         for (removal, _, _), outcome in zip(group, store.metadata.remove_all(group), strict=True):

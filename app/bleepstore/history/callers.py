@@ -1,4 +1,4 @@
-"""What a job keeps of the request that started it, in order to act with that caller's present rights."""
+"""Records who started a job, so that each batch is authorised with that caller's current permissions."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Caller(NamedTuple):
     id: str = ""  # `Principal.caller_id`
     access_key: str = ""  # empty for the admin token
     token: str | None = None  # it is useless without its secret key, and is erased when the job ends
-    epoch: tuple[str, ...] = ()  # erased likewise
+    epoch: tuple[str, ...] = ()  # changes if the credentials are revoked or replaced; also erased when the job ends
     verified_s: int = 0
     address: str = ""
     user_agent: str = ""
@@ -53,7 +53,10 @@ class Caller(NamedTuple):
         )
 
     def request(self, store: Store, request_id: str) -> S3Request:
-        """Return a PutObject without a target. Raises: AccessDenied or a token error after a revocation."""
+        """Return a PutObject request with which to check this caller's permissions.
+
+        Raises: AccessDenied or a token error if the credentials or the admin permission have been revoked.
+        """
         headers = Headers([("authorization", "AWS4-HMAC-SHA256"), ("user-agent", self.user_agent)])
         request = S3Request(
             "PUT", Target("", "", None, None), Query(()), headers, _unused, self._principal(store), request_id, _PUT,
@@ -78,7 +81,8 @@ class Caller(NamedTuple):
 
 
 def _epoch(store: Store, principal: Principal) -> tuple[str, ...]:
-    configured = store.identities().configured.get(principal.access_key)  # such a key has an empty origin
+    # A key from the settings has no epoch, so a digest of its secret stands in for one.
+    configured = store.identities().configured.get(principal.access_key)
     stamp = "" if configured is None else stamp_of(store.identities(), configured)[:STAMP_CHARS]
     return principal.id, principal.origin.key_epoch, principal.origin.revocation, stamp
 

@@ -1,4 +1,4 @@
-"""What must hold before a job writes, and what its caller should know."""
+"""The checks that a job must pass before it writes, and the warnings for its caller."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def require_suitable(order: Order, source: Bucket) -> None:
 
 
 def gaps(store: Store, order: Order, source: Bucket) -> Iterator[str]:
-    """Yield the reasons why the bucket may lack its history of that time."""
+    """Yield the reasons why the bucket may lack versions that existed at the requested time."""
     if order.at_ms is None:
         return
     if order.at_ms < source.created_ms and not order.trusts_replicas:

@@ -1,4 +1,4 @@
-"""The caller's requests. They check what needs no walk over the keys, and leave the rest to the background task."""
+"""Starts and cancels jobs, and thaws forks. Checks that must walk the keys are left to the background task."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from bleepstore.s3.request import S3Request
 
 
 def submit(request: S3Request, order: Order) -> Job:
-    """Start a job in the name of the request's caller, unless they have the same one running. Raises: S3Error."""
+    """Start a job for the request's caller, or return their identical job that is running. Raises: S3Error."""
     store = request.store
     metadata = request.store.metadata
     if not (metadata.checks_guards and metadata.deletes_notes and metadata.keeps_identities):

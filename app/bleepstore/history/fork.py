@@ -58,7 +58,7 @@ class ForkBatch(Batch):
         )
 
     def substitute(self, copy: Version, found: Version | None) -> Version | None:
-        """Without versioning, take the key as it is now. A repeated batch would never catch up with a busy writer."""
+        """Without versioning, copy the key's current object. Repeating the batch might never catch up with a writer."""
         if self.cut.at_ms == inf and copy.version_id == NULL_VERSION:
             self.likeness.load([found])
             with suppress(AccessDenied):
@@ -112,7 +112,7 @@ def own_bucket(store: Store, job: Job) -> tuple[Bucket, Fork]:
 
 
 def amend(store: Store, bucket: Bucket, fork: Fork) -> None:
-    """Rewrite the bucket's document, which rejects all commits with an earlier guard."""
+    """Rewrite the `fork` document. The bucket gets a new generation, so commits with an earlier guard fail."""
     store.metadata.put_document(bucket.name, FORK, fork.dump(), new_op_id(), bucket.generation)
 
 

@@ -23,8 +23,8 @@ ENDED_MAX: Final = 100
 EXAMPLES_MAX: Final = 5  # keys for each outcome
 EXAMPLE_MAX_CHARS: Final = 200
 REASON_MAX_CHARS: Final = 500
-MESSAGES_MAX: Final = 20  # warnings, and obstacles: each of a bucket's 1,000 lifecycle rules can cause some
-UNLISTED_KEEP_MS: Final = 3_600_000  # a younger record may be about to be listed
+MESSAGES_MAX: Final = 20  # the limit for warnings, and for obstacles; each of up to 1,000 lifecycle rules can add some
+UNLISTED_KEEP_MS: Final = 3_600_000  # keep a record that the index lacks this long, as `add` may still be running
 
 _INDEX: Final = properties.HISTORY_JOBS.as_json()
 
@@ -52,7 +52,7 @@ class Outcome(enum.StrEnum):
     UNDELETED = "undeleted"
     COPIED = "copied"
     DELETED = "deleted"
-    KEPT = "kept"  # although it was absent at the time
+    KEPT = "kept"  # it did not exist at the requested time, but is not deleted
     CONCURRENT = "concurrent"  # a client has written it since the job began
     DENIED = "denied"
 
@@ -130,7 +130,7 @@ class Job(NamedTuple):
 
 
 def abridged(messages: Iterable[str]) -> tuple[str, ...]:
-    """Return as many messages as a record has room for."""
+    """Return at most MESSAGES_MAX messages. If there are more, the last one says how many were left out."""
     found = tuple(messages)
     if len(found) <= MESSAGES_MAX:
         return found
@@ -162,7 +162,7 @@ def running_like(store: Store, job: Job) -> Job | None:
 
 
 def add(store: Store, job: Job) -> None:
-    """Store a new job, and have it run. Raises: OperationAborted if running jobs are in its way."""
+    """Store a new job, and wake the runner. Raises: OperationAborted if a job conflicts, or too many are running."""
 
     def including(index: dict[str, str | None]) -> dict[str, str | None]:
         others = _running(store, [job_id for job_id, bucket in index.items() if bucket and job_id != job.id])

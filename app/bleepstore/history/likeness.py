@@ -1,4 +1,4 @@
-"""Compares versions as their readers would, without a round trip for each."""
+"""Decides whether two versions look the same to a client. Annotations are loaded in bulk, to save round trips."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class Likeness:
         return bool(self._digests[version.sequence])
 
     def is_same(self, first: Version, second: Version) -> bool:
-        """Return whether a reader gets the same from both versions, apart from their dates."""
+        """Return whether both versions have the same content, metadata, tags and annotations. Dates may differ."""
         return is_same_object(first, second) and self._digests[first.sequence] == self._digests[second.sequence]
 
     def _digest(self, version: Version) -> tuple[int, bytes]:
@@ -46,7 +46,7 @@ def is_same_object(first: Version, second: Version) -> bool:
 
 
 def read_each(metadata: MetadataStore, read: Callable[[Version], T], versions: Sequence[Version]) -> list[T]:
-    """Return `read` of each version. Calls to a database server run concurrently."""
+    """Call `read` on each version, and return the results. Calls to a database server run concurrently."""
     if metadata.is_remote:
         return runtime.gather([partial(read, each) for each in versions], metadata.writes_at_once)
     return [read(each) for each in runtime.paced(versions)]

@@ -28,7 +28,7 @@ class RewindBatch(Batch):
         newest = history.newest
         then = history.then
         if self._is_own(newest):
-            newest = history.previous or newest  # decide as the attempt that wrote it did
+            newest = history.previous or newest  # an earlier attempt wrote `newest`, so repeat its decision
         if then is None:
             is_unchanged = newest.is_delete_marker
         else:
@@ -64,13 +64,16 @@ class RewindBatch(Batch):
         return row.modified_ms > self.job.began_ms and is_same_version_id(row.version_id, self.version_id(row.key))
 
     def _is_as_before(self, newest: Version, then: Version) -> bool:
-        """Return whether readers get the same, and nobody has gained access. Revoked grants do not count."""
+        """Return whether `newest` equals `then` and has no additional grants. It may have fewer."""
         if newest.owner_id != then.owner_id or not self.likeness.is_same(newest, then):
             return False
         return all(_is_granted(each, then.acl, then.owner_id) for each in (newest.acl.grants if newest.acl else ()))
 
     def _acl(self, then: Version, newest: Version) -> Acl | None:
-        """Keep only the grants that both versions have. The old ones may be revoked, and the new ones an attacker's."""
+        """Return an ACL with only the grants that both versions have.
+
+        A grant of `then` may have been revoked since, and one of `newest` may come from an attacker.
+        """
         if then.acl is None:
             return None
         kept = (each for each in then.acl.grants if _is_granted(each, newest.acl, then.owner_id))
@@ -87,7 +90,7 @@ class RewindBatch(Batch):
         return removal, None, removal_op_id(self.store, bucket, key, None, "DeleteObject")
 
     def _complete_annotations(self, own: Version, source: Version) -> None:
-        """A key-value engine copies annotations after the commit, and may have been interrupted."""
+        """Copy any annotations that `own` lacks. A key-value engine copies them after the commit, and may crash."""
         metadata = self.store.metadata
         if is_same_object(own, source) and not self.likeness.is_same(own, source):
             present = {each.name for each in metadata.annotations(own, "", "", COUNT_MAX)}

@@ -30,9 +30,9 @@ class Rights:
     def __init__(self, request: S3Request, source: Bucket, target: Bucket) -> None:
         self._reading = replace(request, looked_up=Lookup(source, None))
         self._writing = replace(request, looked_up=Lookup(target, None), target=Target("", "", target.name, None))
-        self._accepted: dict[object, Headers | None] = {}  # by the properties of the objects that they describe
+        self._accepted: dict[object, Headers | None] = {}  # the PUT headers that were authorised, by `_properties`
         self._patterns = _resource_patterns(request.principal, source, target)
-        self._permitted: set[object] = set()  # each stands for copies that the policies cannot tell apart
+        self._permitted: set[object] = set()  # the kinds of copy already authorised; policies treat each kind alike
         configuration = encryption.configuration(target)
         self._blocked = configuration.blocked if configuration else ()
 
@@ -111,7 +111,11 @@ class Rights:
 
 
 def private_policy(bucket: str, creator: Principal) -> str:
-    """Return a bucket policy that admits only unrestricted root, and `creator` with these restrictions or none."""
+    """Return a bucket policy that admits only root and `creator`.
+
+    Credentials with a restricting policy are admitted only if they are the creator's, with the same restrictions as
+    now.
+    """
     admitted = {ROOT, fingerprint(creator), fingerprint(creator, with_limits=False)}
     statement = {
         "Sid": "OnlyCreatorAndRoot",
@@ -125,15 +129,15 @@ def private_policy(bucket: str, creator: Principal) -> str:
 
 
 def _properties(new: Version) -> object:
-    """Return all that decides whether a version may be written, apart from its key."""
+    """Return the properties that decide whether a version may be written, apart from its key."""
     keys = new.encryption and new.encryption._replace(wrapped_key="", seal=None)
     return new.tags, new.owner_id, new.acl, keys, new.attributes.storage_class, new.attributes.website_redirect
 
 
 def _resource_patterns(principal: Principal, *buckets: Bucket) -> set[tuple[str, PatternSet]] | None:
-    """Return the policies' resources that may match only some keys, each with the text that precedes a key.
+    """Return the resource patterns that may match only some keys, each with the prefix to put before a key.
 
-    Return None if a policy has conditions or variables, with which it can tell any two versions apart.
+    Return None if a policy has conditions or variables, because each version must then be checked separately.
     """
     policies = [(f"{each.name}/", policy) for each in buckets if (policy := access.bucket_policy(each))]
     if principal.member is not None:

@@ -1,4 +1,4 @@
-"""One process's turn at a job. It continues from the stored cursor, and stops when a later round has begun."""
+"""Runs one round of a job in this process. It continues from the stored cursor, and stops if a later round begins."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from bleepstore.history.timeline import KeyHistory
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.s3.request import S3Request
 
-ATTEMPTS_MAX: Final = 50  # at one batch whose keys keep changing
+ATTEMPTS_MAX: Final = 50  # the attempts at a batch whose keys keep changing
 ERROR_MAX_CHARS: Final = 2_000
 _SKIPPED: Final = (Outcome.DENIED, Outcome.CONCURRENT)
 
@@ -172,7 +172,11 @@ class HistoryRound(Round[Job]):
             delete_bucket(self.store, bucket.name)
 
     def _confirm(self) -> None:
-        """Call this after reading a fork. A later round raises its number first, and then the fork's generation."""
+        """Check that this round is the newest, and that the job is not cancelled. Raises: Superseded, Refused.
+
+        Call this after reading the fork's bucket. A later round raises the round number before the bucket's generation,
+        so either this check or the guards of the next commits fail.
+        """
         self._record()
         if self.job.is_cancelled:
             raise Refused("The job was cancelled.")

@@ -1,4 +1,4 @@
-"""Presents rewinds, forks and discards to the runner of durable jobs."""
+"""Runs rewinds, forks and discards as durable jobs (core/durable_jobs)."""
 
 from __future__ import annotations
 

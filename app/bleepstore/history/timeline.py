@@ -17,7 +17,7 @@ class Cut(NamedTuple):
 
     at_ms: float
     trusts_replicas: bool = False  # if true, a replica counts from the time that its sender gave it
-    wrong_from_ms: float = inf  # later times come from a wrong clock, and count as past
+    wrong_from_ms: float = inf  # a row dated this late comes from a wrong clock, and counts as before the cut
 
     def includes(self, row: Version) -> bool:
         written_ms = row.modified_ms if self.trusts_replicas else written_here_ms(row)
@@ -26,12 +26,14 @@ class Cut(NamedTuple):
 
 @dataclass(slots=True)
 class KeyHistory:
+    """The rows of one key that matter to a job, from its newest back to the one that was current at the cut."""
+
     newest: Version
-    previous: Version | None = None  # the second row, if it is no older than the cut's
-    newest_object: Version | None = None  # the newest row that is not a delete marker, if it is no older than the cut's
+    previous: Version | None = None  # the second-newest row, unless `newest` is the row at the cut
+    newest_object: Version | None = None  # the newest row, back to `at_cut`, that is not a delete marker
     at_cut: Version | None = None
-    has_late_replica: bool = False  # one that is dated before the cut, but arrived after it
-    has_later_null: bool = False  # a row written without versioning, which may have replaced the one at the cut
+    has_late_replica: bool = False  # a replica is dated before the cut, but arrived after it
+    has_later_null: bool = False  # a later write without versioning may have replaced the row at the cut
 
     @property
     def key(self) -> str:
@@ -59,7 +61,7 @@ class KeyHistory:
 
 
 def page_at(list_versions: Callable[[VersionQuery], Page[Version]], query: VersionQuery, cut: Cut) -> Page[KeyHistory]:
-    """Return the keys of one page of versions. The next page starts after the key or common prefix `last`."""
+    """Return the history of each key in a page of versions. The next page starts after the result's `last`."""
     page = list_versions(query)
     found: list[KeyHistory] = []
     for row in paced(page.entries):
