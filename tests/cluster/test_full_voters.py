@@ -101,7 +101,7 @@ def test_another_program_takes_the_last_byte(voters: Voters, is_running: bool) -
         fill(disk)
     if not is_running:
         voters.start()
-    wait_until(lambda: voters.problems().count("no room for more metadata") == 3, "the voters to run again")
+    wait_until(lambda: voters.problems().count("no space for more metadata") == 3, "the voters to run again")
     wait_until(lambda: voters.get("first") == SAMPLE, "a read")
     wait_until(lambda: voters.call("put_object", Key="small", Body=b"small") == "SlowDown", "a refusal")
     wait_until(lambda: voters.call("create_multipart_upload", Key="parts") == "SlowDown", "a refusal")

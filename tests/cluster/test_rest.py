@@ -112,7 +112,7 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
     monkeypatch.setattr(repair.CheckedProcess, "guard", counted)
     monkeypatch.setattr(repair, "AMPLE_BYTES", 0)  # the test's disk may be small
-    for module, name in ((machine, "GLANCE_MAX_S"), (neighbours, "ROUND_MAX_S"), (rqlite_api, "REPLY_MAX_S")):
+    for module, name in ((machine, "SIGNS_MAX_S"), (neighbours, "ROUND_MAX_S"), (rqlite_api, "REPLY_MAX_S")):
         monkeypatch.setattr(module, name, PATIENCE_S)
     for module in (machine, voter):
         monkeypatch.setattr(module, "DISK_MAX_S", NEVER_S)

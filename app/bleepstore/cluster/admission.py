@@ -72,8 +72,8 @@ def outsider_advice(own: Hello, layout: Layout, answers: Answers) -> str:
 
 def replacement(own: Hello, layout: Layout) -> str:
     """Return a clause that tells the operator how this node can replace the member with the same id."""
-    is_at_home = any((each.id, each.address) == (own.node, own.address) for each in layout.nodes)
-    return replace_advice(own.node, "" if is_at_home else own.address)
+    has_same_address = any((each.id, each.address) == (own.node, own.address) for each in layout.nodes)
+    return replace_advice(own.node, "" if has_same_address else own.address)
 
 
 def former_member_advice(own: Hello, layout: Layout) -> str:
@@ -94,10 +94,10 @@ def check_address(own: Hello, answers: Answers) -> None:
 
 def check_copies(own: Hello, layout: Layout, answers: Answers) -> None:
     """Check that no copy of this node's data directory is in service, or runs at the address in the layout."""
-    home = next((each.address for each in layout.nodes if each.incarnation == own.incarnation), "")
+    recorded = next((each.address for each in layout.nodes if each.incarnation == own.incarnation), "")
     for address, each in answers.items():
         is_copy = isinstance(each, Hello) and each.incarnation == own.incarnation and each.run != own.run
-        if isinstance(each, Hello) and is_copy and (each.counter or address == home):
+        if isinstance(each, Hello) and is_copy and (each.counter or address == recorded):
             raise Refusal(f"two nodes have the id {own.node}: a copy of this one is running at {address}. {_OWN_ID}")
 
 
@@ -145,19 +145,19 @@ def check_move(own: Hello, layout: Layout, answers: Answers, seeds: Collection[s
     In such a copy, `cluster.peers` names only copied nodes. The check therefore looks for members among `seeds`, the
     addresses from that setting.
     """
-    homes = {each.incarnation: each.address for each in layout.nodes}
-    if homes.get(own.incarnation, own.address) == own.address or len(homes) == 1:
+    recorded = {each.incarnation: each.address for each in layout.nodes}
+    if recorded.get(own.incarnation, own.address) == own.address or len(recorded) == 1:
         return
     peers = members(own, layout, answers)
     named = members(own, layout, {address: answers.get(address) for address in seeds})
-    change = f"this node's address has changed from {homes[own.incarnation]}"
-    settled = [each for each in peers if each.address == homes[each.incarnation]]
+    change = f"this node's address has changed from {recorded[own.incarnation]}"
+    settled = [each for each in peers if each.address == recorded[each.incarnation]]
     if settled and {each.run for each in settled}.isdisjoint(each.run for each in named):
         raise Waiting(
             f"{change}, and cluster.peers names none of the running members. Unless this node is a copy, add "
             f"{settled[0].address} to that setting"
         )
-    if not (any(each.has_leader for each in peers) if needs_leader else settled or len(named) == len(homes) - 1):
+    if not (any(each.has_leader for each in peers) if needs_leader else settled or len(named) == len(recorded) - 1):
         raise Waiting(
             f"{change}, and it is waiting for the other nodes. If half of them or more have new addresses too, list "
             "those in cluster.peers, start all nodes, and run `bleepstore cluster move` on one"

@@ -81,7 +81,7 @@ def hindrance(status: PoolStatus, node_id: str) -> str:
     full = [each.member for each in status.disks if each.condition == "full"]
     if full and (status.waiting or status.survey_sets_left):
         names = ", ".join(f"{each.path} of {each.node}" for each in full)
-        return f"These disks are full or read-only: {names}. Make room on them, or add a disk or a node."
+        return f"These disks are full or read-only: {names}. Free some space on them, or add a disk or a node."
     if status.survey is None or status.survey_sets_left:
         return ""
     silent = [each.member for each in status.disks if each.state is None]

@@ -4,7 +4,7 @@
     node.layout    {}         -> {layout}: the text of `Layout.dump`
     node.prepare   {}         -> {node, disks}: the fields of a Node and of its Members
     node.pause     {seconds}  -> {}
-    node.room      {}         -> {bytes}: the disk space that the Raft directory has or can get; since 0.12
+    node.room      {}         -> {bytes}: the free space on the Raft directory's disk, plus its databases; since 0.12
 
 A reader ignores fields that it does not know, and uses the default for those that are absent.
 """
@@ -143,7 +143,7 @@ def pause(config: Config, address: str, seconds: float) -> None:
     _call(config, address, "node.pause", {"seconds": seconds}, config.server.shutdown_timeout_s + PREPARE_MAX_S)
 
 
-def room_bytes(config: Config, address: str) -> int:
+def available_bytes(config: Config, address: str) -> int:
     """Return how much disk space a node has for its metadata. Raises: PeerUnavailable, UnknownRoute."""
     return int(_call(config, address, "node.room", {}, HELLO_MAX_S)["bytes"])
 

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 MAJORITY: Final = VOTERS // 2 + 1
 DISK_MAX_S: Final = 15.0  # a disk that takes longer to sync a small file counts as lost
-GLANCE_MAX_S: Final = 0.3  # if reading the voters' signs takes longer, the step is not skipped
+SIGNS_MAX_S: Final = 0.3  # if reading the voters' signs takes longer, the step is not skipped
 RECOVERY_VERSIONS: Final = 1_000_000  # a recovered roster must be newer than any roster on the lost disks
 PROGRESS_EVERY_S: Final = 10.0
 
@@ -55,7 +55,7 @@ class Machine:
         self._silent: list[VoterDisk] = []
         self._roster: Roster | None = None
         self._config = config
-        roster = self._look()
+        roster = self._read_disks()
         if roster is None and os.path.exists(path := config.metadata.sqlite.path):
             raise Refusal(
                 f"{path} holds metadata, but with these settings the metadata belongs on the disks. To keep using the "
@@ -77,7 +77,7 @@ class Machine:
         self._activity = activity = activity or Activity()
         self._rest, self._probes = Rest(activity.monotonic), WritePace(activity.monotonic)
         self._signs: list[object] = []
-        self._glance = Job(self._read_signs)
+        self._signs_job = Job(self._read_signs)
         self.server = PeerServer(config, lambda: Identity(config.cluster.node_id))
 
     @property
@@ -90,29 +90,29 @@ class Machine:
             return
         if not self._has_counted_start:
             own_pool.find_or_create(self._config, self._pool)
-        self._check_port(roster := self._look())
-        if roster is None or (not roster.is_formed and len(self._homes(roster)) < VOTERS):
+        self._check_port(roster := self._read_disks())
+        if roster is None or (not roster.is_formed and len(self._voter_disks(roster)) < VOTERS):
             roster = self._first_roster()
-        homes = self._homes(roster)
-        self._stop_others(roster, homes)
-        if len(homes) < (needed := 1 if roster.has_one_voter else MAJORITY):
-            advice = f". {_RECOVER}" if homes else ""
+        voter_disks = self._voter_disks(roster)
+        self._stop_others(roster, voter_disks)
+        if len(voter_disks) < (needed := 1 if roster.has_one_voter else MAJORITY):
+            advice = f". {_RECOVER}" if voter_disks else ""
             raise Waiting(
-                f"the metadata needs {needed} of its {VOTERS} voters, but the disks have {len(homes)}. "
+                f"the metadata needs {needed} of its {VOTERS} voters, but the disks have {len(voter_disks)}. "
                 f"Mount the others{advice}"
             )
         if not self._has_counted_start:
-            roster = self._count_start(roster, homes)
-        members = self._run(roster, homes)
+            roster = self._count_start(roster, voter_disks)
+        members = self._run(roster, voter_disks)
         if not any(each.is_leader for each in members):
-            is_short = roster.is_formed and len(homes) < VOTERS and len(_joined(roster, homes)) < MAJORITY
+            is_short = roster.is_formed and len(voter_disks) < VOTERS and len(_joined(roster, voter_disks)) < MAJORITY
             advice = f". If that lasts, mount the disks of the other voters. {_RECOVER}" if is_short else ""
             raise Waiting(f"waiting for rqlite to elect a leader{advice}")
         roster = self._record_members(roster)
         if not roster.is_formed:
             raise Waiting("waiting for the voters on the disks to join")
-        self._replace_one(roster, homes, members)
-        if self._is_calm(roster, homes):
+        self._replace_one(roster, voter_disks, members)
+        if self._is_calm(roster, voter_disks):
             self._rest.found_calm()
 
     def make_only_voter(self) -> str:
@@ -120,9 +120,9 @@ class Machine:
 
         The server must be stopped. After an interruption, the call can be repeated. Raises: Refusal, OSError.
         """
-        roster = self._look(may_write=False)
-        homes = self._homes(roster) if roster else {}
-        joined = _joined(roster, homes) if roster else []
+        roster = self._read_disks(may_write=False)
+        voter_disks = self._voter_disks(roster) if roster else {}
+        joined = _joined(roster, voter_disks) if roster else []
         if len(joined) >= MAJORITY:
             raise Refusal(f"the disks have {len(joined)} of the {VOTERS} voters, which is enough. Start the server")
         number = next(iter(joined), None)
@@ -132,17 +132,19 @@ class Machine:
             raise Refusal(
                 f"none of the mounted disks has a current voter{unusable}. Mount the others, or restore a backup"
             )
-        kept, home = roster.seats[number], homes[number]
+        kept, own_disk = roster.seats[number], voter_disks[number]
         seats = tuple(each if each == kept else _unused_seat() for each in roster.seats)
         roster = replace(roster, version=roster.version + RECOVERY_VERSIONS, seats=seats, is_formed=True)
         # The roster changes first, so that the lost voters cannot run beside the one that leads alone. The other disks
         # get it only once the voter's own disk has it.
-        home.wanted_roster = roster
-        run_all([home.job], DISK_MAX_S)
-        if home.roster != roster:
-            raise Refusal(f"{home.directory} cannot be written. Make room on its disk, and run the command again")
+        own_disk.wanted_roster = roster
+        run_all([own_disk.job], DISK_MAX_S)
+        if own_disk.roster != roster:
+            raise Refusal(
+                f"{own_disk.directory} cannot be written. Free some space on its disk, and run the command again"
+            )
         self._publish(roster)
-        recovery_flag.put(directory := os.path.join(home.directory, kept.id))
+        recovery_flag.put(directory := os.path.join(own_disk.directory, kept.id))
         rqlited.force_members(directory, {kept.id: self._addresses[number]})
         return directory
 
@@ -159,18 +161,18 @@ class Machine:
                 disk.wanted_probe = "stamp" if self._probes.is_owed or disk.wanted_probe == "stamp" else "block"
             self._probes.begin()
         is_alert = is_alert or any(each.wanted_probe and each.wanted_stamp for each in self._disks.values())
-        is_known = not is_alert and all(run_all([self._glance], GLANCE_MAX_S)) and None not in self._signs
+        is_known = not is_alert and all(run_all([self._signs_job], SIGNS_MAX_S)) and None not in self._signs
         return self._rest.skips(self._signs if is_known else None)
 
     def _read_signs(self) -> None:
         self._signs = [each.signs() for each in [*self._processes.values()]]
 
-    def _is_calm(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> bool:
+    def _is_calm(self, roster: Roster, voter_disks: Mapping[int, VoterDisk]) -> bool:
         """Return whether all three voters are healthy, know each other and have the same newest commit."""
         processes, seats = self._processes.values(), {each.id for each in roster.seats}
         return (
-            len(_joined(roster, homes)) == VOTERS
-            and all(each in self._active for each in homes.values())
+            len(_joined(roster, voter_disks)) == VOTERS
+            and all(each in self._active for each in voter_disks.values())
             and all(each.is_calm and {*each.report.voters} == seats for each in processes)
             and len({each.latest_operation for each in processes}) == 1
         )
@@ -182,7 +184,7 @@ class Machine:
                 f"changed. Set cluster.bind_addr to :{roster.port}"
             )
 
-    def _look(self, *, may_write: bool = True) -> Roster | None:
+    def _read_disks(self, *, may_write: bool = True) -> Roster | None:
         """Read every disk, write the roster to the pool's disks that lack it, and return the newest roster."""
         layout = self._pool.known_layout()
         mounted = {each.id: each.path for each in self._pool.local_disks()}
@@ -205,19 +207,19 @@ class Machine:
                 self._roster = max(self._roster or disk.roster, disk.roster, key=lambda each: each.version)
         return self._roster
 
-    def _homes(self, roster: Roster) -> dict[int, VoterDisk]:
+    def _voter_disks(self, roster: Roster) -> dict[int, VoterDisk]:
         """Return the disk of each usable voter, by its index in the roster."""
         # If several disks are slow at once, the machine is overloaded, and stopping their voters would not help.
         disks = [each for each in self._disks.values() if [each] != self._silent]
-        homes = {number: disk for number, seat in enumerate(roster.seats) for disk in disks if disk.holds(seat)}
+        voter_disks = {number: disk for number, seat in enumerate(roster.seats) for disk in disks if disk.holds(seat)}
         for disk in self._disks.values():
-            seats = [roster.seats[number] for number, home in homes.items() if home is disk]
+            seats = [roster.seats[number] for number, each in voter_disks.items() if each is disk]
             disk.wanted_stamp = (seats[0].id, seats[0].counter) if seats else None
-        return homes
+        return voter_disks
 
     def _publish(self, roster: Roster) -> Roster:
         self._roster = roster
-        self._look()
+        self._read_disks()
         return roster
 
     def _first_roster(self) -> Roster:
@@ -235,39 +237,39 @@ class Machine:
         disk.wanted_stamp = (seat.id, 0)
         return seat
 
-    def _count_start(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> Roster:
+    def _count_start(self, roster: Roster, voter_disks: Mapping[int, VoterDisk]) -> Roster:
         """Increment each voter's stamp file and then the roster, so that a rolled-back disk can be recognised."""
-        for number, disk in homes.items():
+        for number, disk in voter_disks.items():
             disk.wanted_stamp = (roster.seats[number].id, roster.seats[number].counter + 1)
-        self._look()
+        self._read_disks()
         seats = list(roster.seats)
-        for number, disk in homes.items():
+        for number, disk in voter_disks.items():
             seats[number] = replace(
                 seats[number], counter=max(seats[number].counter, disk.stamps.get(seats[number].id, 0))
             )
         self._has_counted_start = True
         return self._publish(roster.changed(seats=tuple(seats)))
 
-    def _stop_others(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> None:
+    def _stop_others(self, roster: Roster, voter_disks: Mapping[int, VoterDisk]) -> None:
         """Kill the voters whose disks are lost. Otherwise a leader that cannot write would stall all writes."""
-        for raft_id in self._processes.keys() - {roster.seats[number].id for number in homes}:
+        for raft_id in self._processes.keys() - {roster.seats[number].id for number in voter_disks}:
             self._processes.pop(raft_id).stop(is_graceful=False)
             del self._joiners[raft_id]
-        lost = [seat.id for number, seat in enumerate(roster.seats) if number not in homes]
+        lost = [seat.id for number, seat in enumerate(roster.seats) if number not in voter_disks]
         if lost and lost != self._lost:
-            _log.error("metadata.voter_lost", extra={"voters": ",".join(lost), "remaining": len(homes)})
+            _log.error("metadata.voter_lost", extra={"voters": ",".join(lost), "remaining": len(voter_disks)})
         self._lost = lost
 
-    def _run(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> list[RaftMember]:
+    def _run(self, roster: Roster, voter_disks: Mapping[int, VoterDisk]) -> list[RaftMember]:
         """Start the voters that can start. If one of them knows the leader, return its list of members."""
         members: list[RaftMember] = []
         guide, failure = "", None
         running: dict[Seat, list[RaftMember]] = {}  # the Raft members that each running voter knows
         is_founding = not any(each.has_joined for each in roster.seats)
-        for number in sorted(homes, key=lambda each: not roster.seats[each].has_joined):
+        for number in sorted(voter_disks, key=lambda each: not roster.seats[each].has_joined):
             seat, address = roster.seats[number], self._addresses[number]
             if seat.id not in self._processes:
-                directory = os.path.join(homes[number].directory, seat.id)
+                directory = os.path.join(voter_disks[number].directory, seat.id)
                 recovery_flag.announce(self._config.cluster.data_dir, directory)
                 self._processes[seat.id] = CheckedProcess(self._config, self._program, directory, address, address)
                 self._joiners[seat.id] = Joiner(self._config, self._processes[seat.id])
@@ -283,7 +285,7 @@ class Machine:
                         members, guide = seen, address
                 elif seat.has_joined or (number == 0 and is_founding) or joiner.may_have_vote():
                     process.start(seat.id)
-                elif all(each.roster == roster for each in homes.values()):
+                elif all(each.roster == roster for each in voter_disks.values()):
                     # The disks have the roster, so the voter that this one replaces can never be started again.
                     self._start_new(seat, roster, members, guide)
             except (Waiting, OSError) as error:
@@ -340,12 +342,14 @@ class Machine:
             roster = self._publish(roster.changed(is_formed=True))
         return roster
 
-    def _replace_one(self, roster: Roster, homes: Mapping[int, VoterDisk], members: list[RaftMember]) -> None:
+    def _replace_one(self, roster: Roster, voter_disks: Mapping[int, VoterDisk], members: list[RaftMember]) -> None:
         """Assign a new voter to a spare disk, to replace a lost voter or else one whose disk is leaving the pool."""
-        spare = next((each for each in self._active if each not in homes.values() and each.roster == roster), None)
-        vacant = [number for number in range(VOTERS) if number not in homes]
+        spare = next(
+            (each for each in self._active if each not in voter_disks.values() and each.roster == roster), None
+        )
+        vacant = [number for number in range(VOTERS) if number not in voter_disks]
         unused = [number for number in vacant if not roster.seats[number].has_joined]  # two after a recovery
-        leaving = [number for number, disk in homes.items() if disk not in self._active]
+        leaving = [number for number, disk in voter_disks.items() if disk not in self._active]
         number = next(iter(unused or vacant or leaving), None)
         if spare is None or number is None:
             return
@@ -355,9 +359,9 @@ class Machine:
             self._publish(roster.with_seat(number, self._new_seat(spare)))
 
 
-def _joined(roster: Roster, homes: Mapping[int, VoterDisk]) -> list[int]:
+def _joined(roster: Roster, voter_disks: Mapping[int, VoterDisk]) -> list[int]:
     """Return the roster indexes of the usable voters that have joined Raft."""
-    return [number for number in homes if roster.seats[number].has_joined]
+    return [number for number in voter_disks if roster.seats[number].has_joined]
 
 
 def _has_vote(seat: Seat, members: list[RaftMember]) -> bool:

@@ -54,12 +54,12 @@ class Nodes:
 
     reports: tuple[NodeReport, ...]
     has_raft: bool
-    seats: tuple[RaftStats, ...] = ()  # on a single machine: the Raft state of each voter that answers
+    local_views: tuple[RaftStats, ...] = ()  # on a single machine: the Raft state of each voter that answers
     faults: tuple[str, ...] = ()  # a sentence for each broken link, and for each voter that is full or damaged
 
     @cached_property
     def views(self) -> tuple[RaftStats, ...]:
-        return (*self.seats, *(each.raft for each in self.reports if each.raft))
+        return (*self.local_views, *(each.raft for each in self.reports if each.raft))
 
     @cached_property
     def leading(self) -> RaftStats | None:
@@ -104,7 +104,7 @@ class Nodes:
     @property
     def unpatched(self) -> list[str]:
         """The ids of the nodes, or of a single machine's voters, that are running a stock rqlited."""
-        views = {each.id: each for each in self.seats} | {each.node.id: each.raft for each in self.reports}
+        views = {each.id: each for each in self.local_views} | {each.node.id: each.raft for each in self.reports}
         return [name for name, view in views.items() if view and not build.is_patched(view.version)]
 
     @property

@@ -96,7 +96,7 @@ def estimate_bytes(rebalance: Rebalance, pool: Pool, status: PoolStatus) -> int:
         if disk.state is not None and (needed_bytes := int((new - old) * each_bytes)) > disk.state.free_bytes:
             raise Refusal(
                 f"{disk.member.name} would receive about {binary_size(needed_bytes)}, but has only "
-                f"{binary_size(disk.state.free_bytes)} free. Make room, or add a disk beside it"
+                f"{binary_size(disk.state.free_bytes)} free. Free some space, or add a disk beside it"
             )
     return int(rebalance.moved * each_bytes)
 

@@ -28,8 +28,8 @@ STEP_S: Final = 1.0
 QUICK_STEP_S: Final = 0.1  # after a change, while the node is waiting
 FORMING_STEP_S: Final = 0.03  # replaces QUICK_STEP_S while a cluster forms, which takes a dozen steps
 QUICK_FOR_S: Final = 5.0
-TURN_S: Final = 0.25  # the main thread checks its deadlines this often
-SERVING_TURN_S: Final = 10.0  # there are no deadlines while the node serves
+POLL_S: Final = 0.25  # the main thread checks its deadlines this often
+SERVING_POLL_S: Final = 10.0  # there are no deadlines while the node serves
 REMIND_EVERY_S: Final = 60.0
 PROGRESS_EVERY_S: Final = 10.0  # how often to log a reason in which only the counts have changed
 SERVICES_STOP_MAX_S: Final = 30.0
@@ -102,7 +102,7 @@ class Supervisor:
         while self._exit_status is None or self._is_started:
             self._adjust()
             is_serving = self._services.status == hello.SERVING
-            ready = dict(poll.poll((SERVING_TURN_S if is_serving else TURN_S) * 1_000))
+            ready = dict(poll.poll((SERVING_POLL_S if is_serving else POLL_S) * 1_000))
             if self._wake_read in ready:
                 for received in os.read(self._wake_read, 256).replace(b"\0", b""):
                     self._handle_signal(signal.Signals(received))

@@ -42,7 +42,7 @@ class Likeness:
 
 def is_same_object(first: Version, second: Version) -> bool:
     """Like `Likeness.is_same`, but ignore annotations."""
-    return first.etag == second.etag and _essence(first) == _essence(second)
+    return first.etag == second.etag and _compared_fields(first) == _compared_fields(second)
 
 
 def read_each(metadata: MetadataStore, read: Callable[[Version], T], versions: Sequence[Version]) -> list[T]:
@@ -52,7 +52,7 @@ def read_each(metadata: MetadataStore, read: Callable[[Version], T], versions: S
     return [read(each) for each in runtime.paced(versions)]
 
 
-def _essence(row: Version) -> tuple[object, ...]:
+def _compared_fields(row: Version) -> tuple[object, ...]:
     stored = row.attributes
     described = sorted(stored.headers), sorted(stored.user_metadata), stored.website_redirect, sorted(row.tags)
     return row.is_delete_marker, row.size_bytes, row.checksum, row.encryption, *described

@@ -50,8 +50,8 @@ class HotDirectory(HotTier):
     def budget_bytes(self, database_bytes: int) -> int:
         disk = shutil.disk_usage(self.address)
         wanted_bytes = self._sizes[_WANTED]
-        room_bytes = self.used_bytes + self._spare_bytes(disk.total, disk.free) - database_bytes
-        return min(self.max_bytes, room_bytes - (wanted_bytes if wanted_bytes <= room_bytes else 0))
+        capacity_bytes = self.used_bytes + self._spare_bytes(disk.total, disk.free) - database_bytes
+        return min(self.max_bytes, capacity_bytes - (wanted_bytes if wanted_bytes <= capacity_bytes else 0))
 
     def has(self, ref: BlobRef) -> bool:
         return os.path.exists(self.files.path(ref))

@@ -110,7 +110,7 @@ class CommitLog:
     def is_fenced(self) -> bool:
         return bool(self.read("SELECT fence FROM tier_state")[0][0])
 
-    def require_room(self) -> None:
+    def require_capacity(self) -> None:
         """Check that the store may accept more data. Raises: Fenced, Lagging."""
         is_fenced, is_lagging = self.limits()
         if is_fenced or is_lagging:

@@ -53,11 +53,11 @@ class Ownership:
         state = self._log.state()
         seen = []
 
-        def look() -> None:
+        def read() -> None:
             with suppress(S3Error):
-                seen.append(self._look(state))
+                seen.append(self._read_cold_tier(state))
 
-        run_all([Job(look)], FIRST_CONTACT_MAX_S)
+        run_all([Job(read)], FIRST_CONTACT_MAX_S)
         with suppress(S3Error):  # fenced, or the disk is full
             if seen:
                 self._judge(state, *seen[0])
@@ -66,13 +66,13 @@ class Ownership:
 
     def approve(self) -> None:
         """Let a database that has shipped nothing take over the cold tier as it is now."""
-        token = takeover_token(self._cold, *self._look(self._log.state()))
+        token = takeover_token(self._cold, *self._read_cold_tier(self._log.state()))
         self._log.update(approved_token=token, fence="", token="")
 
     def take_over(self) -> None:
         """Begin a new timeline at the high-water mark. Can be killed and repeated. Raises: Fenced, Overtaken."""
         state = self._log.state()
-        marker, files = self._look(state)
+        marker, files = self._read_cold_tier(state)
         self._judge(state, marker, files)
         known = [state.timeline, "" if marker is None else marker.timeline, *(file.timeline for file in files[-1:])]
         timeline = state.next_timeline or f"{max(map(generation, known)) + 1:010}_{secrets.token_hex(4)}"
@@ -111,7 +111,7 @@ class Ownership:
             self._cold.storage.write_mark(dump(theirs._replace(timeline=newest.timeline)).encode())
         raise Overtaken(f"Another server has shipped to {self._cold.address} during the takeover.")
 
-    def _look(self, state: State) -> tuple[OwnershipMarker | None, list[LogFile]]:
+    def _read_cold_tier(self, state: State) -> tuple[OwnershipMarker | None, list[LogFile]]:
         marker = read_marker(self._cold, (state.timeline, state.next_timeline))
         files = self._cold.files()
         if marker is not None and self._is_late(state, marker, files):

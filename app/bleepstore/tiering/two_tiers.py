@@ -117,7 +117,7 @@ class TwoTiers(Wrapper):
         log = self._active_log()
         if log is None:
             return self._below.create(size_hint)
-        log.require_room()
+        log.require_capacity()
         until_s = time.monotonic() + EVICTION_WAIT_MAX_S
         while self.hot.used_bytes >= self.hot.max_bytes:
             if time.monotonic() > until_s:

@@ -19,7 +19,7 @@ from bleepstore.util import voter_flags
 
 EVERY_S: Final = 24 * 3_600.0
 FIRST_AFTER_S: Final = 60.0  # the earliest periodic check after a start, or after a check that has failed
-REST: Final = 4  # periodic checks and successive rounds pause this many times as long as they have worked
+PAUSE_FACTOR: Final = 4  # periodic checks and successive rounds pause this many times as long as they have worked
 ROUND_PAUSE_MIN_S: Final = 5.0  # lets a repair begin before more reads of the damaged data start another round
 SCAN_MAX_S: Final = 12 * 3_600.0
 
@@ -63,7 +63,7 @@ class DamageCheck:
         now_s = time.monotonic()
         self.round = max(self.round, *(each.round for each in reports))
         if not voter_reports.is_settled(reports):
-            self._round_due_s = now_s + max(ROUND_PAUSE_MIN_S, REST * self._took_s)
+            self._round_due_s = now_s + max(ROUND_PAUSE_MIN_S, PAUSE_FACTOR * self._took_s)
         elif now_s >= self._round_due_s and voter_flags.is_set(self._data_dir, voter_flags.SUSPECT):
             voter_flags.put(self._data_dir, voter_flags.SUSPECT, value=False)
             self.round += 1
@@ -87,8 +87,9 @@ class DamageCheck:
                 scan.wait(1)
 
     def _start(self) -> None:
-        rest = REST if self.checked == self.round else 0
-        command = [sys.executable, "-P", "-m", "bleepstore.cluster.voters.damage_scan", self._directory, str(rest)]
+        pause_factor = PAUSE_FACTOR if self.checked == self.round else 0
+        module = "bleepstore.cluster.voters.damage_scan"
+        command = [sys.executable, "-P", "-m", module, self._directory, str(pause_factor)]
         self._scan = subprocess.Popen(
             bound_to_caller(command), env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)},
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, process_group=0,
@@ -103,7 +104,7 @@ class DamageCheck:
             self.live, self.snapshot = map(frozenset, json.loads(last_line))
         except ValueError:
             self.snapshot |= {UNCHECKED}
-            self._due_s = now_s + max(FIRST_AFTER_S, REST * (now_s - self._began_s))
+            self._due_s = now_s + max(FIRST_AFTER_S, PAUSE_FACTOR * (now_s - self._began_s))
             _log.warning("rqlited.check_failed", extra=fields | {"reason": last_line})
         else:
             self._due_s = now_s + EVERY_S

@@ -1,8 +1,8 @@
 """A program that looks for damage in a running voter's live database and snapshot.
 
-    python -m bleepstore.cluster.voters.damage_scan DIRECTORY REST    prints [live findings, snapshot findings] as JSON
+    python -m bleepstore.cluster.voters.damage_scan DIRECTORY PAUSE_FACTOR
 
-rqlite's pages have no checksums, so there are three checks:
+It prints [live findings, snapshot findings] as JSON. rqlite's pages have no checksums, so there are three checks:
 
  * Small objects must match the digests in their rows.
  * SQLite's integrity check must pass.
@@ -10,7 +10,7 @@ rqlite's pages have no checksums, so there are three checks:
 
 rqlited must never wait long for this program. Reads of the live database are therefore short. The snapshot is read
 without locks, and a finding counts only if the files have not changed meanwhile. After each batch, the program sleeps
-REST times as long as it has worked.
+PAUSE_FACTOR times as long as it has worked.
 """
 
 from __future__ import annotations
@@ -56,9 +56,9 @@ Batch = tuple[set[str], int | None]  # the findings, and where the next batch be
 
 
 class Scan:
-    def __init__(self, directory: str, rest: float) -> None:
+    def __init__(self, directory: str, pause_factor: float) -> None:
         self._directory = directory
-        self._rest = rest
+        self._pause_factor = pause_factor
 
     def run(self) -> tuple[set[str], set[str]]:
         """Return the findings in the live database and in the snapshot. Raises: OSError."""
@@ -85,7 +85,7 @@ class Scan:
             found, position = self._confirmed(batch, position)
             if len(findings := findings | found) > OBJECTS_MAX:
                 return {*sorted(findings)[:OBJECTS_MAX], MANY}
-            time.sleep(self._rest * (time.monotonic() - began_s))
+            time.sleep(self._pause_factor * (time.monotonic() - began_s))
         return findings
 
     def _confirmed(self, batch: Callable[[int], Batch], position: int) -> Batch:
@@ -180,10 +180,10 @@ def _structure(connection: apsw.Connection, _: int) -> Batch:
     return set(), None
 
 
-def main(directory: str, rest: str) -> None:
+def main(directory: str, pause_factor: str) -> None:
     voter_flags.put(directory, CHECKED, value=False)
     try:
-        findings = Scan(directory, float(rest)).run()
+        findings = Scan(directory, float(pause_factor)).run()
     except (OSError, apsw.Error) as error:
         sys.exit(str(error))
     voter_flags.put(directory, CHECKED, value=not any(findings))

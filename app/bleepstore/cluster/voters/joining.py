@@ -72,7 +72,7 @@ class Joiner:
             needed_bytes = COPIES * position.database_bytes + voter_space.WORK_MIN_BYTES
             if room_bytes(self._directory) < needed_bytes:
                 raise Waiting(
-                    f"the metadata needs {needed_bytes >> 20} MiB in {self._directory}. Make room on that disk"
+                    f"the metadata needs {needed_bytes >> 20} MiB in {self._directory}. Free some space on that disk"
                 )
             if rqlited.SOURCE_LOG_ENTRIES < position.commit_index < WHOLE_LOG_MAX_ENTRIES:
                 with suppress(OSError):

@@ -76,15 +76,15 @@ class Loading:
             return False
         least_bytes = needed_bytes(self._size_bytes)
         try:
-            rooms = dict(self._node_rooms() if self._config.is_cluster else self._disk_rooms())
+            available = dict(self._space_of_nodes() if self._config.is_cluster else self._space_of_disks())
         except UnknownRoute:  # a supervisor before 0.12 would not join again
             if self._size_bytes <= LOAD_MAX_BYTES and not is_resumed:
                 return False
             raise ServiceUnavailable("To restore this much metadata, first upgrade all nodes.") from None
-        if short := [f"{name} has {room >> 20} MiB" for name, room in rooms.items() if room < least_bytes]:
+        if short := [f"{name} has {size >> 20} MiB" for name, size in available.items() if size < least_bytes]:
             raise ServiceUnavailable(
                 f"Each voter needs {least_bytes >> 20} MiB of disk space for the metadata, but {', '.join(short)}. "
-                "Make room, and run the command again."
+                "Free some space, and run the command again."
             )
         return True
 
@@ -116,12 +116,12 @@ class Loading:
         self._wait_for_members("copying the metadata to the other voters")
         self._finish()
 
-    def _node_rooms(self) -> Iterator[tuple[str, int]]:
+    def _space_of_nodes(self) -> Iterator[tuple[str, int]]:
         layout = managed_rqlite.load_layout(self._config.cluster.data_dir)
         for node in layout.nodes if layout else ():
-            yield f"cluster.data_dir of {node.id}", hello.room_bytes(self._config, node.address)
+            yield f"cluster.data_dir of {node.id}", hello.available_bytes(self._config, node.address)
 
-    def _disk_rooms(self) -> Iterator[tuple[str, int]]:
+    def _space_of_disks(self) -> Iterator[tuple[str, int]]:
         """Yield each local voter's directory and available bytes. Voters on one file system get equal shares."""
         devices = defaultdict(list)
         for node in self._nodes:

@@ -142,7 +142,7 @@ class CheckedProcess(Process):
         elif check.summary:
             problem = f"its metadata is damaged ({check.summary})"
         elif space.is_full:
-            problem = f"the disk of {self.directory} has no room for more metadata"
+            problem = f"the disk of {self.directory} has no space for more metadata"
         return Report(
             raft_id,
             leader=next((each.id for each in self._members if each.is_leader), ""),
@@ -164,7 +164,7 @@ class CheckedProcess(Process):
         return "rebuild" if check.summary and self._may_rebuild() else ""
 
     def _may_rebuild(self) -> bool:
-        return time.monotonic() >= self._rebuild_due_s and self._space.has_room_to_rebuild()
+        return time.monotonic() >= self._rebuild_due_s and self._space.has_space_to_rebuild()
 
     def _repair(self, leader: Report, reports: Sequence[Report]) -> bool:
         """Repair a running voter if it is next in line. Return whether it has been stopped for a rebuild."""

@@ -26,7 +26,7 @@ _ROUTINE: Final = re.compile(
 _NO_SPACE: Final = re.compile(r"no space left|disk is full|quota exceeded")
 _OWN_FILES: Final = re.compile(r"failed to open store|^panic:|^fatal error:")
 # These failures come from the environment, so rebuilding the voter's files would not help.
-_PASSING: Final = re.compile(
+_TRANSIENT: Final = re.compile(
     r"already in use|too many open files|permission denied|not permitted|read-only file|file too large"
     r"|cannot allocate|out of memory|temporarily unavailable|failed to create new OS thread"
 )
@@ -39,7 +39,7 @@ class LogRelay:
 
     def __init__(self, directory: str) -> None:
         self.has_lacked_space = False
-        self._has_passing_cause = False
+        self._has_transient_cause = False
         self._directory = directory
         self._thread: threading.Thread | None = None
         self._last_line = ""
@@ -48,10 +48,10 @@ class LogRelay:
     @property
     def blames_files(self) -> bool:
         """Whether the log shows that the process ended because its own files are unusable."""
-        return bool(_OWN_FILES.search(self._last_line)) and not (self._has_passing_cause or self.has_lacked_space)
+        return bool(_OWN_FILES.search(self._last_line)) and not (self._has_transient_cause or self.has_lacked_space)
 
     def follow(self, stream: IO[bytes]) -> None:
-        self.has_lacked_space = self._has_passing_cause = False
+        self.has_lacked_space = self._has_transient_cause = False
         self._last_line = ""
         self._thread = threading.Thread(target=self._relay, args=(stream,), name="rqlited-log", daemon=True)
         self._thread.start()
@@ -69,7 +69,7 @@ class LogRelay:
                 if not self._last_line.startswith(("panic:", "fatal error:")):  # stack traces follow these
                     self._last_line = line
                 self.has_lacked_space |= bool(_NO_SPACE.search(line))
-                self._has_passing_cause |= bool(_PASSING.search(line))
+                self._has_transient_cause |= bool(_TRANSIENT.search(line))
                 level = WARNING if self._deserves_warning(line) else DEBUG
                 _log.log(level, "rqlited.log", extra={"directory": self._directory, "line": line})
 

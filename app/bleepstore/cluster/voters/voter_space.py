@@ -46,7 +46,7 @@ WAL_SHARE: Final = 8  # the write-ahead log may take an eighth of the free space
 BYTES_PER_ENTRY: Final = 256 * 1_024  # a snapshot keeps one entry of the Raft log for this much free space
 POLL_S: Final = 1.0
 QUICK_POLL_S: Final = 0.1
-LOOK_EVERY_S: Final = 30.0  # how often to count the free pages while the disk is not full
+COUNT_PAGES_EVERY_S: Final = 30.0  # how often to count the free pages while the disk is not full
 QUICK_VACUUM_BYTES: Final = 64 * MIB  # a VACUUM of this many used bytes holds up requests for about a second
 UNUSED_MIN_BYTES: Final = 16 * MIB
 VACUUM_EVERY_S: Final = 10.0
@@ -87,7 +87,7 @@ class VoterSpace:
         self._directory = directory
         self._setting: int | None = chosen(config.storage.reserve_bytes, None)
         self._reserve_bytes = 0
-        self._vacuum_due_s = self._look_due_s = 0.0
+        self._vacuum_due_s = self._count_due_s = 0.0
 
     def adjust_ballast(self) -> None:
         """Delete the ballast if the disk is nearly full, or recreate it once there is space. Update `free_bytes`."""
@@ -106,15 +106,15 @@ class VoterSpace:
         """Free as much space as possible for a stopped voter. Return how many more bytes it needs in order to start."""
         self.adjust_ballast()
         snapshot_bytes = max(map(os.path.getsize, rqlite_files.paths(self._directory, SNAPSHOT)), default=0)
-        room_bytes = self.free_bytes + size_bytes(self._directory, DATABASE, WAL, *SCRATCH) - snapshot_bytes
-        if room_bytes < snapshot_bytes + WORK_MIN_BYTES:
+        available_bytes = self.free_bytes + size_bytes(self._directory, DATABASE, WAL, *SCRATCH) - snapshot_bytes
+        if available_bytes < snapshot_bytes + WORK_MIN_BYTES:
             # After a failed snapshot, rqlited wants to take a full one, which would not fit. It is also unnecessary,
             # because a start recreates the database from the snapshot.
             files.unlink(os.path.join(self._directory, rqlite_files.FULL_NEEDED))
         self.is_full = self.free_bytes < self._reserve_bytes
-        return max(0, START_MIN_BYTES - room_bytes)
+        return max(0, START_MIN_BYTES - available_bytes)
 
-    def has_room_to_rebuild(self) -> bool:
+    def has_space_to_rebuild(self) -> bool:
         """Return whether a new snapshot and database fit beside the old snapshot."""
         released_bytes = size_bytes(self._directory, f"{DATABASE}*", f"{rqlite_files.DAMAGED}/{SNAPSHOT}")
         needed_bytes = 2 * size_bytes(self._directory, SNAPSHOT) + WORK_MIN_BYTES
@@ -125,14 +125,14 @@ class VoterSpace:
         threading.Thread(target=self._run, args=(process, api, kill), name="space-watch", daemon=True).start()
 
     def _run(self, process: subprocess.Popen[bytes], api: RqliteApi, kill: Callable[[str], None]) -> None:
-        has_had_room = False  # a start on a full disk first has to delete the old database
+        has_had_space = False  # a start on a full disk first has to delete the old database
         with closing(api):
             while process.returncode is None:
                 with suppress(OSError):  # the supervisor's steps report a failing disk or rqlited
                     if shutil.disk_usage(self._directory).free >= FREE_MIN_BYTES:
-                        has_had_room = True
+                        has_had_space = True
                         self._tend(api)
-                    elif has_had_room or api.query([["SELECT 1"]]):
+                    elif has_had_space or api.query([["SELECT 1"]]):
                         kill(f"the disk of {self._directory} is full")
                         return
                 time.sleep(POLL_S if self.free_bytes >= AMPLE_BYTES else QUICK_POLL_S)
@@ -143,8 +143,8 @@ class VoterSpace:
         needed_bytes = max(self._reserve_bytes, database_bytes + WORK_MIN_BYTES)
         if free_bytes >= needed_bytes:
             self.is_full = False
-        if free_bytes < needed_bytes or (database_bytes > UNUSED_MIN_BYTES and time.monotonic() >= self._look_due_s):
-            self._look_due_s = time.monotonic() + LOOK_EVERY_S
+        if free_bytes < needed_bytes or (database_bytes > UNUSED_MIN_BYTES and time.monotonic() >= self._count_due_s):
+            self._count_due_s = time.monotonic() + COUNT_PAGES_EVERY_S
             total_bytes, unused_bytes = next(iter(api.query([[_PAGES]])[0]), (0, 0))
             # A free page is in both the database and the snapshot.
             self.is_full = free_bytes + 2 * unused_bytes < needed_bytes or free_bytes < self._reserve_bytes // 2

@@ -84,7 +84,7 @@ class HotPool(HotTier):
         reserve_bytes = chosen(settings.reserve_bytes, None)
         super().__init__(storage, address, config.cluster.data_dir, settings.tiered.hot.max_bytes, reserve_bytes)
         self.answering: set[str] = set()  # the ids of the disks that answered when the budget was last measured
-        self._room_bytes = 0
+        self._capacity_bytes = 0
         self._measured_s = -inf
 
     @property
@@ -93,9 +93,11 @@ class HotPool(HotTier):
 
     def budget_bytes(self, database_bytes: int) -> int:
         if time.monotonic() - self._measured_s >= MEASURE_EVERY_S:
-            self._room_bytes = min(self._spare_room(database_bytes), default=self.max_bytes) + self.used_bytes
+            self._capacity_bytes = (
+                min(self._remaining_capacities(database_bytes), default=self.max_bytes) + self.used_bytes
+            )
             self._measured_s = time.monotonic()
-        return min(self.max_bytes, self._room_bytes)
+        return min(self.max_bytes, self._capacity_bytes)
 
     def has(self, ref: BlobRef) -> bool:
         return not self.evicted([ref]) and bool(locate(self.storage.calls, ref).fragments)
@@ -178,7 +180,7 @@ class HotPool(HotTier):
             if self.log.is_active:
                 self.log.write(_USE, refs=json.dumps(list(islice(reads_ns, SAVED_READS_MAX))))
 
-    def _spare_room(self, database_bytes: int) -> Iterator[int]:
+    def _remaining_capacities(self, database_bytes: int) -> Iterator[int]:
         """Yield, for each disk, how many more bytes of blobs the pool can store before that disk is full."""
         layout = self.storage.pool.layout
         states = successes(self.storage.calls.each(layout.disks, lambda disk: disk.state()))

@@ -20,7 +20,7 @@ DETACHED: Final = "detached"  # the value of COLD_TIER after `tier detach`, unti
 VIEW_MAX_S: Final = 0.5
 POLL_S: Final = 0.2
 EAGER_S: Final = 0.02  # the view's maximum age while clients wait for the shipper, or a limit is near
-ROOM_SHARE: Final = 32  # a process refreshes its view early once it has used 1/32 of the remaining capacity
+REFRESH_SHARE: Final = 32  # a process refreshes its view early once it has used 1/32 of the remaining capacity
 
 _READ_VIEW: Final = f"""
 SELECT state.*, hot_bytes, page_count * page_size, (SELECT body FROM notes WHERE name = '{properties.COLD_TIER.name}')
@@ -80,8 +80,10 @@ class RaftLog(CommitLog):
             *state, hot_bytes, database_bytes, cold_tier = self.read(_READ_VIEW)[0]
             view = View(State(*state), hot_bytes, database_bytes, cold_tier)
             self._view = view
-            room_bytes = min(self._settings.hot.max_bytes - hot_bytes, view.state.lag_max_bytes - view.state.lag_bytes)
-            self._allowance_bytes = room_bytes // ROOM_SHARE
+            remaining_bytes = min(
+                self._settings.hot.max_bytes - hot_bytes, view.state.lag_max_bytes - view.state.lag_bytes
+            )
+            self._allowance_bytes = remaining_bytes // REFRESH_SHARE
         return view
 
     def spend(self, size_bytes: int) -> None:

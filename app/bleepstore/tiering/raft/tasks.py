@@ -21,7 +21,7 @@ from bleepstore.tiering.raft.hot_pool import HotPool
 from bleepstore.tiering.tier import Tier
 
 LEASE: Final = "tier.shipper"
-LOOK_EVERY_S: Final = 1.0
+CHECK_INTERVAL_S: Final = 1.0
 ABSTAIN_S: Final = 3.0
 RECOUNT_SHARE: Final = 20  # recounts run for at most 1/20 of the time
 
@@ -106,4 +106,4 @@ def _repeat(step: Callable[[], object]) -> None:
             step()
         except Exception as error:
             tasks.log_failure("cluster", error)
-        time.sleep(LOOK_EVERY_S)
+        time.sleep(CHECK_INTERVAL_S)

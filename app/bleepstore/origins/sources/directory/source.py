@@ -37,7 +37,7 @@ SIZE_THREADS: Final = 4
 SIZES_MAX_S: Final = 10.0
 PAUSES_S: Final = (0.05, 0.25, 1.0)
 
-_PASSING: Final = frozenset({errno.ESTALE, errno.EAGAIN})  # EAGAIN: a file server such as Samba is giving up a lease
+_TRANSIENT: Final = frozenset({errno.ESTALE, errno.EAGAIN})  # EAGAIN: a file server such as Samba is giving up a lease
 _AS_FILE: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_NOCTTY  # it may have just become a link or a FIFO
 
 
@@ -132,7 +132,7 @@ class DirectorySource(Source):
         """Return the function's result, or None if there is no such file. Raises: Unreadable, OriginUnavailable."""
         call = partial(self._readers.offload, function, key)
         try:
-            return retry(call, OSError, PAUSES_S, only_if=lambda error: error.errno in _PASSING)
+            return retry(call, OSError, PAUSES_S, only_if=lambda error: error.errno in _TRANSIENT)
         except SlowDown:
             raise self._hung() from None
         except PermissionError:
