@@ -12,7 +12,7 @@ import hmac
 import math
 import secrets
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import copy
 from functools import lru_cache
 
@@ -20,15 +20,13 @@ from bleepstore.auth import payload_mode
 from bleepstore.auth.canonical import (
     SERVICE,
     canonical_path,
-    canonical_request,
     decode_part,
     query_pairs,
     sign,
     signing_key,
-    string_to_sign,
 )
 from bleepstore.auth.chunked import ChunkSigner
-from bleepstore.auth.credentials import Credential, read_timestamp, write_timestamp
+from bleepstore.auth.credentials import Credential, read_timestamp
 from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature, SignatureTemplate
 from bleepstore.auth.payload_mode import PayloadHashMissing, read_mode
 from bleepstore.auth.presigned_parser import (
@@ -46,6 +44,7 @@ from bleepstore.auth.signature_parser import (
     header_time,
     signature_v2,
 )
+from bleepstore.auth.signed_texts import mismatch_error, signed_texts, signed_variants
 from bleepstore.auth.signer_cache import TOKEN, known_signer, query_signed_in_header, unsigned_headers
 from bleepstore.domain.errors import (
     AccessDenied,
@@ -289,7 +288,7 @@ class Authenticator:
         if mode.has_signatures:
             return None
         _check_signed(headers, claim.signed)
-        _, text = _signed_texts(method, canonical_path(raw_path), headers, claim)
+        _, text = signed_texts(method, canonical_path(raw_path), headers, claim)
         return ParsedSignature(claim, text, mode, since_s, until_s, authorization is None, headers.get(TOKEN))
 
     def signature_template(
@@ -394,18 +393,18 @@ class Authenticator:
         if watch is not None:
             watch.passed("key")
         path = canonical_path(raw_path)
-        request, text = _signed_texts(method, path, headers, claim)
+        request, text = signed_texts(method, path, headers, claim)
         if watch is not None:
             watch.passed("canonical")
         is_signed = _is_signature(key, text, claim)
         if watch is not None:
             watch.passed("compare")
-        for variant in () if is_signed else _variants(headers, claim, self._signing_hosts):
-            _, other = _signed_texts(method, path, *variant)
+        for variant in () if is_signed else signed_variants(headers, claim, self._signing_hosts):
+            _, other = signed_texts(method, path, *variant)
             is_signed = is_signed or _is_signature(key, other, claim)
         if is_signed and credential is not None:
             return credential, key
-        mismatch, unknown = _mismatch(claim, request, text), InvalidAccessKeyId(AWSAccessKeyId=scope.access_key)
+        mismatch, unknown = mismatch_error(claim, request, text), InvalidAccessKeyId(AWSAccessKeyId=scope.access_key)
         raise unknown if credential is None else mismatch
 
     def _key_of(self, credential: Credential, claim: Claim) -> bytes:
@@ -418,29 +417,6 @@ class Authenticator:
     def _credential(self, access_key: str, token: str | None) -> Credential | None:
         """Look up an access key, or return None if it is unknown. Raises: InvalidToken, ExpiredToken."""
         return self._find_credential(access_key) if token is None else self._find_session(access_key, token)
-
-
-def _variants(
-    headers: Mapping[str, str], claim: Claim, hosts: Sequence[str]
-) -> Iterator[tuple[Mapping[str, str], Claim]]:
-    """Yield the forms, other than the one received, in which a client may have signed a request."""
-    forms = [(headers, claim)]
-    if claim.other_query:
-        forms.append((headers, claim._replace(query=claim.other_query)))
-    if claim.payload_hash == payload_mode.UNSIGNED_TRAILER and headers.get("x-amz-date") == claim.timestamp:
-        # mc reads the clock again after it has signed such a request, and sends the later time
-        # (github.com/minio/minio-go/pull/2096).
-        earlier = write_timestamp(header_time(headers)[1] - 1)
-        forms.append(({**headers, "x-amz-date": earlier}, claim._replace(timestamp=earlier)))
-    yield from forms[1:]
-    for host in hosts:  # a proxy may have changed the Host header
-        yield from (({**fields, "host": host}, claimed) for fields, claimed in forms)
-
-
-def _signed_texts(method: str, path: str, headers: Mapping[str, str], claim: Claim) -> tuple[bytes, bytes]:
-    """Return the canonical request and the string to sign."""
-    request = canonical_request(method, path, claim.query, headers, claim.signed, claim.payload_hash)
-    return request, string_to_sign(claim.timestamp, claim.scope.text, request)
 
 
 def _derive(
@@ -490,14 +466,3 @@ def session_token(headers: Mapping[str, str], query: Sequence[tuple[str, str]]) 
 
 def _is_signature(key: bytes, text: bytes, claim: Claim) -> bool:
     return hmac.compare_digest(sign(key, text), claim.signature)
-
-
-def _mismatch(claim: Claim, request: bytes, text: bytes) -> S3Error:
-    return SignatureDoesNotMatch(
-        AWSAccessKeyId=claim.scope.access_key,
-        StringToSign=text.decode("utf-8", "replace"),
-        SignatureProvided=claim.signature,
-        StringToSignBytes=text.hex(" "),
-        CanonicalRequest=request.decode("utf-8", "replace"),
-        CanonicalRequestBytes=request.hex(" "),
-    )
