@@ -8,8 +8,8 @@ from bleepstore.metadata.features.upkeep import UpkeepTables
 
 def upkeep_tables(metadata: MetadataStore) -> UpkeepTables | None:
     """Return the tables of SQLite or rqlite, or None for any other engine."""
-    if not hasattr(metadata, "rows"):
+    if not (rows := getattr(metadata, "rows", None)):
         return None
     from bleepstore.metadata.sql.upkeep_tables import tables_of  # late: key-value engines do without its memory
 
-    return tables_of(metadata)
+    return tables_of(metadata, rows)

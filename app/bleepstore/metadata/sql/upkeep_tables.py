@@ -46,10 +46,9 @@ UNION ALL SELECT 1, name, '' FROM json_each(:notes) AS item JOIN notes ON name =
 """  # noqa: S608 - constants
 
 
-def tables_of(engine: object) -> UpkeepTables | None:
-    """Return the tables of an SQL engine that has the method `rows`, which runs a short query for any caller."""
-    rows = getattr(engine, "rows", None)
-    return _Tables(engine, rows) if isinstance(engine, SqlStore) and rows else None
+def tables_of(engine: object, rows: Callable[[str, Params], list[Any]]) -> UpkeepTables | None:
+    """Return the tables of an SQL engine, or None for any other. `rows` is its method that runs a short query."""
+    return _Tables(engine, rows) if isinstance(engine, SqlStore) else None
 
 
 class _Tables(UpkeepTables):

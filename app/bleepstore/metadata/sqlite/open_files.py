@@ -19,12 +19,13 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.sql import generations
 from bleepstore.metadata.sqlite import wal_check
 from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.util.sqlite_files import MISSING, FileWatch, identity_or_missing
 
 SQLITE_SUFFIXES: Final = ("", "-wal", "-shm")
-OWN_SUFFIXES: Final = (".slots", ".next", ".turn", ".state")
+OWN_SUFFIXES: Final = (generations.SUFFIX, ".next", ".turn", ".state")
 ENTER_MAX_S: Final = 5.0
 ENTER_NAP_S: Final = 0.005
 

@@ -31,6 +31,7 @@ from bleepstore.metadata.sqlite import checksums, commit_log
 from bleepstore.metadata.sqlite.connections import has_commit_log, open_reader, retry_while_busy
 from bleepstore.metadata.sqlite.failures import record_damage
 from bleepstore.metadata.sqlite.migrate import migrate
+from bleepstore.metadata.sqlite.open_files import OWN_SUFFIXES
 from bleepstore.metadata.sqlite.wal_check import open_without_log
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from bleepstore.util import file_modes, safety_copies, syscalls
@@ -326,7 +327,7 @@ def _prepare_restored(path: str, edit_notes: EditNotes) -> None:
 
 def _auxiliary_files(path: str) -> list[str]:
     """Return the paths of the auxiliary files that exist next to a database while it is in use."""
-    ends = ("-wal", "-shm", "-journal", ".slots", ".next", ".turn", ".state", ".ballast", ".damage")
+    ends = ("-wal", "-shm", "-journal", *OWN_SUFFIXES, ".ballast", ".damage")
     return [f"{path}{end}" for end in ends]
 
 

@@ -16,7 +16,7 @@ from bleepstore.domain.types import Health, Lookup, Part
 from bleepstore.metadata.base import EditNotes
 from bleepstore.metadata.sql import properties, scans, verify
 from bleepstore.metadata.sql.execution import Request
-from bleepstore.metadata.sql.generations import GenerationCounters
+from bleepstore.metadata.sql.generations import SUFFIX, GenerationCounters
 from bleepstore.metadata.sql.mutation import Mutation, Params, Read, Step
 from bleepstore.metadata.sql.store import SqlStore
 from bleepstore.metadata.sqlite import damaged_log
@@ -340,7 +340,7 @@ def _open_generations(path: str, space: DiskSpace) -> GenerationCounters:
                 raise
             return GenerationCounters(path)
     except OSError as error:
-        raise ServiceUnavailable(f"{path}.slots cannot be created: {error}") from error
+        raise ServiceUnavailable(f"{path}{SUFFIX} cannot be created: {error}") from error
 
 
 _PROBE: Final = Mutation("", None)
