@@ -15,7 +15,7 @@ from tests.support.waiting import PATIENCE_S, wait_until
 BEFORE = {"team/changed": b"old", "team/same": b"same", "team/sub/gone": b"gone", "teammate": b"old"}
 WRITTEN = {"team/changed": b"new", "team/later/added": b"added", "teammate": b"new"}
 AFTER = {"team/same": b"same"} | WRITTEN
-RESTORED = BEFORE | {"teammate": b"new"}  # after a restore of team/ that deletes
+REWOUND = BEFORE | {"teammate": b"new"}  # after a rewind of team/ that deletes
 
 
 def moment(step_ms: int = 1) -> str:

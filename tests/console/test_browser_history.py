@@ -1,4 +1,4 @@
-"""Past folders, restores and forks in Chromium."""
+"""Past folders, rewinds and forks in Chromium."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from tests.console.buttons import CHANGES, buttons
-from tests.console.history import AFTER, BEFORE, RESTORED, damaged, execute, holding_jobs, unfinished_fork
+from tests.console.history import AFTER, BEFORE, REWOUND, damaged, execute, holding_jobs, unfinished_fork
 from tests.console.site import ROOT, at, unique
 
 pytestmark = pytest.mark.full
@@ -19,7 +19,7 @@ def confirm(tab, button, outcome, agreement="Continue"):
     tab.see(outcome)
 
 
-def test_folder_is_viewed_in_the_visitors_zone_restored_and_put_back(site, new_tab):
+def test_folder_is_viewed_in_the_visitors_zone_rewound_and_put_back(site, new_tab):
     bucket, then = damaged(site, step_ms=1_000)
     local = f"{datetime.fromisoformat(then) + timedelta(hours=9):%Y-%m-%dT%H:%M:%S}"
     tab = new_tab(site.url, timezone_id="Asia/Tokyo").log_in(ROOT, at(bucket, prefix="team/"))
@@ -37,15 +37,15 @@ def test_folder_is_viewed_in_the_visitors_zone_restored_and_put_back(site, new_t
     assert [each.strip() for each in tab.page.locator("main button:visible").all_text_contents()] == ["Share"]
     tab.press("team", "link")
 
-    tab.submit("Restore to this time", {}, "Preview", "To keep")
+    tab.submit("Rewind to this time", {}, "Preview", "To keep")
     tab.press("Delete newer objects", "switch")
     tab.see("To delete")
     tab.see("team/later/added")
     assert site.contents(bucket) == AFTER
-    confirm(tab, "Restore", "The restore is complete")
-    assert site.contents(bucket) == RESTORED
+    confirm(tab, "Rewind", "The rewind is complete")
+    assert site.contents(bucket) == REWOUND
     tab.press("Undo")
-    confirm(tab, "Restore", "The restore is complete")
+    confirm(tab, "Rewind", "The rewind is complete")
     assert site.contents(bucket) == AFTER
 
 

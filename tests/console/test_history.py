@@ -1,4 +1,4 @@
-"""Past folders, restores and forks, without a browser."""
+"""Past folders, rewinds and forks, without a browser."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bleepstore.console.history import past
 from bleepstore.console.objects.listing import PAGE_ROWS
 from loadtests.support import filling
 from tests.admin.api import Keys
-from tests.console.history import AFTER, BEFORE, RESTORED, damaged, execute, moment, run
+from tests.console.history import AFTER, BEFORE, REWOUND, damaged, execute, moment, run
 from tests.console.site import Client, at, hidden, in_folder, names, unique
 from tests.iam.openid_provider import CLIENT, CLIENT_SECRET, CONFIGURATION, OpenIdProvider
 from tests.support.jobs import allow
@@ -41,7 +41,7 @@ def test_past_folder_has_only_what_existed_and_what_the_visitor_may_list(site, r
     narrow = site.client(site.user(*in_folder(bucket, "team/"), secret))
     page = narrow.get(path).text
     assert (names(page), page.count("May have been empty")) == (["later", "sub", "changed", "same"], 1)
-    assert not re.search("Restore|Fork", page)
+    assert not re.search("Rewind|Fork", page)
     assert "You cannot see the history" in narrow.get(at(bucket, "/past", time=then)).text
     assert narrow.post(at(bucket, "/rewind"), prefix="team/", time=then).status_code == 403
 
@@ -66,7 +66,7 @@ def test_confirmation_runs_the_previewed_order_whatever_its_form_says(site, root
     assert root.post("/bucket-job/undo", id=preview).status_code == 409
     assert site.client(site.user(allow("s3:*"), JOBS)).post("/bucket-job/confirm", id=preview).status_code == 404
     job, _ = run(root, "/bucket-job/confirm", id=preview, prefix="", delete="1", time="1s")
-    assert site.contents(bucket) == AFTER | RESTORED
+    assert site.contents(bucket) == AFTER | REWOUND
     assert root.post("/bucket-job/confirm", id=job).status_code == 409
 
 
@@ -92,13 +92,13 @@ def test_jobs_have_the_rights_of_the_login(start_site, login):
                 client.csrf = hidden(browser.get(f"{site.url}/login/openid").text)["csrf"]
                 client.cookies = browser.cookies.get_dict()
 
-    assert "Restore to this time" in client.get(at(bucket, "/past", time=then)).text
+    assert "Rewind to this time" in client.get(at(bucket, "/past", time=then)).text
     for view, fields in (("/fork", {"new_bucket": "trial", "read_only": "1"}), ("/rewind", {"delete": "1"})):
         job, page = run(client, at(bucket, view), time=then, **fields)
         assert ("Skip denied" in page, "/confirm" in page) == (True, False)
         job, _ = run(client, "/bucket-job/preview", id=job, option="skip_denied", on="1")
         run(client, "/bucket-job/confirm", id=job)
-    assert site.contents(bucket) == RESTORED
+    assert site.contents(bucket) == REWOUND
     assert site.contents("trial") == {key: body for key, body in BEFORE.items() if key != "teammate"}
     assert client.get(at("trial", "/content", key="team/changed")).content == b"old"
     assert "/thaw" not in client.get(at("trial")).text

@@ -49,7 +49,7 @@ def _job(title):
     return "/bucket-jobs", lambda tab: tab.press(title, "link"), lambda tab: tab.see("Details")
 
 
-PREVIEW = _job("Restore shared/team/")
+PREVIEW = _job("Rewind shared/team/")
 PAST = (*PREVIEW, lambda tab: tab.page.click("#as-of"), lambda tab: tab.see("This is the folder"))
 FOLDER = at(BUCKET, prefix="weather/")
 # The path of each page, and what to do there.
@@ -95,10 +95,10 @@ PAGES = {
     "indexing": (at("archive"),),
     "past": PAST,
     "past-object": (*PAST, lambda tab: tab.press("changed", "link"), lambda tab: tab.see("This is the object")),
-    "restore": (*PAST, lambda tab: tab.press("Restore to this time")),
-    "restore-preview": PREVIEW,
-    "blocked-restore": _job("Restore research"),
-    "restored": _job("Restore shared/team/sub/"),
+    "rewind": (*PAST, lambda tab: tab.press("Rewind to this time")),
+    "rewind-preview": PREVIEW,
+    "blocked-rewind": _job("Rewind research"),
+    "rewound": _job("Rewind shared/team/sub/"),
     "fork": (*PAST, lambda tab: tab.press("Fork")),
     "forked": _job("Fork research as run-42"),
     "failed-fork": _job("Fork research as trial"),

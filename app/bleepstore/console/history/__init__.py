@@ -1,1 +1,1 @@
-"""Folders as they were, restores and forks."""
+"""Folders as they were, rewinds and forks."""

@@ -1,4 +1,4 @@
-"""Starts and follows restores (the admin API's rewinds) and forks. A preview is a job with `dry_run`."""
+"""Starts and follows rewinds and forks. A preview is a job with `dry_run`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _FIELDS: Final = {"rewind": (*_COMMON, "delete"), "fork": (*_COMMON, "target", "
 
 
 @bp.post("/buckets/<bucket>/rewind")
-def preview_restore(bucket: str) -> flask.Response:
+def preview_rewind(bucket: str) -> flask.Response:
     return _start(bucket, "rewind", _requested("delete") | {"time": forms.required("time"), "dry_run": True})
 
 
@@ -92,7 +92,7 @@ def confirm() -> flask.Response:
 def preview_undo() -> flask.Response:
     job = _job()
     if job["kind"] != "rewind" or job["dry_run"] or not job["ended"]:
-        raise Failure("Only a restore that has ended can be undone.", 409)
+        raise Failure("Only a rewind that has ended can be undone.", 409)
     deletes = bool(job["counts"]["undeleted"]) or job["state"] == "failed"  # then the counts may lack the last batch
     order = {"time": job["began"], "prefix": job["prefix"], "delete": deletes, "skip_denied": job["skip_denied"]}
     return _start(job["bucket"], "rewind", order | {"dry_run": True})
@@ -108,7 +108,7 @@ def _job() -> Any:
 
 def _repeat(job: Any, changes: dict[str, bool]) -> flask.Response:
     if job["kind"] not in _FIELDS:
-        raise Failure("Only restores and forks have previews.", 409)
+        raise Failure("Only rewinds and forks have previews.", 409)
     return _start(job["bucket"], job["kind"], {name: job[name] for name in _FIELDS[job["kind"]]} | changes)
 
 
