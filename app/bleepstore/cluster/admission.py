@@ -48,7 +48,7 @@ def founders(own: Hello, answers: Answers, nodes_min: int) -> list[Hello]:
 
 
 def check_agreement(nodes: Sequence[Hello]) -> None:
-    """Check that each of the founders wants to form the cluster with exactly the others."""
+    """Check that all founders agree on the list of founders."""
     wanted = tuple(each.incarnation for each in nodes)
     for each in nodes[1:]:
         if each.founders and each.founders != wanted:

@@ -53,7 +53,7 @@ _ONE_MACHINE_KINDS: Final = ("local", "sqlite", "memory")
 
 
 def embedded_config(config: Config) -> Config:
-    """Return the configuration of the embedded store that a node's configuration replaces."""
+    """Derive from a node's configuration that of the embedded store which is being converted."""
     return replace(
         config,
         cluster=replace(config.cluster, peers=()),

@@ -22,7 +22,7 @@ STALLED_MAX_S: Final = 1_800.0  # how long to wait without any progress; a singl
 
 
 def draining(layout: Layout, node_id: str, *, reduces_redundancy: bool) -> Layout:
-    """Return the layout in which a node's disks are in no set. Raises: Refusal, PoolRefused."""
+    """Return the layout with a node's disks draining: no set uses them any more. Raises: Refusal, PoolRefused."""
     leaving = [each for each in layout.disks if each.node == node_id and each not in layout.draining]
     if not leaving:
         return layout

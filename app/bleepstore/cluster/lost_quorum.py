@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def make_only_voter(config: Config) -> tuple[Survivor, list[str]]:
-    """Prepare this stopped node to lead alone at its next start. Return its voter, and the ids of the other members.
+    """Make this stopped node the only voter from its next start. Return its voter, and the other members' ids.
 
     Changes that only the lost nodes had committed are gone. Raises: Refusal, before anything is changed; OSError.
     """

@@ -238,7 +238,7 @@ class Machine:
         return seat
 
     def _count_start(self, roster: Roster, voter_disks: Mapping[int, VoterDisk]) -> Roster:
-        """Increment each voter's stamp file and then the roster, so that a rolled-back disk can be recognised."""
+        """Increment each voter's counter, in its stamp file and then in the roster, to detect a rolled-back disk."""
         for number, disk in voter_disks.items():
             disk.wanted_stamp = (roster.seats[number].id, roster.seats[number].counter + 1)
         self._read_disks()

@@ -321,7 +321,7 @@ class ClusterNode:
         )
 
     def _remember(self, layout: Layout, peers: Sequence[Hello]) -> None:
-        """Note the highest counter of each other node, including what the peers have seen of nodes that are down."""
+        """Update the highest known counter of each other node. For a node that is down, the peers report it."""
         seen = dict(self._seen)
         for node in layout.nodes:
             heard = (each.counter if each.node == node.id else each.seen.get(node.incarnation, 0) for each in peers)

@@ -33,14 +33,14 @@ _SURVIVES: Final = "This layout survives the loss of any one zone, once all blob
 
 @dataclass(frozen=True, slots=True)
 class Rebalance:
-    """The layouts before and after a rebalance, with the same disks and nodes. They are equal if none is needed."""
+    """The layouts before and after a rebalance. Both list the same disks and nodes, in the same order."""
 
     before: Layout
     after: Layout
 
     @property
     def moved(self) -> int:
-        """The number of positions in the sets that move to another disk."""
+        """How many disks the rebalance replaces in the layout's sets, summed over all sets."""
         return sum(len({*new} - {*old}) for old, new in zip(self.before.sets, self.after.sets, strict=True))
 
     def changes(self, *, has_raft: bool) -> Iterator[str]:

@@ -110,7 +110,10 @@ def retire_former(file: StateFile) -> None:
 
 
 def own_metadata(file: StateFile) -> tuple[NodeState, str]:
-    """Return the state and the Raft directory that `restore_former` would leave in use. Raises: Refusal, OSError."""
+    """Return the state and directory of this node's metadata: the former ones if it has not joined since a takeover.
+
+    Raises: Refusal, OSError.
+    """
     raft, former = _directories(file)
     before = None if _has_metadata(file) else state.load(former)
     return (file.state, raft) if before is None else (before, former)

@@ -22,7 +22,7 @@ from bleepstore.util.sizes import binary_size
 
 
 def require_suitable(order: Order, source: Bucket) -> None:
-    """Check the bucket's settings, which can change at any time. Raises: InvalidBucketState, BucketReadOnly."""
+    """Check that the bucket's current settings allow the job. Raises: InvalidBucketState, BucketReadOnly."""
     name = source.name
     rules_of(source).require_history_allowed()
     if order.kind is Kind.REWIND:
@@ -134,7 +134,7 @@ def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
 
 
 def _expiring(order: Order, bucket: Bucket) -> Iterator[Rule]:
-    """Yield the lifecycle rules that can delete noncurrent versions of the job's keys, or could until disabled."""
+    """Yield the lifecycle rules that can delete noncurrent versions of the job's keys, including disabled ones."""
     if LIFECYCLE not in bucket.documents:
         return
     for rule in lifecycle.configuration(bucket).rules:

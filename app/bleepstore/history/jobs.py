@@ -156,7 +156,7 @@ def running_ids(store: Store) -> list[str]:
 
 
 def running_like(store: Store, job: Job) -> Job | None:
-    """Return the running job that the same caller has started with the same order, if there is one."""
+    """Return the running job that the same caller has started with the same options, if there is one."""
     same = (each for each in _running(store, running_ids(store)) if each.order == job.order and not each.is_cancelled)
     return next((each for each in same if each.caller.access_key == job.caller.access_key), None)
 

@@ -113,8 +113,8 @@ class Rights:
 def private_policy(bucket: str, creator: Principal) -> str:
     """Return a bucket policy that admits only root and `creator`.
 
-    Credentials with a restricting policy are admitted only if they are the creator's, with the same restrictions as
-    now.
+    Restricted credentials of either, such as a session with its own policy, are denied. The one exception is the set of
+    restrictions with which `creator` has started the fork.
     """
     admitted = {ROOT, fingerprint(creator), fingerprint(creator, with_limits=False)}
     statement = {

@@ -18,7 +18,7 @@ REFUSAL_KEPT_S: Final = 1.0  # how long to remember that a bucket makes no copie
 
 
 class ReadCopies:
-    """One worker's queue. If the worker is killed, the queued objects simply stay uncopied."""
+    """One worker's queue of copies. If the worker is killed, the queued objects simply stay uncopied."""
 
     def __init__(self) -> None:
         self._waiting: dict[BlobRef, Version] = {}

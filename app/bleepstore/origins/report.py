@@ -22,7 +22,7 @@ from bleepstore.origins.status import Action, Problem, ScanResult, Status
 
 
 class Report(NamedTuple):
-    """The schema BucketOrigin in schemas/admin-api.openapi.yaml explains the fields."""
+    """An attached bucket's state. BucketOrigin in schemas/admin-api.openapi.yaml explains the fields."""
 
     bucket: str
     origin: str

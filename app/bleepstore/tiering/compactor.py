@@ -86,7 +86,7 @@ class Compactor:
                 tier.concurrently(tier.cold.delete, run)
 
     def _prune(self, state: State, files: Sequence[LogFile]) -> None:
-        """Delete the history before the newest checkpoint that is `keep_hours` old, and the blobs that only it needs."""
+        """Find the newest checkpoint that is `keep_hours` old. Delete all earlier history and its unused blobs."""
         tier = self._tier
         by_name = {file.name: file for file in files}
         cutoff_ms = self._steady_ms() - tier.settings.keep_hours * 3_600_000

@@ -89,7 +89,7 @@ class CommitLog:
         return self.metadata.is_tiered
 
     def why_unused(self) -> str:
-        """Return why the log does not go to the cold tier that this machine's settings name, or "" if it does."""
+        """Return why the log is not shipped to the cold tier in this machine's settings, or "" if it is."""
         return ""
 
     def state(self) -> State:

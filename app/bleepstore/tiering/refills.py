@@ -44,7 +44,7 @@ class Refills:
         return verifying(body, ExpectedContent(blob.size_bytes, value, checksum))
 
     def refill(self, blob: Blob) -> bool:
-        """Copy a blob that a client reads to the hot tier, if it fits. Return whether the client should read it there."""
+        """Copy a requested blob back to the hot tier, if it fits. Return whether it can be read there now."""
         hot = self._hot
         if blob.is_dropped or blob.size_bytes > hot.max_bytes // REFILL_SHARE or hot.used_bytes >= hot.max_bytes:
             return False

@@ -31,7 +31,10 @@ _LENGTH_BYTES: Final = 8
 
 
 def add_member(config: Config, leader: str, raft_id: str, address: str, *, is_voter: bool) -> None:
-    """Add the node at `address` through the node at `leader`. A member keeps its role. Raises: OSError."""
+    """Add the node at `address` through the node at `leader`. Raises: OSError.
+
+    If the node is a member already, rqlite changes nothing, not even whether it votes.
+    """
     user = _field(1, USER.encode()) + _field(2, credentials.password(config.cluster.secret).encode())
     member = _field(1, raft_id.encode()) + _field(2, raft_address(address).encode()) + _field(3, is_voter)
     message = _field(1, _JOIN) + _field(4, user) + _field(9, member)

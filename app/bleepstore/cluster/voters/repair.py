@@ -205,7 +205,7 @@ class CheckedProcess(Process):
                 api.snapshot(SOURCE_LOG_ENTRIES)
 
     def _give_up_if_unusable(self, reports: Sequence[Report]) -> bool:
-        """Retire a stopped voter whose files are unusable, or else set `refusal`. Return whether it is retired."""
+        """If a stopped voter's files are unusable, mark them for a rebuild and return True, or else set `refusal`."""
         if rqlite_files.is_incomplete(self.directory):
             reason, is_automatic = f"{self.directory} is damaged, or lacks commits that the other nodes have", True
         elif self._file_failures >= FAILURES_MAX:

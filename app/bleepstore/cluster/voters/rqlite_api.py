@@ -55,7 +55,7 @@ class RqliteApi:
         self._request("DELETE", "/remove", json.dumps({"id": raft_id}))
 
     def resend_members(self) -> None:
-        """Make the leader send its list of members to all of them. The list, and so the majority, stays as it is."""
+        """Make the leader send its list of members to every member again, without changing the list."""
         self.remove("nobody")  # Raft commits the whole list after any removal, and every real id contains a hyphen
 
     def hand_over(self, raft_id: str) -> None:
@@ -63,7 +63,10 @@ class RqliteApi:
         self._request("POST", "/leader?wait=true", json.dumps({"id": raft_id}))
 
     def snapshot(self, entries_kept: int) -> None:
-        """Empty this node's write-ahead log, and shorten its Raft log. 0 keeps the usual number of entries."""
+        """Take a Raft snapshot, which empties the write-ahead log and truncates the Raft log to `entries_kept`.
+
+        If `entries_kept` is 0, rqlite keeps its usual number of entries.
+        """
         self._request("POST", f"/snapshot?trailing_logs={entries_kept}")
 
     def vacuum(self) -> None:

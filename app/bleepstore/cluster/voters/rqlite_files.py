@@ -61,7 +61,7 @@ def versions(directory: str, *names: str) -> list[tuple[int, int, int] | None]:
 
 
 def probe(directory: str) -> None:
-    """Write and sync one block. Replacing a file would write five. Raises: OSError."""
+    """Test the disk by writing and syncing one block in place, which costs less than a new file. Raises: OSError."""
     with open(file_modes.open_file(os.path.join(directory, PROBE), os.O_WRONLY), "wb", 0) as file:
         file.write(b"\n")
         syscalls.fdatasync(file.fileno())
@@ -78,7 +78,7 @@ def delete_derived(directory: str) -> None:
 
 
 def clear(directory: str) -> None:
-    """Prepare an incomplete directory for a new copy of the metadata. The call may be repeated. Raises: OSError."""
+    """Move an unusable log and snapshot aside, so that the voter gets a new copy. Safe to repeat. Raises: OSError."""
     kept = os.path.join(directory, DAMAGED)
     if paths(directory, LOG) and os.path.isdir(kept):  # the log moves first, so `kept` is from an earlier rebuild
         shutil.rmtree(kept)

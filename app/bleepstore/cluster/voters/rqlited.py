@@ -79,7 +79,7 @@ def _program(name: str) -> tuple[str, str]:
 
 
 class Process:
-    """An rqlited that uses the two ports after `bind`, and is reached at the two after `address`.
+    """One rqlited process. It listens on the two ports after that of `bind`, and advertises those after `address`.
 
     One thread must make all calls, because the process is killed when the thread that started it ends.
     """
@@ -146,7 +146,7 @@ class Process:
         _log.info("rqlited.started", extra={"pid": process.pid, "raft_id": raft_id, "directory": self.directory})
 
     def members(self) -> list[RaftMember]:
-        """Return the members that the process knows, or none if it does not respond. Kill it if it hangs."""
+        """Return the Raft members that rqlited knows, or [] if it does not respond. Kill it after SILENCE_MAX_S."""
         asked_s, self._members = time.monotonic(), []
         try:
             members = self._api.members()
@@ -231,7 +231,7 @@ def require_complete(directory: str) -> None:
 
 
 def force_members(directory: str, voters: dict[str, str]) -> None:
-    """Make rqlited take these ids and node addresses as its cluster at its next start, without asking the others."""
+    """Override Raft's list of members at rqlited's next start. `voters` maps each Raft id to its node's address."""
     require_complete(directory)
     listed = [{"id": raft_id, "address": raft_address(address)} for raft_id, address in voters.items()]
     os.makedirs(os.path.join(directory, "raft"), exist_ok=True)

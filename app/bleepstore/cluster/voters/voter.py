@@ -47,7 +47,7 @@ _log = getLogger("bleepstore.cluster")
 
 
 class Voter:
-    """Keeps this node's rqlited running as a member of the cluster. It votes if `voters_of` says so."""
+    """Keeps this node's rqlited running as a member of the cluster. `voters_of` decides whether it votes."""
 
     def __init__(self, config: Config, file: StateFile, monotonic: Callable[[], float] = time.monotonic) -> None:
         """Raises: Refusal if there is no usable rqlited."""
@@ -263,7 +263,10 @@ class Voter:
 
 
 def check_stamp(directory: str, own: NodeState, failure: str = "") -> None:
-    """Raise Refusal unless a Raft directory belongs to this state. `failure` says why its rqlited cannot use it."""
+    """Raise Refusal unless a Raft directory belongs to this state. Also raise if `failure` is set.
+
+    `failure` is the reason why rqlited cannot use the directory, or "".
+    """
     stamp = state.read(os.path.join(directory, "stamp")) or b""
     owner, _, counter = stamp.decode(errors="replace").strip().partition(" ")
     if not own.raft_counter:

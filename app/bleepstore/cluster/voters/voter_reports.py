@@ -44,7 +44,7 @@ class Report(NamedTuple):
 
     @classmethod
     def load(cls, text: str, raft_id: str, *, has_leader: bool) -> Report:
-        """Parse the result of `dump`. The other arguments describe a voter of a release that sends no report."""
+        """Parse the result of `dump`. Older releases send no report, so build theirs from the other arguments."""
         with suppress(ValueError, TypeError):
             found = json.loads(text)
             return cls(**{name: found[name] for name in cls._fields if name in found})
@@ -69,7 +69,7 @@ def problems(data_dir: str) -> list[str]:
 
 
 def is_full(reports: Sequence[Report]) -> bool:
-    """Return whether the quorum depends on a voter whose database must not grow."""
+    """Return whether the metadata must stop growing, because the voters with free space are no majority."""
     voters = next((each.voters for each in reports if each.leader and each.voters), ())
     full = [each for each in reports if each.is_full and each.leader and each.id in voters]
     return bool(full) and not _is_majority((each for each in reports if each not in full), voters)

@@ -58,7 +58,7 @@ def milliseconds(date: str) -> int:
 
 
 def _sendable(value: str) -> str:
-    """Encode a value with control characters by RFC 2047, as AWS does with those that are not ASCII."""
+    """Return a value that is valid in a header. One with control characters is encoded by RFC 2047."""
     if _CONTROL.search(value):
         return f"=?UTF-8?b?{b64encode(value.encode('latin-1')).decode()}?="
     return value.strip(" \t")

@@ -51,7 +51,7 @@ def connect(backend: TwoTiers, metadata: MetadataStore) -> None:
 
 
 def prepare(tier: Tier, adopt: str, cold_tiers: Callable[[], Sequence[str | None]]) -> None:
-    """Begin or continue the log, if the nodes agree on this node's cold tier. Carry out an adoption of that tier.
+    """Begin or continue the log, if the nodes agree on this node's cold tier. Also apply `storage.adopt`.
 
     `cold_tiers` asks each node for the address in its settings. None stands for a node that does not answer.
     """
