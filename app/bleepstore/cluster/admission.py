@@ -140,7 +140,7 @@ def check_takeover(own: Hello, layout: Layout, answers: Answers) -> None:
 
 
 def check_move(own: Hello, layout: Layout, answers: Answers, seeds: Collection[str], *, needs_leader: bool) -> None:
-    """Check that this node may announce its new address. It must not if it belongs to a copy of the whole cluster.
+    """Check that this node has really moved to a new address, and is not part of a copy of the whole cluster.
 
     In such a copy, `cluster.peers` names only copied nodes. The check therefore looks for members among `seeds`, the
     addresses from that setting.

@@ -113,8 +113,7 @@ class Rights:
 def private_policy(bucket: str, creator: Principal) -> str:
     """Return a bucket policy that admits only root and `creator`.
 
-    Restricted credentials of either, such as a session with its own policy, are denied. The one exception is the set of
-    restrictions with which `creator` has started the fork.
+    A session or key with its own restrictions is denied, unless it has the same restrictions as `creator`.
     """
     admitted = {ROOT, fingerprint(creator), fingerprint(creator, with_limits=False)}
     statement = {

@@ -74,7 +74,10 @@ class Rows:
         return is_copy(row) and has_content(row, entry) and is_proven
 
     def publication(self, found: Description, row: Version | None, source: Source) -> tuple[NewVersion, str] | None:
-        """Return the version to publish and its operation id, or None if `row` is current. It reuses a valid copy."""
+        """Return the version to publish and its operation id, or None if `row` is up to date.
+
+        If `row` has a copy of the same bytes, the new version keeps that copy.
+        """
         bucket = self._bucket
         entry = found.entry
         checksum = found.checksum

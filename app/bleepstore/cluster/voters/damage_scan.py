@@ -89,7 +89,7 @@ class Scan:
         return findings
 
     def _confirmed(self, batch: Callable[[int], Batch], position: int) -> Batch:
-        """Run a batch, and repeat it if rqlited changed the files during a finding. Raises: BlockingIOError."""
+        """Run a batch. Accept a finding only if the files stayed unchanged, and else retry. Raises: BlockingIOError."""
         for _ in range(ATTEMPTS_MAX):
             before, result = self._file_times(), None
             with suppress(

@@ -79,7 +79,7 @@ def _program(name: str) -> tuple[str, str]:
 
 
 class Process:
-    """One rqlited process. It listens on the two ports after that of `bind`, and advertises those after `address`.
+    """One rqlited process. It uses the two ports above the node's listening (`bind`) and advertised `address`.
 
     One thread must make all calls, because the process is killed when the thread that started it ends.
     """

@@ -133,7 +133,7 @@ class Voter:
         raise Waiting(self._joiner.advance(raft_id(self._file.state), guide, may_vote=own is not None))
 
     def found_alone(self) -> None:
-        """Start rqlited as the only member of a new cluster. Return once it leads. Raises: Waiting, OSError."""
+        """Start rqlited as the only member of a new cluster. Raises: Waiting until it is the leader; OSError."""
         if not self._process.is_running():
             self.stamp()
             self._process.start(raft_id(self._file.state))
