@@ -44,6 +44,7 @@ def preview(invocation: Invocation) -> int:
             is_paused = store.awaits_review()
         except S3Error as error:
             return print_error(error, options.bucket)
+    sys.stdout.flush()  # keeps the summary last when both streams go to one file or pipe
     if is_paused:
         print("preview: all rules pause while deletes are suspended, until `bleepstore fsck --adopt`", file=sys.stderr)
     print(f"preview: {now} due now, {later} later", file=sys.stderr)
