@@ -8,7 +8,9 @@ from bleepstore.cli.spellings import add_dry_run, whole_seconds
 
 def add_commands(group: Commands, run: Command) -> None:
     parser = group.add(
-        "status", run, "Show the nodes and the healing. The exit code is 0 if any one node can be stopped now."
+        "status",
+        run,
+        "Show the nodes and the progress of healing. The exit code is 0 if any one node can be stopped now.",
     )
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
     parser.add_argument(
@@ -40,7 +42,7 @@ def add_commands(group: Commands, run: Command) -> None:
         "rebalance", run, "Spread the blobs and voters again, after zones or sizes of disks have changed."
     )
     add_dry_run(parser, "only show what would change, and how much would move")
-    group.add("move", run, "Continue at new addresses, after half of the nodes or more were started with new ones.")
+    group.add("move", run, "Resume a cluster after half of its nodes or more have restarted with new addresses.")
     parser = group.add("snapshot", run, "Make every node compact its Raft log. This is not a backup.")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
     parser = group.add("recover", run, "Make the surviving node or disk the only voter, after most voters are lost.")

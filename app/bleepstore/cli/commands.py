@@ -195,7 +195,7 @@ def _parser(
     parser.add_argument("-h", "--help", action=_ListCommands, nargs=0, const=commands, help="list the commands")
     parser.add_argument("--version", action="version", version=VERSION_LINE, help="print the version and exit")
     add = partial(commands.add, settings=server_settings)
-    add("serve", serve, "Run the server. Options without a command do the same.")
+    add("serve", serve, "Run the server. This is the default if you give only options.")
     _add_server(add("server", server, "Run the server with MinIO's command line: server DIR --address :9000."))
     if not is_server:
         from bleepstore.cli import options
@@ -213,7 +213,7 @@ def _add_tools(commands: Commands, groups: Collection[str]) -> None:
         "--offline", action="store_true", help="check only the settings, not this machine or the stored data"
     )
     group.add("show", config_show, "Print every setting and its source, with secrets masked.")
-    group = commands.group("admin", "Administer a running server: users, keys, buckets, …")
+    group = commands.group("admin", "Manage a running server's users, keys, buckets and more.")
     if "admin" in groups:
         from bleepstore.cli.admin import command as admin
 
@@ -236,7 +236,7 @@ def _add_server(parser: _Parser) -> None:
     )
     text = "directory with public.crt and private.key for HTTPS, further pairs in subdirectories, and CAs/"
     parser.add_argument("--certs-dir", "-S", metavar="DIR", help=text)
-    parser.add_argument("--config-dir", "-C", metavar="DIR", help="the default of --certs-dir")
+    parser.add_argument("--config-dir", "-C", metavar="DIR", help="used as --certs-dir if that is not given")
     for flag in ("--quiet", "--anonymous", "--compat", "--no-compat"):
         parser.add_argument(flag, action="store_true", help="accepted for compatibility; has no effect")
     parser.add_argument("--json", dest="server.log_format", action="store_const", const="json", help="log as JSON")

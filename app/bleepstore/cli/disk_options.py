@@ -17,5 +17,5 @@ def add_commands(group: Commands, run: Command) -> None:
     parser = group.add("remove", run, "Move a disk's data to the other disks, and then remove it.", "PATH")
     parser.add_argument("path", metavar="PATH", help="the disk's directory, or its id")
     parser.add_argument(
-        "--force", action="store_true", help="give up a missing, draining disk, and with it any data that needs it"
+        "--force", action="store_true", help="abandon a missing disk that is being removed, and any data that needs it"
     )

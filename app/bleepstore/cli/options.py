@@ -76,7 +76,7 @@ def add_healthcheck(commands: Commands) -> None:
     text = "Check whether the configured server is ready. The exit code is 0 if it is."
     parser = commands.add("healthcheck", lambda call: health.run(call), text)
     parser.add_argument("--live", action="store_true", help="only check whether the server is running")
-    text = "also pass in a container that has run `mc alias set`, and no server"
+    text = "also succeed in a set-up container, which has run `mc alias set` and has no server"
     parser.add_argument("--or-set-up", action="store_true", help=text)
     parser.set_defaults(is_anonymous=True, needs_no_data=True)
 
@@ -85,9 +85,9 @@ def add_presign(commands: Commands) -> None:
     text = "Print a presigned URL, which lets anyone make the given request without credentials."
     parser = commands.add("presign", lambda call: presign.run(call), text, "METHOD BUCKET KEY")
     parser.set_defaults(needs_no_data=True)
-    parser.add_argument("method", metavar="METHOD", help="GET, PUT, HEAD, DELETE")
-    parser.add_argument("bucket", metavar="BUCKET")
-    parser.add_argument("key", metavar="KEY")
+    parser.add_argument("method", metavar="METHOD", help="the HTTP method: GET, PUT, HEAD or DELETE")
+    parser.add_argument("bucket", metavar="BUCKET", help="the bucket's name")
+    parser.add_argument("key", metavar="KEY", help="the object's key")
     parser.add_argument(
         "--expires",
         type=whole_seconds,
@@ -145,7 +145,7 @@ def _add_checks(commands: Commands) -> None:
 def _add_moves(commands: Commands) -> None:
     text = "Move a bucket's data to another backend while the bucket is in use."
     parser = commands.add("move-bucket", lambda call: store.move_bucket(call), text, "BUCKET BACKEND")
-    parser.add_argument("bucket", metavar="BUCKET")
+    parser.add_argument("bucket", metavar="BUCKET", help="the bucket's name")
     parser.add_argument("backend", metavar="BACKEND", help="a name from storage.backends, or main for storage.backend")
     add_dry_run(parser, "show what would be moved, without moving it")
 
@@ -164,7 +164,7 @@ def _add_expiry(commands: Commands) -> None:
     group = commands.group("lifecycle", "Inspect lifecycle rules.")
     text = "List what a bucket's lifecycle rules will delete, and when. Changes nothing."
     parser = group.add("preview", lambda call: lifecycle.preview(call), text, "BUCKET")
-    parser.add_argument("bucket", metavar="BUCKET")
+    parser.add_argument("bucket", metavar="BUCKET", help="the bucket's name")
     parser.add_argument(
         "--rules",
         metavar="FILE",
@@ -218,7 +218,7 @@ def _add_safety_copies(commands: Commands) -> None:
     group = commands.group("safety-copies", "List and release the server's automatic copies of its SQLite metadata.")
     parser = group.add("list", lambda call: safety_copies.list_copies(call), "List the safety copies, oldest first.")
     parser.set_defaults(is_anonymous=True)
-    text = "Delete the copies that are held since damage, a salvage or a restore."
+    text = "Delete the held copies, which date from before damage, a salvage or a restore."
     parser = group.add("release", lambda call: safety_copies.release(call), text, "[COPY …]")
     parser.add_argument("names", nargs="*", metavar="COPY", help="delete these copies instead, whether held or not")
     parser.set_defaults(is_anonymous=True)

@@ -19,7 +19,7 @@ def add_commands(group: Commands, run: Command) -> None:
         type=seconds,
         default=600,
         metavar="DURATION",
-        help="start no attempt after this long, in seconds or as in 2h; default: 10m",
+        help="stop retrying after this long, in seconds or as in 2h; default: 10m",
     )
     parser.add_argument(
         "--checkpoint", action="store_true", help="then take a checkpoint, and do the cold tier's other maintenance"
@@ -32,7 +32,7 @@ def add_commands(group: Commands, run: Command) -> None:
         "--read-only", action="store_true", help="make a copy that leaves the cold tier to the server that uses it"
     )
     parser = group.add("detach", run, "Copy all data to the hot tier, and stop using the cold one.")
-    parser.add_argument("--skip-damaged", action="store_true", help="give up the blobs that the cold tier lacks")
+    parser.add_argument("--skip-damaged", action="store_true", help="accept the loss of blobs that the cold tier lacks")
 
 
 def _time_ms(text: str) -> int:

@@ -67,7 +67,8 @@ class Sqlite:
     synchronous: str = setting(
         "full",
         Choice(("full", "normal")),
-        "full: every acknowledged write is durable; normal: a power failure may lose the latest commits",
+        "durability of commits; full: every acknowledged write is durable; normal: faster, but a power failure may "
+        "lose the latest commits",
     )
 
 
@@ -146,11 +147,12 @@ class Storage:
     scrub_every_days: int = setting(
         30, Integer(0, 3_650), "days between automatic scrubs of inline data and of blobs on one disk; 0: disabled"
     )
-    scrub_bytes_per_s: int = setting(32 << 20, Size(1, 1 << 40), "read rate of an automatic scrub")
+    scrub_bytes_per_s: int = setting(32 << 20, Size(1, 1 << 40), "bytes per second that an automatic scrub reads")
     backends: tuple[Backend, ...] = setting(
         (),
         Backends(entry_settings),
-        "additional backends by name, each with backend, buckets, location, default and that backend's own settings",
+        "additional backends by name, each with backend, buckets, location, default and that backend's own settings, "
+        "such as `{cold: {backend: aws, storage_class: GLACIER, aws: {bucket: archive}}}`",
         is_secret=True,
     )
     adopt: str = setting(
@@ -168,7 +170,11 @@ class Storage:
     gcp: Gcp = Gcp()
     azure: Azure = Azure()
     origins: tuple[Origin, ...] = setting(
-        (), Origins(), "existing buckets and directories by name, which the server may read and serve", is_secret=True
+        (),
+        Origins(),
+        "existing buckets and directories by name, which the server may read and serve, such as "
+        "`{nas: {backend: directory, path: /mnt/photos, attach_as: photos}}`",
+        is_secret=True,
     )
 
     @property
@@ -231,12 +237,12 @@ class Feed:
     keep_hours: int = setting(
         24,
         Integer(0, 8_760),
-        "how long the change feed keeps events for replay, if notifications, the queue or replication are on",
+        "hours for which the change feed keeps events for replay, if notifications, the queue or replication are on",
     )
     backlog_max: int = setting(
         10_000_000,
         Integer(100, 1 << 40),
-        "most changes that the feed keeps; a target that falls further behind misses the oldest",
+        "maximum number of changes that the feed keeps; a target that falls further behind misses the oldest",
     )
     refill_replicas: bool = setting(
         True, Flag(), "send replicas again when a destination has lost them; if false, only report the loss"
@@ -249,7 +255,8 @@ class Observability:
     metrics_bind: str = setting(
         "",
         Text(bind),
-        "HOST:PORT or :PORT of a separate listener for metrics and health checks; empty: use the S3 port",
+        "HOST:PORT or :PORT of a separate listener for metrics and health checks; the S3 port then serves no metrics; "
+        "empty: use the S3 port",
     )
     metrics_token: str = secret_setting("bearer token required to read metrics; empty: no token is required", token)
     metrics_token_file: str = setting("", FilePath(), "file to read metrics_token from")
@@ -261,7 +268,10 @@ class Observability:
     )
     health_check: bool = setting(True, Flag(), "serve /health, /healthz and /readyz")
     traces_endpoint_url: str = setting(
-        "", Text(endpoint), "URL of an OpenTelemetry collector that accepts traces over HTTP; empty: disabled"
+        "",
+        Text(endpoint),
+        "URL of an OpenTelemetry collector that accepts traces over HTTP, such as "
+        "http://collector:4318/v1/traces; needs the extra `traces`; empty: disabled",
     )
     traces_sample_percent: int = setting(
         100, Integer(0, 100), "percentage of requests to trace, unless the caller has made the sampling decision"

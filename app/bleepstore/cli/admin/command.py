@@ -172,8 +172,8 @@ def _metrics(client: AdminClient, options: Options) -> None:
 def _add_buckets(add: Add) -> None:
     parser = add("list", _list_buckets, "List buckets with their object counts and sizes.")
     parser.add_argument("--prefix", metavar="TEXT", help="list only buckets whose names start with TEXT")
-    named(add("show", partial(show, "buckets"), "Show a bucket.", "BUCKET"), "BUCKET")
-    add_quota(add, "buckets", "a bucket", "BUCKET")
+    named(add("show", partial(show, "buckets"), "Show a bucket.", "BUCKET"), "buckets")
+    add_quota(add, "buckets", "a bucket")
     history.add_history(add)
 
 

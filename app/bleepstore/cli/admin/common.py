@@ -24,6 +24,16 @@ Action = Callable[[AdminClient, Options], None]  # raises AdminError
 _NO_LIMIT: Final = -1  # the parsed value of "none"
 # The beginnings of the settings that say where the server is, and how to connect and sign in.
 _CONNECTING: Final = ("server.", "client.", "auth.access_key", "auth.secret_key", "auth.admin_token")
+# The placeholder and the help text of the argument that selects an item, by the item's kind.
+_NAMES: Final = {
+    "users": ("NAME", "the user's name"),
+    "groups": ("NAME", "the group's name"),
+    "policies": ("NAME", "the policy's name"),
+    "credentials": ("KEY", "the access key ID"),
+    "buckets": ("BUCKET", "the bucket's name"),
+    "jobs": ("ID", "the job's ID, as `admin buckets jobs` shows it"),
+    "consumers": ("CONSUMER", "the consumer's name, as `admin feed status` shows it"),
+}
 
 
 class Add(Protocol):
@@ -35,23 +45,24 @@ class Add(Protocol):
     def __call__(self, name: str, action: Action, text: str, arguments: str = "") -> argparse.ArgumentParser: ...
 
 
-def named(parser: argparse.ArgumentParser, what: str = "NAME") -> argparse.ArgumentParser:
-    parser.add_argument("name", metavar=what)
+def named(parser: argparse.ArgumentParser, kind: str, **details: Any) -> argparse.ArgumentParser:
+    """Add the argument `name`, which selects one item of a `kind`. `details` are arguments of `add_argument`."""
+    placeholder, text = _NAMES[kind]
+    parser.add_argument("name", metavar=placeholder, help=text, **details)
     return parser
 
 
-def add_enable_disable(add: Add, kind: str, what: str, argument: str = "NAME") -> None:
+def add_enable_disable(add: Add, kind: str, what: str) -> None:
     for name, is_enabled in (("enable", True), ("disable", False)):
-        named(add(name, partial(_switch, kind, is_enabled), f"{name.title()} {what}.", argument), argument)
+        named(add(name, partial(_switch, kind, is_enabled), f"{name.title()} {what}.", _NAMES[kind][0]), kind)
 
 
 def _switch(kind: str, is_enabled: bool, client: AdminClient, options: Options) -> None:
     print_one(client.request("PATCH", kind, options.name, body={"enabled": is_enabled}), options)
 
 
-def add_quota(add: Add, kind: str, what: str, argument: str = "NAME") -> None:
-    parser = add("quota", partial(_quota, kind), f"Show or set the quota of {what}.", argument)
-    named(parser, argument)
+def add_quota(add: Add, kind: str, what: str) -> None:
+    parser = named(add("quota", partial(_quota, kind), f"Show or set the quota of {what}.", _NAMES[kind][0]), kind)
     parser.add_argument(
         "--max-size", type=_size, dest="max_bytes", metavar="SIZE", help="maximum size, such as 10GiB, or none"
     )

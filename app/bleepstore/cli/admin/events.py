@@ -26,20 +26,24 @@ def add_events(group: Callable[..., Add]) -> None:
 
     add = group("feed", "Inspect the consumers of the change feed: the queue, notification targets and replication.")
     add("status", _status, "Show each consumer's backlog, the age of its oldest change, and its last error.")
-    named(add("drop", _drop, "Drop a consumer's backlog. Its events are never delivered.", "CONSUMER"), "CONSUMER")
+    named(add("drop", _drop, "Drop a consumer's backlog. Its events are never delivered.", "CONSUMER"), "consumers")
 
     add = group("dead-letters", "Manage the events that the queue's broker or a notification target has refused.")
     parsers = [add("list", _list_letters, "List each consumer's dead letters, oldest first.")]
     for name, text in (
         ("resend", "Send dead letters again."),
-        ("discard", "Delete dead letters unsent."),
+        ("discard", "Delete dead letters without sending them."),
     ):
         parser = add(name, partial(_on_letters, name), text, "(POSITION … | --all)")
-        parser.add_argument("positions", nargs="*", metavar="POSITION")
-        parser.add_argument("--all", action="store_true", dest="takes_all", help="all dead letters, oldest first")
+        parser.add_argument(
+            "positions", nargs="*", metavar="POSITION", help="positions that `admin dead-letters list` shows"
+        )
+        parser.add_argument("--all", action="store_true", dest="takes_all", help="select all dead letters")
         parsers.append(parser)
     for parser in parsers:
-        parser.add_argument("--consumer", type=_consumer, help="only the letters of this consumer, such as queue")
+        parser.add_argument(
+            "--consumer", type=_consumer, help="select only this consumer's dead letters, such as queue"
+        )
 
 
 def _consumer(text: str) -> str:

@@ -19,35 +19,42 @@ from bleepstore.domain import past_times
 _COLUMNS: Final = ("id", "kind", "bucket", "target", "prefix", "by", "began", "state")
 _FLAGS: Final = {
     "dry_run": "show what would happen, and change nothing",
-    "accept_gaps": "go on even if versions of that time may be missing",
-    "skip_denied": "leave out the keys that you are denied",
-    "trust_replica_times": "count replicas from the time that their sender gave them, not from their arrival",
+    "accept_gaps": "continue even if versions from that time may be missing",
+    "skip_denied": "skip the keys to which a policy denies you access",
+    "trust_replica_times": "date replicas by the time that their sender gave them, not by their arrival",
 }
 _FIELDS: Final = ("target", "time", "prefix", "delete", "read_only", *_FLAGS)
 
 
 def add_history(add: Add) -> None:
     def waiting(name: str, action: Action, text: str, arguments: str) -> argparse.ArgumentParser:
-        parser, first = add(name, action, text, arguments), arguments.split(maxsplit=1)[0]
-        parser.add_argument("name", metavar=first, type=_bucket if first == "BUCKET" else str)
-        parser.add_argument("--no-wait", action="store_false", dest="waits", help="return once the work is requested")
+        parser = add(name, action, text, arguments)
+        if arguments == "ID":
+            named(parser, "jobs")
+        else:
+            named(parser, "buckets", type=_bucket)
+        parser.add_argument(
+            "--no-wait", action="store_false", dest="waits", help="return without waiting for the result"
+        )
         return parser
 
     rewind = waiting("rewind", _start, "Put a versioned bucket back as it was, by adding versions.", "BUCKET --to TIME")
-    rewind.add_argument("--to", dest="time", type=_time, required=True, help=past_times.EXPECTED)
-    rewind.add_argument("--delete", action="store_true", help="give delete markers to the keys that were absent then")
+    rewind.add_argument(
+        "--to", dest="time", type=_time, required=True, help=f"the point to go back to: {past_times.EXPECTED}"
+    )
+    rewind.add_argument("--delete", action="store_true", help="add delete markers to the keys that did not exist then")
     fork = waiting("fork", _start, "Copy a bucket without copying its bytes.", "BUCKET NEW_BUCKET")
-    fork.add_argument("target", metavar="NEW_BUCKET", type=_bucket)
-    fork.add_argument("--at", dest="time", type=_time, help=f"{past_times.EXPECTED}; default: now")
-    fork.add_argument("--read-only", action="store_true", help="freeze the fork until it is thawed")
+    fork.add_argument("target", metavar="NEW_BUCKET", type=_bucket, help="the name of the bucket to create")
+    fork.add_argument("--at", dest="time", type=_time, help=f"the point to copy: {past_times.EXPECTED}; default: now")
+    fork.add_argument("--read-only", action="store_true", help="keep the fork read-only until `admin buckets thaw`")
     for parser in (rewind, fork):
-        parser.add_argument("--prefix", metavar="TEXT", help="only the keys that start with TEXT")
+        parser.add_argument("--prefix", metavar="TEXT", help="include only the keys that start with TEXT")
         for name, meaning in _FLAGS.items():
             parser.add_argument(f"--{name.replace('_', '-')}", action="store_true", help=meaning)
-    add("thaw", _thaw, "Make a frozen fork writable.", "BUCKET").add_argument("name", metavar="BUCKET", type=_bucket)
+    named(add("thaw", _thaw, "Make a frozen fork writable.", "BUCKET"), "buckets", type=_bucket)
     add("jobs", _list, "List the running and recent rewinds and forks.")
-    named(add("wait", _wait, "Wait for a job, and show its result.", "ID"), "ID").set_defaults(waits=True)
-    waiting("cancel", _cancel, "Stop a job. What it has written stays.", "ID")
+    named(add("wait", _wait, "Wait for a rewind or fork, and show its result.", "ID"), "jobs").set_defaults(waits=True)
+    waiting("cancel", _cancel, "Stop a rewind or fork. The versions that it has written are kept.", "ID")
     waiting("discard", _start, "Delete an unfinished fork.", "BUCKET")
 
 

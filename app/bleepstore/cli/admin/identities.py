@@ -30,8 +30,8 @@ _KEY_COLUMNS: Final = ("access_key", "user", "enabled", "expires", "source", "cr
 
 def add_users(add: Add) -> None:
     add("list", partial(list_all, "users", _USER_COLUMNS), "List all users.")
-    named(add("show", _show_user, "Show a user and their access keys.", "NAME"))
-    parser = named(add("add", _create_user, "Add a user. Then add an access key with: admin keys add NAME.", "NAME"))
+    named(add("show", _show_user, "Show a user and their access keys.", "NAME"), "users")
+    parser = named(add("add", _create_user, "Add a user. Then give them a key with `admin keys add`.", "NAME"), "users")
     parser.add_argument(
         "--policy", action="append", default=[], metavar="POLICY", help="attach this policy; may be repeated"
     )
@@ -39,14 +39,15 @@ def add_users(add: Add) -> None:
         "--group", action="append", default=[], metavar="GROUP", help="add the user to this group; may be repeated"
     )
     named(
-        add("remove", partial(remove, "users"), "Remove a user and their access keys. Their buckets are kept.", "NAME")
+        add("remove", partial(remove, "users"), "Remove a user and their access keys. Their buckets are kept.", "NAME"),
+        "users",
     )
     text = (
         "Revoke all of a user's temporary credentials, including role sessions, and end their console logins, shared "
         "links and watches. Disable a leaked key first. The root user's name is root, and openid:all stands for "
         "everyone who has signed in through an identity provider."
     )
-    named(add("revoke-sessions", _revoke_sessions, text, "NAME"))
+    named(add("revoke-sessions", _revoke_sessions, text, "NAME"), "users")
     add_quota(add, "users", "a user, across all buckets")
     add_enable_disable(add, "users", "a user. A disabled user's keys and sessions do not work")
 
@@ -82,19 +83,22 @@ def add_keys(add: Add) -> None:
     parser.add_argument("user", metavar="USER", help="the user who owns the key")
     parser.add_argument("--access-key", metavar="ID", help="the access key ID; default: random")
     _add_key_options(parser)
-    named(add("show", partial(show, "credentials"), "Show an access key, without its secret.", "KEY"), "KEY")
-    parser = named(add("change", _change_key, "Change an access key.", "KEY"), "KEY")
+    named(add("show", partial(show, "credentials"), "Show an access key, without its secret.", "KEY"), "credentials")
+    parser = named(add("change", _change_key, "Change a key's expiry, policy, label or secret.", "KEY"), "credentials")
     _add_key_options(parser)
     parser.add_argument(
         "--no-policy", action="store_true", help="remove the key's policy and any policies that it inherited"
     )
-    named(add("remove", partial(remove, "credentials"), "Remove an access key.", "KEY"), "KEY")
-    add_enable_disable(add, "credentials", "an access key", "KEY")
+    named(add("remove", partial(remove, "credentials"), "Remove an access key.", "KEY"), "credentials")
+    add_enable_disable(add, "credentials", "an access key")
 
 
 def _add_key_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "--expires", type=expiry, metavar="WHEN", help="a duration such as 90d, 12h or 30m, a date, or never"
+        "--expires",
+        type=expiry,
+        metavar="WHEN",
+        help="when the key expires: a duration such as 90d or 12h, a date, or never",
     )
     parser.add_argument(
         "--policy",
@@ -147,15 +151,15 @@ def _key_fields(options: Options) -> dict[str, Any]:
 
 def add_groups(add: Add) -> None:
     add("list", partial(list_all, "groups", ("name", "enabled", "member_count", "policies")), "List all groups.")
-    named(add("show", _show_group, "Show a group and its members.", "NAME"))
-    named(add("add", _create_group, "Add a group.", "NAME"))
-    named(add("remove", partial(remove, "groups"), "Remove an empty group.", "NAME"))
+    named(add("show", _show_group, "Show a group and its members.", "NAME"), "groups")
+    named(add("add", _create_group, "Add a group.", "NAME"), "groups")
+    named(add("remove", partial(remove, "groups"), "Remove an empty group.", "NAME"), "groups")
     for name, method, text in (
         ("join", "PUT", "Add users to a group."),
         ("leave", "DELETE", "Remove users from a group."),
     ):
-        parser = named(add(name, partial(_change_members, method), text, "NAME USER …"))
-        parser.add_argument("users", nargs="+", metavar="USER")
+        parser = named(add(name, partial(_change_members, method), text, "NAME USER …"), "groups")
+        parser.add_argument("users", nargs="+", metavar="USER", help="the names of the users")
     add_enable_disable(add, "groups", "a group. A disabled group's policies do not apply")
 
 
@@ -177,18 +181,26 @@ def _change_members(method: str, client: AdminClient, options: Options) -> None:
 
 def add_policies(add: Add) -> None:
     add("list", _list_policies, "List all policies.")
-    named(add("show", _show_policy, "Print a policy as JSON. With --json, also list where it is attached.", "NAME"))
-    parser = named(add("put", _put_policy, "Add a policy, or replace it everywhere it is attached.", "NAME FILE"))
+    named(
+        add("show", _show_policy, "Print a policy as JSON. With --json, also list where it is attached.", "NAME"),
+        "policies",
+    )
+    parser = named(
+        add("put", _put_policy, "Add a policy, or replace it everywhere it is attached.", "NAME FILE"), "policies"
+    )
     parser.add_argument("file", metavar="FILE", help="JSON policy document; - for standard input")
-    named(add("remove", partial(remove, "policies"), "Remove a policy that is not attached to anyone.", "NAME"))
+    named(
+        add("remove", partial(remove, "policies"), "Remove a policy that is not attached to anyone.", "NAME"),
+        "policies",
+    )
     for name, method, text in (
         ("attach", "PUT", "Attach a policy to a user or group."),
         ("detach", "DELETE", "Detach a policy from a user or group."),
     ):
-        parser = named(add(name, partial(_attach, method), text, "NAME (--user USER | --group GROUP)"))
+        parser = named(add(name, partial(_attach, method), text, "NAME (--user USER | --group GROUP)"), "policies")
         to = parser.add_mutually_exclusive_group(required=True)
-        to.add_argument("--user", metavar="USER")
-        to.add_argument("--group", metavar="GROUP")
+        to.add_argument("--user", metavar="USER", help="the user's name")
+        to.add_argument("--group", metavar="GROUP", help="the group's name")
 
 
 def _list_policies(client: AdminClient, options: Options) -> None:

@@ -39,34 +39,43 @@ _NEXT_STEPS: Final = {  # by state: the text, and the action whose command follo
 
 def add_origins(add: Add) -> None:
     def waiting(name: str, action: Action, text: str, more: str = "", **accepts: str) -> argparse.ArgumentParser:
-        parser = named(add(name, action, text, f"BUCKET{more}"), "BUCKET")
-        parser.add_argument("--no-wait", action="store_false", dest="waits", help="return once the work is requested")
+        parser = named(add(name, action, text, f"BUCKET{more}"), "buckets")
+        parser.add_argument(
+            "--no-wait", action="store_false", dest="waits", help="return without waiting for the result"
+        )
         for what, meaning in accepts.items():
             parser.add_argument(f"--accept-{what}", action="store_true", help=meaning)
         return parser
 
     parser = waiting("attach", _attach, "Create a bucket that serves an origin, or change its options.", " ORIGIN")
     parser.add_argument("origin", metavar="ORIGIN", help="a name from storage.origins")
-    parser.add_argument("--copy", choices=("never", "on-read", "all"), help="when to copy objects; at first: never")
+    parser.add_argument(
+        "--copy",
+        choices=("never", "on-read", "all"),
+        help="when to copy objects into the store; default for a new bucket: never",
+    )
     parser.add_argument(
         "--scan-every",
         type=_scan_pause_s,
         default=argparse.SUPPRESS,
         dest="scan_every_s",
         metavar="DURATION",
-        help="the pause between scans, in seconds or as in 5m; 0 for only on request, or auto; at first: auto",
+        help="the pause between scans, in seconds or as in 5m, or auto; 0: scan only on request; "
+        "default for a new bucket: auto",
     )
     add("list", _list, "List the attached buckets and the configured origins.")
-    named(add("status", _status, "Show a bucket's state, its last scan and any problems.", "BUCKET"), "BUCKET")
+    named(add("status", _status, "Show a bucket's state, its last scan and any problems.", "BUCKET"), "buckets")
     of_scans = {
-        "deletions": "go on even if most of the origin's objects are missing",
-        "location": "go on even if the origin's configured location has changed",
+        "deletions": "continue even if most of the origin's objects are missing",
+        "location": "continue even if the origin's configured location has changed",
     }
     parser = waiting("scan", partial(_act, "scan"), "Scan a bucket's origin now.", **of_scans)
     parser.add_argument("--full", action="store_const", const="full", dest="scan", help="also compare headers and tags")
-    text, skipped = "Scan for the last time, and make a bucket writable.", "go on without the skipped objects"
+    text, skipped = "Scan the origin a last time, and make its bucket writable.", "continue without the skipped objects"
     parser = waiting("take-over", partial(_act, "take-over"), text, **of_scans, skipped=skipped)
-    parser.add_argument("--scan", choices=("full", "quick", "none"), help="the kind of the last scan; default: full")
+    parser.add_argument(
+        "--scan", choices=("full", "quick", "none"), help="how thorough the final scan is; default: full"
+    )
     text = "Copy the remaining objects, and stop using the origin."
     waiting(
         "detach",

@@ -17,7 +17,7 @@ _STATUS_COLUMNS: Final = ("bucket", "arn", "lag_objects", "lag_size_bytes", "lag
 
 def add_replication(add: Add) -> None:
     text = "Let a bucket be replicated to a remote bucket, or change a target's keys or address."
-    parser = named(add("add-target", _add_target, text, "BUCKET URL"), "BUCKET")
+    parser = named(add("add-target", _add_target, text, "BUCKET URL"), "buckets")
     parser.add_argument("url", metavar="URL", help="the remote bucket, as https://HOST[:PORT]/BUCKET")
     parser.add_argument(
         "--target-key",
@@ -25,16 +25,20 @@ def add_replication(add: Add) -> None:
         metavar="ACCESS_KEY",
         help="the access key for the remote bucket; its secret key is read from standard input",
     )
-    parser.add_argument("--target-region", metavar="REGION", help="default: the region that the service names")
+    parser.add_argument(
+        "--target-region",
+        metavar="REGION",
+        help="the remote bucket's region; default: the one that its service reports",
+    )
     parser.add_argument("--replaces", metavar="ARN", help="the target whose service has moved to this URL")
-    named(add("targets", _list_targets, "List a bucket's remote targets.", "BUCKET"), "BUCKET")
-    parser = named(add("remove-target", _remove_target, "Remove a remote target.", "BUCKET ARN"), "BUCKET")
-    parser.add_argument("arn", metavar="ARN")
+    named(add("targets", _list_targets, "List a bucket's remote targets.", "BUCKET"), "buckets")
+    parser = named(add("remove-target", _remove_target, "Remove a remote target.", "BUCKET ARN"), "buckets")
+    parser.add_argument("arn", metavar="ARN", help="the target's ARN, as `admin replication targets` shows it")
     parser = add("status", _status, "Show how far each destination is behind, its failures and its scan.", "[BUCKET]")
-    parser.add_argument("name", nargs="?", metavar="BUCKET")
+    parser.add_argument("name", nargs="?", metavar="BUCKET", help="show only this bucket")
     text = "Compare a bucket with its destinations in the background, and send what they lack."
-    parser = named(add("resync", _resync, text, "BUCKET [ARN]"), "BUCKET")
-    parser.add_argument("arn", nargs="?", metavar="ARN", help="default: every destination")
+    parser = named(add("resync", _resync, text, "BUCKET [ARN]"), "buckets")
+    parser.add_argument("arn", nargs="?", metavar="ARN", help="the target to compare with; default: every destination")
 
 
 def _add_target(client: AdminClient, options: Options) -> None:

@@ -15,12 +15,14 @@ _COLUMNS: Final = ("name", "state", "next_run", "last_success", "objects", "erro
 
 def add_reports(add: Add) -> None:
     parser = add("list", _list, "List reports with the result of their last run.", "[BUCKET]")
-    parser.add_argument("bucket", metavar="BUCKET", nargs="?")
+    parser.add_argument("bucket", metavar="BUCKET", nargs="?", help="list only this bucket's reports")
     parser = add("run", _run, "Write a report now, and wait for the result.", "BUCKET ID")
-    parser.add_argument("bucket", metavar="BUCKET")
-    parser.add_argument("id", metavar="ID", help="the id of the bucket's configuration")
-    parser.add_argument("--kind", choices=("inventory", "analytics"), default="inventory", help="default: inventory")
-    parser.add_argument("--no-wait", action="store_false", dest="waits", help="return once the run is requested")
+    parser.add_argument("bucket", metavar="BUCKET", help="the bucket to report on")
+    parser.add_argument("id", metavar="ID", help="the ID of its inventory or analytics configuration")
+    parser.add_argument(
+        "--kind", choices=("inventory", "analytics"), default="inventory", help="the kind of report; default: inventory"
+    )
+    parser.add_argument("--no-wait", action="store_false", dest="waits", help="return without waiting for the result")
 
 
 def _list(client: AdminClient, options: Options) -> None:

@@ -37,7 +37,8 @@ class Auth:
     users: tuple[User, ...] = setting(
         (),
         Users(),
-        "additional users, each with name, access_key, secret_key or secret_key_file, and optionally id",
+        "additional users, such as `[{name: ann, access_key: ann-key, secret_key_file: /run/secrets/ann}]`; secret_key "
+        "may replace the file, and id sets the canonical user ID",
         is_secret=True,
     )
     users_file: str = setting("", FilePath(), "file of additional users, one ACCESS_KEY:SECRET_KEY per line")
@@ -48,7 +49,8 @@ class Auth:
     openid_config_url: str = setting(
         "",
         Text(endpoint, drops_login=True),
-        "OpenID configuration URL of an identity provider, whose tokens can be exchanged for temporary credentials",
+        "OpenID configuration URL of an identity provider, whose tokens can be exchanged for temporary credentials; "
+        "it ends in /.well-known/openid-configuration",
     )
     openid_client_id: str = setting("", Text(), "audience that OpenID tokens must have")
     openid_client_secret: str = secret_setting("the console's secret at the OpenID provider; empty: a public client")

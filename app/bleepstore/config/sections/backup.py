@@ -19,7 +19,7 @@ def _repository(text: str) -> str | None:
 @frozen_dataclass
 class Backup:
     repository: str = setting(
-        "", Text(_repository), "directory or s3://bucket/prefix for scheduled backups; empty: disabled"
+        "", Text(_repository), "absolute path or s3://bucket/prefix for scheduled backups; empty: disabled"
     )
     endpoint_url: str = setting(
         "", Text(endpoint, drops_login=True), "URL of the repository's S3-compatible service; empty: use AWS"

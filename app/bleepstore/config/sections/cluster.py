@@ -37,7 +37,9 @@ class Cluster:
         "comma-separated HOST:PORT addresses of the cluster's nodes, which may include this one; empty: no cluster",
     )
     discovery: str = setting(
-        "static", Choice(("static", "dns")), "static: each peer is one node; dns: each peer's name resolves to several"
+        "static",
+        Choice(("static", "dns")),
+        "how to find the nodes; static: each peer is one node; dns: each peer's name resolves to several",
     )
     expected_nodes: int = setting(3, Integer(1, 64), "with discovery: dns, the number of nodes that form a new cluster")
     bind_addr: str = setting(
@@ -49,8 +51,10 @@ class Cluster:
     data_dir: str = setting(
         "./data/cluster", FilePath(), "directory for this node's state, its metadata and, by default, its object data"
     )
-    secret: str = secret_setting("secret by which the nodes authenticate each other")
-    secret_file: str = setting("", FilePath(), "file to read secret from")
+    secret: str = secret_setting(
+        "secret by which the nodes authenticate each other: at least 32 characters, and the same on every node"
+    )
+    secret_file: str = setting("", FilePath(), "file to read cluster.secret from")
     tls: bool = setting(True, Flag(), "encrypt object data between nodes; metadata is always encrypted")
     rqlited: str = setting("rqlited", Text(), "the rqlited program, as a path or a name to find on PATH")
     read_consistency: str = setting(
@@ -67,11 +71,17 @@ class Erasure:
         (), TextList(FilePath()), "comma-separated directories, one on each disk; /disk{1...4} stands for four"
     )
     data: int | Auto = setting(
-        "auto", AutoOr(Integer(1, DATA_MAX)), "data fragments per blob; 1: store copies; auto: depends on the disks"
+        "auto",
+        AutoOr(Integer(1, DATA_MAX)),
+        "data fragments per blob; 1: store copies; auto: depends on the number of disks",
     )
     parity: int | Auto = setting(
         "auto", AutoOr(Integer(1, PARITY_MAX)), "parity fragments per blob, which is how many disks may be lost"
     )
     scrub_every_days: int = setting(30, Integer(0, 3_650), "days between automatic scrubs of each disk; 0: disabled")
-    scrub_bytes_per_s: int = setting(32 << 20, Size(1, 1 << 40), "read rate of an automatic scrub, per disk")
-    heal_bytes_per_s: int = setting(0, Size(0, 1 << 40), "read and write rate of each healing task; 0: no limit")
+    scrub_bytes_per_s: int = setting(
+        32 << 20, Size(1, 1 << 40), "bytes per second that an automatic scrub reads from each disk"
+    )
+    heal_bytes_per_s: int = setting(
+        0, Size(0, 1 << 40), "bytes per second that each healing task reads and writes; 0: no limit"
+    )

@@ -15,7 +15,7 @@ class Raft:
         TextList(Text(endpoint, drops_login=True)),
         "comma-separated URLs of the rqlite nodes, such as http://rqlite-0:4001",
     )
-    username: str = setting("", Text(), "rqlite user; needs the execute, query, status and ready permissions")
+    username: str = setting("", Text(), "the rqlite user, who needs the execute, query, status and ready permissions")
     password: str = secret_setting("password of the rqlite user")
     ca_file: str = setting("", FilePath(), "PEM file of CA certificates for verifying rqlite; empty: the system's CAs")
     tls_server_name: str = setting("", Text(), "name that rqlite's certificates must have; empty: the host in the URL")
@@ -74,7 +74,8 @@ class Cosmos:
     endpoint: str = setting(
         "",
         Text(endpoint, drops_login=True),
-        "URL of the Cosmos DB account, for authenticating with the identity of the machine or pod",
+        "URL of the Cosmos DB account, such as https://NAME.documents.azure.com, for authenticating with the "
+        "identity of the machine or pod",
     )
     connection_string: str = secret_setting("connection string with the account key, as an alternative to endpoint")
 

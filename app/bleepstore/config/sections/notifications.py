@@ -26,7 +26,10 @@ class Targets:
 @frozen_dataclass
 class Notifications:
     targets: tuple[TargetSettings, ...] = setting(
-        (), Targets(), "webhooks and brokers to which buckets may send notifications, each with a name and a type"
+        (),
+        Targets(),
+        "webhooks and brokers to which buckets may send notifications, such as "
+        "`[{name: primary, type: webhook, url: 'https://example.com/events'}]`",
     )
     # Not a setting. Why each unusable target of the MINIO_NOTIFY_ variables was left out. The server logs the reasons.
     ignored: tuple[str, ...] = field(default=(), compare=False)

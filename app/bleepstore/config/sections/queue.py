@@ -18,7 +18,9 @@ class QueueRedis:
 class QueueRabbitMq:
     url: str = secret_setting("URL such as amqp://user:password@host:5672/%2F; amqps:// for TLS")
     exchange: str = setting("bleepstore", Text(), "exchange to publish to; the routing key is the event's type")
-    exchange_type: str = setting("topic", Choice(("topic", "direct", "fanout")), "topic, direct or fanout")
+    exchange_type: str = setting(
+        "topic", Choice(("topic", "direct", "fanout")), "type of the exchange: topic, direct or fanout"
+    )
     queue_prefix: str = setting("bleepstore", Text(), "the queue PREFIX.events is bound to all events; empty: no queue")
     durable: bool = setting(True, Flag(), "the exchange, the queue and the messages survive a restart of RabbitMQ")
 
@@ -31,7 +33,9 @@ class QueueKafka:
         "all", Text(), "who must have an event before it is confirmed: all (the replicas), 1 (the leader) or 0 (nobody)"
     )
     tls: bool = setting(False, Flag(), "connect to the brokers with TLS")
-    sasl_mechanism: str = setting("", Text(), "plain, scram-sha-256 or scram-sha-512; empty: plain, if there is a user")
+    sasl_mechanism: str = setting(
+        "", Text(), "SASL mechanism: plain, scram-sha-256 or scram-sha-512; empty: plain, if there is a user"
+    )
     username: str = setting("", Text(), "SASL user; empty: no authentication")
     password: str = secret_setting("password of the SASL user")
 
@@ -43,7 +47,8 @@ class Queue:
     consistency: str = setting(
         "write-through",
         Choice(("write-through", "async", "sync")),
-        "write-through: publish at once; async: publish in batches; sync: hold each response until the broker confirms",
+        "when to publish; write-through: at once; async: in batches; sync: at once, and hold each response until the "
+        "broker confirms",
     )
     sync_timeout_ms: int = setting(
         5_000, Integer(1, 3_600_000), "with consistency: sync, milliseconds after which a held request gets 504"

@@ -62,8 +62,12 @@ class ServerLimits:
 
 @frozen_dataclass
 class Server:
-    host: str = setting("127.0.0.1", Text(hostname), "address to listen on")
-    port: int = setting(9000, Integer(1, PORT_MAX), "port to listen on")
+    host: str = setting(
+        "127.0.0.1",
+        Text(hostname),
+        "address to listen on; the default secret key is accepted only on a loopback address",
+    )
+    port: int = setting(9000, Integer(1, PORT_MAX), "port of the S3 API")
     region: str = setting(
         "us-east-1", Text(printable), "region that requests must be signed for; empty: accept any region"
     )
@@ -75,15 +79,18 @@ class Server:
     signing_hosts: tuple[str, ...] = setting(
         (),
         TextList(Text(signing_host)),
-        "additional host[:port] values that clients may sign for, regardless of the Host header",
+        "additional host[:port] values that clients may sign for, regardless of the Host header, such as minio:9000",
     )
     trusted_proxies: tuple[str, ...] = setting(
         (),
         TextList(Text(network)),
-        "addresses or networks of proxies whose X-Forwarded-For and X-Forwarded-Proto headers are trusted",
+        "addresses or networks of proxies whose X-Forwarded-For and X-Forwarded-Proto headers are trusted, such as "
+        "10.0.0.0/8",
     )
     cors_origins: tuple[str, ...] = setting(
-        (), TextList(), "origins allowed to access buckets that have no CORS rules; * is a wildcard"
+        (),
+        TextList(),
+        "origins allowed to access buckets that have no CORS rules, such as https://app.example.com; * is a wildcard",
     )
     workers: int | Auto = setting(
         "auto",
@@ -121,7 +128,10 @@ class Server:
         "empty: disabled",
     )
     console_enabled: bool = setting(
-        True, Flag(), "false: console_bind serves only the API reference and health checks, and auto opens no port"
+        True,
+        Flag(),
+        "serve the web console; false: console_bind serves only the API reference and health checks, and auto opens "
+        "no port",
     )
     console_url: str = setting(
         "",
@@ -157,7 +167,9 @@ class Server:
     )
     tls: Tls = Tls()
     limits: ServerLimits = ServerLimits()
-    read_only: bool = setting(False, Flag(), "reject writes and do no background work; for a copy of a store")
+    read_only: bool = setting(
+        False, Flag(), "reject writes and do no background work, as in a drill on a copy of a store"
+    )
     extension: str = setting(
         "", FilePath(), "Python file whose init_app(app) adds hooks and routes to the Flask application; empty: none"
     )
@@ -165,5 +177,8 @@ class Server:
         False, Flag(), "if host is 0.0.0.0, serve S3 and the console on IPv6 too, where the machine supports that"
     )
     minio_skip: tuple[str, ...] = setting(
-        (), TextList(), "what a take-over of MinIO's volume may leave out, such as sse-c; a refusal names the value"
+        (),
+        TextList(),
+        "what a take-over of MinIO's volume may leave out, such as sse-c; if the server refuses to start, its "
+        "message names the value to add",
     )

@@ -21,10 +21,12 @@ class Tiered:
     )
     ack_timeout_s: int = setting(45, Integer(1, 3_600), "with ack: cold, seconds that a write waits for the cold tier")
     lag_max_bytes: int | Auto = setting(
-        "auto", AutoOr(SIZE), "reject uploads while this much waits for the cold tier; auto: 95% of hot.max_bytes"
+        "auto", AutoOr(SIZE), "reject uploads while this many bytes wait for the cold tier; auto: 95% of hot.max_bytes"
     )
     keep_hours: int = setting(
-        168, Integer(0, 87_600), "how far back `tier rebuild` can go; deleted data stays in the cold tier that long"
+        168,
+        Integer(0, 87_600),
+        "how many hours back `tier rebuild` can go; deleted data stays in the cold tier that long",
     )
     read_back: bool = setting(
         True, Flag(), "download each blob after its upload to verify it; false: rely on the service's checksum"
