@@ -196,7 +196,7 @@ def _parser(
     parser.add_argument("--version", action="version", version=VERSION_LINE, help="print the version and exit")
     add = partial(commands.add, settings=server_settings)
     add("serve", serve, "Run the server. This is the default if you give only options.")
-    _add_server(add("server", server, "Run the server with MinIO's command line: server DIR --address :9000."))
+    _add_server(add("server", server, "Run the server with MinIO's command line: `server DIR --address :9000`."))
     if not is_server:
         from bleepstore.cli import options
 

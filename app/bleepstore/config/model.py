@@ -116,7 +116,7 @@ class Storage:
     garbage_grace_s: int | Auto = setting(
         "auto",
         AutoOr(Integer(0, GRACE_MAX_S)),
-        "seconds before the data of deleted objects is removed; auto: depends on the backend (local: 60)",
+        "seconds before the data of deleted objects is removed; auto: 60 on one disk, 3600 on several or a service",
     )
     orphan_grace_s: int = setting(
         SECONDS_MAX, Integer(1, GRACE_MAX_S), "seconds before a blob that no object refers to counts as an orphan"

@@ -12,6 +12,7 @@ from bleepstore.domain import identity_errors  # noqa: F401 - defines the errors
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.views import BLUEPRINTS
 from tests import ROOT
+from tests.unit.project.documents import named_pages
 from tests.unit.project.openapi import errors
 from tests.unit.project.source import assert_none
 
@@ -19,6 +20,12 @@ SPECS = sorted((ROOT / "specs").glob("*.md"))
 DECISIONS = sorted((ROOT / "specs" / "decisions").glob("*.md"))
 PAGES = sorted((ROOT / "docs").rglob("*.md"))
 TEXTS = [*SPECS, *DECISIONS, *PAGES, *sorted(ROOT.glob("*.md")), ROOT / "app" / "DESIGN.md"]
+# The site includes these too, so a dead link in one of them fails `make docs`.
+GUIDES = [
+    path
+    for pattern in ("app/bleepstore/**/DESIGN.md", "examples/*/*.md", "helm/*/*.md", "loadtests/*.md", "tests/*.md")
+    for path in sorted(ROOT.glob(pattern))
+]
 CODES = {error.code for error in errors(S3Error)}
 
 
@@ -28,7 +35,7 @@ def found(pattern: str, texts: Sequence[Path] = TEXTS) -> list[tuple[Path, Any]]
 
 
 def test_links_point_to_existing_files() -> None:
-    links = found(r"\]\(([^)#]+)[^)]*\)")
+    links = found(r"\]\(([^)#]+)[^)]*\)", [*TEXTS, *GUIDES])
     assert_none((text, target) for text, target in links if "://" not in target and not (text.parent / target).exists())
 
 
@@ -68,20 +75,14 @@ def test_features_that_the_readme_lists_as_missing_are_unimplemented() -> None:
 def test_every_page_of_the_manual_is_in_its_index() -> None:
     index = (ROOT / "docs" / "README.md").read_text()
     paths = [page.relative_to(ROOT / "docs").as_posix() for page in PAGES]
-    assert [path for path in paths if path.count("/") == 1 and f"]({path})" not in index] == []
+    listed = [path for path in paths if path.count("/") == 1 or path.endswith("/README.md")]
+    assert [path for path in listed if f"]({path})" not in index] == []
 
 
 def test_pages_named_in_messages_alerts_and_comments_exist() -> None:
-    sources = [
-        path
-        for pattern in ("app/**/*.py", "helm/**/*.yaml", "helm/**/*.txt", "helm/**/*.tpl", "*.yaml", "Dockerfile")
-        for path in ROOT.glob(pattern)
-    ]
-    named = found(r"\b((?:docs|specs)/[\w/-]+\.md)(?:#([\w-]+))?", sources)
-    assert len(named) > 100
     assert_none(
         (source, f"{page}#{section}")
-        for source, (page, section) in named
+        for source, page, section in named_pages()
         if not (ROOT / page).exists() or (section and section not in _anchors(ROOT / page))
     )
 
@@ -89,7 +90,7 @@ def test_pages_named_in_messages_alerts_and_comments_exist() -> None:
 def test_link_anchors_point_to_existing_headings() -> None:
     assert_none(
         (text, f"{target}#{section}")
-        for text, (target, section) in found(r"\]\(([^)#:]*)#([^)]+)\)")
+        for text, (target, section) in found(r"\]\(([^)#:]*)#([^)]+)\)", [*TEXTS, *GUIDES])
         if section not in _anchors(text.parent / target if target else text)
     )
 
