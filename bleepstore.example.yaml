@@ -10,7 +10,7 @@
 
 # Addresses, processes, TLS and limits. See docs/operate/configuration.md.
 server:
-  host: 127.0.0.1               # address to listen on; the default secret key is accepted only on a loopback address
+  host: 127.0.0.1               # address to listen on
   port: 9000                    # port of the S3 API
   region: us-east-1             # region that requests must be signed for; empty: accept any region
   domain: ""                    # base domains for virtual-hosted-style requests (bucket.DOMAIN), comma-separated;
@@ -80,7 +80,8 @@ auth:
                                 # forms, where boto3 uses it by default)
   access_key: bleepstore        # the root user's access key
   access_key_file: ""           # file to read access_key from
-  secret_key: bleepstore-secret # the root user's secret key
+  secret_key: bleepstore-secret # the root user's secret key; the default is accepted only if server.host is a loopback
+                                # address
   secret_key_file: ""           # file to read secret_key from
   users: []                     # additional users, such as `[{name: ann, access_key: ann-key, secret_key_file:
                                 # /run/secrets/ann}]`; secret_key may replace the file, and id sets the canonical user

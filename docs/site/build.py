@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import io
+import re
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from sphinx.application import Sphinx
-from sphinx.util.console import strip_escape_sequences
 from sphinx.util.docutils import docutils_namespace, patch_docutils
 
 from bleepstore.version import __version__
@@ -71,4 +71,5 @@ def build(root: Path, site: Path) -> list[str]:
         Site(root).connect(app)
         app.build()
     (site / "index.html").write_text(ENTRY, "utf-8")
-    return strip_escape_sequences(warnings.getvalue()).replace(f"{pages}/", "").splitlines()
+    without_colours = re.sub(r"\x1b\[[\d;]*m", "", warnings.getvalue())
+    return without_colours.replace(f"{pages}/", "").splitlines()

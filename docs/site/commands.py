@@ -88,11 +88,11 @@ def pages() -> dict[str, str]:
     subjects = {title: [top[name] for name in names if name != ADMIN] for title, names in SUBJECTS.items()}
     found, index = {}, []
     for title, commands in subjects.items():
-        found[FILES[title]] = document(title, [_SEE_SHARED, *_sections(commands, shared, level=2)])
+        found[FILES[title]] = document(title, [f"See also {_SHARED_LINK}.", *_sections(commands, shared, level=2)])
         index += _index(title, FILES[title], commands)
     title = "Administer a running server"
     introduction = [
-        wrapped(f"{_description(admin)} {_SEE_SHARED} Every `admin` command also takes these:"),
+        wrapped(f"{_description(admin)} Every `admin` command takes {_SHARED_LINK}, and these:"),
         _table(admin_shared),
     ]
     found["admin.md"] = document(title, [*introduction, *_sections(admin.children, shared + admin_shared, level=2)])
@@ -179,7 +179,7 @@ def _meaning(action: argparse.Action) -> str:
     return " ".join(parts)
 
 
-_SEE_SHARED = "The [shared flags](README.md#shared-flags) are not repeated on this page."
+_SHARED_LINK = "the [shared flags](README.md#shared-flags)"
 _ABOUT = """\
 These are all commands of `bleepstore`. `bleepstore COMMAND --help` prints the same descriptions.
 [The command line](../commands.md) explains durations, exit codes and JSON output, and

@@ -39,7 +39,8 @@ class Site:
         app.env.metadata[name]["orphan"] = True  # a page need not be in the navigation
         if not (self._root / page).exists():
             app.env.metadata[name]["nosearch"] = True  # a folder's listing, or a file that is not prose
-        tree.extend(_toctree(name, menu) for menu in self._menus.get(page, ()))
+        for menu in self._menus.get(page, ()):
+            headings[0].append(_toctree(name, menu))  # inside the title's section, so that the menu nests below it
 
     def _resolve_links(self, _: Sphinx, tree: nodes.document, name: str) -> None:
         page = f"{name}.md"

@@ -170,7 +170,8 @@ level: `server.tls.cert_file` is `server: {tls: {cert_file: …}}`.
 * A *secret* is masked wherever settings are shown.
 * A *reload* is [what SIGHUP does](../../specs/authentication.md#reloading-the-configuration). It reads files again, but
   keeps the flags and variables. [A single process](../operate/operation.md#a-single-process), and a server whose
-  metadata engine allows only one process, need a restart for every change."""
+  metadata engine allows only one process, need a restart for every change. If a reload cannot apply a change,
+  such as `server.workers: 0`, the server logs why."""
 _EXAMPLE_HEAD = """\
 # Every setting with its default value. All are optional: `bleepstore serve` needs no configuration file.
 # `make docs` generates this file from the code. To use a copy, run: bleepstore serve --config bleepstore.yaml

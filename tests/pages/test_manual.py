@@ -92,7 +92,7 @@ def test_the_entry_leads_to_a_menu_with_the_parts_and_pages_of_the_index(page: A
 @pytest.mark.parametrize(
     ("query", "first"),
     [
-        ("backups", "docs/tasks/backups.html"),
+        ("upgrade", "docs/operate/upgrading.html"),
         ("server.port", "docs/reference/settings.html#serverport"),
         ("admin keys add", "docs/reference/commands/admin.html#admin-keys-add"),
         ("BleepStoreDown", "specs/alerts.html#bleepstoredown"),

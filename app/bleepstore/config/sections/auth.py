@@ -32,7 +32,11 @@ class Auth:
     )
     access_key: str = setting("bleepstore", Text(printable), "the root user's access key")
     access_key_file: str = setting("", FilePath(), "file to read access_key from")
-    secret_key: str = secret_setting("the root user's secret key", printable, DEFAULT_SECRET_KEY)
+    secret_key: str = secret_setting(
+        "the root user's secret key; the default is accepted only if server.host is a loopback address",
+        printable,
+        DEFAULT_SECRET_KEY,
+    )
     secret_key_file: str = setting("", FilePath(), "file to read secret_key from")
     users: tuple[User, ...] = setting(
         (),

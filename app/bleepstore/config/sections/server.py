@@ -65,7 +65,7 @@ class Server:
     host: str = setting(
         "127.0.0.1",
         Text(hostname),
-        "address to listen on; the default secret key is accepted only on a loopback address",
+        "address to listen on",
     )
     port: int = setting(9000, Integer(1, PORT_MAX), "port of the S3 API")
     region: str = setting(
