@@ -66,8 +66,8 @@ server:
     transfer_memory_bytes: auto # memory for the buffers of all uploads and downloads together, across all workers;
                                 # auto: a quarter of the memory that the server may use
   read_only: false              # reject writes and do no background work, as in a drill on a copy of a store
-  extension: ""                 # Python file whose init_app(app) adds hooks and routes to the Flask application; empty:
-                                # none
+  extension: ""                 # Python file whose `init_app(app)` adds hooks and routes to the Flask application;
+                                # empty: none
   dual_stack: false             # if host is 0.0.0.0, serve S3 and the console on IPv6 too, where the machine supports
                                 # that
   minio_skip: []                # what a take-over of MinIO's volume may leave out, such as sse-c; if the server refuses
@@ -118,7 +118,7 @@ metadata:
     synchronous: full           # durability of commits; full: every acknowledged write is durable; normal: faster, but
                                 # a power failure may lose the latest commits
   postgres:
-    url: ""                     # URL such as postgresql://user:password@host/database; libpq parameters may follow a ?
+    url: ""                     # URL such as postgresql://user:password@host/database; it may have libpq's parameters
     schema: bleepstore          # schema for all tables, so that several stores can share one database; never change it
     connections_max: 10         # maximum database connections per worker
     require_persistence: true   # refuse to use a PostgreSQL that may lose acknowledged writes; set to false for

@@ -12,8 +12,8 @@ LINE_MAX = 120
 GENERATED = "<!-- `make docs` generates this page from the code. Do not edit it. -->"
 
 _SETTINGS = frozenset(all_settings())
-# Words to set as code: flags, paths, URLs, addresses, and names with a dot or an underscore.
-_CODE = re.compile(r"--[a-z].*|[*-]|/.+|.*(://|/\{|[a-z]\.[a-z]{2}|[A-Z]\.[a-z]|\w_\w|\w:[\w[]|\d/\d).*|:PORT")
+# Words to set as code: flags, patterns, paths, URLs, addresses, and names with a dot or an underscore.
+_CODE = re.compile(r"--[a-z].*|-|/.+|:PORT|.*(\*|://|\w/[\w{]|[a-z]\.[a-z]{2}|[A-Z]\.[a-z]|\w_\w|\w:[\w[]).*")
 _WORD = re.compile(r"`[^`]+`|[^\s`]+")
 _PUNCTUATION = re.compile(r"(\(?)(.*?)([.,;:)]*)")
 

@@ -76,7 +76,7 @@ def page() -> str:
             blocks += [f"## {section}", wrapped(f"{purpose}. See [the guide](../{guide}).")]
         facts = (wrapped(f"* {fact}", "  ") for fact in _facts(setting, needs_restart=setting.path in restarting))
         blocks += [f"### {setting.path}", wrapped(sentence(setting.help, "")), "\n".join(facts)]
-    return document("Settings", blocks)
+    return document("Settings", [*blocks, _OTHER_VARIABLES])
 
 
 def example_file() -> str:
@@ -172,6 +172,15 @@ level: `server.tls.cert_file` is `server: {tls: {cert_file: …}}`.
   keeps the flags and variables. [A single process](../operate/operation.md#a-single-process), and a server whose
   metadata engine allows only one process, need a restart for every change. If a reload cannot apply a change,
   such as `server.workers: 0`, the server logs why."""
+_OTHER_VARIABLES = """\
+## Variables that are not settings
+
+| Variable | Meaning |
+|---|---|
+| `BLEEPSTORE_CONFIG` | The configuration file, unless `--config` is given |
+| `BLEEPSTORE_DATA_DIR` | The data directory, unless `--data-dir` is given |
+| `BLEEPSTORE_ADMIN_ENDPOINT` | The address of the administration API, for [`bleepstore admin`](commands/admin.md) |
+| `BLEEPSTORE_RUN_AS` | The `UID:GID` to which a command switches from root, as in [the image](../start/install.md) |"""
 _EXAMPLE_HEAD = """\
 # Every setting with its default value. All are optional: `bleepstore serve` needs no configuration file.
 # `make docs` generates this file from the code. To use a copy, run: bleepstore serve --config bleepstore.yaml

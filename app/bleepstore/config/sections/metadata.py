@@ -36,7 +36,7 @@ class Redis:
 
 @frozen_dataclass
 class Postgres:
-    url: str = secret_setting("URL such as postgresql://user:password@host/database; libpq parameters may follow a ?")
+    url: str = secret_setting("URL such as postgresql://user:password@host/database; it may have libpq's parameters")
     schema: str = setting(
         "bleepstore", Text(), "schema for all tables, so that several stores can share one database; never change it"
     )

@@ -62,11 +62,7 @@ class ServerLimits:
 
 @frozen_dataclass
 class Server:
-    host: str = setting(
-        "127.0.0.1",
-        Text(hostname),
-        "address to listen on",
-    )
+    host: str = setting("127.0.0.1", Text(hostname), "address to listen on")
     port: int = setting(9000, Integer(1, PORT_MAX), "port of the S3 API")
     region: str = setting(
         "us-east-1", Text(printable), "region that requests must be signed for; empty: accept any region"
@@ -171,7 +167,7 @@ class Server:
         False, Flag(), "reject writes and do no background work, as in a drill on a copy of a store"
     )
     extension: str = setting(
-        "", FilePath(), "Python file whose init_app(app) adds hooks and routes to the Flask application; empty: none"
+        "", FilePath(), "Python file whose `init_app(app)` adds hooks and routes to the Flask application; empty: none"
     )
     dual_stack: bool = setting(
         False, Flag(), "if host is 0.0.0.0, serve S3 and the console on IPv6 too, where the machine supports that"
