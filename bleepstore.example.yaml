@@ -271,7 +271,7 @@ encryption:
   former_kms: ""                # previous key management service (aws or vault), used only to decrypt older objects
   former_kms_endpoint_url: ""   # URL of former_kms; kms_region and kms_token_file apply to both services
 
-# The pace of lifecycle rules. See specs/lifecycle.md.
+# The pace of lifecycle rules. See docs/tasks/lifecycle.md.
 lifecycle:
   day_seconds: 86400            # length of a day in lifecycle rules, in seconds; shorten it to test rules
 

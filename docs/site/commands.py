@@ -31,7 +31,7 @@ GUIDES = {
     "serve": "operate/operation.md",
     "server": "start/minio.md",
     "config": "operate/configuration.md",
-    "lifecycle": "../specs/lifecycle.md",
+    "lifecycle": "tasks/lifecycle.md",
     "move-bucket": "operate/storage.md",
     "backup": "tasks/backups.md",
     "restore": "tasks/backups.md",

@@ -32,6 +32,7 @@ AFFECTED = {
     "app/bleepstore/select": "s3 server security clients applications",
     "app/bleepstore/testing": "moving-in pythons",
     "app/bleepstore/tiering": "contract s3 released power tiering on-tiered",
+    "docs/site": "pages",
     "helm": "helm prometheus kubernetes",
     "loadtests": "helm prometheus applications",
     "Dockerfile": "image kubernetes",
