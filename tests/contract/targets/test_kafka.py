@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from bleepstore.events.targets.base import Refused
-from tests.contract.targets.contract import Open, TargetContract, bodies, numbered, padded, send_all
+from tests.contract.targets.contract import NEVER_S, Open, TargetContract, bodies, numbered, padded, send_all
 from tests.support.brokers import Entry, Kafka
 
 pytestmark = pytest.mark.full
@@ -20,6 +20,13 @@ class TestKafka(TargetContract):
 
     def with_tls(self, broker: Any) -> Entry:
         return {"brokers": f"127.0.0.1:{broker.tls_port}", "tls": True, "username": None, "password": None}
+
+    def test_a_new_producer_waits_for_its_first_record_before_it_sends_more(self, open_target: Open) -> None:
+        """Otherwise the broker would accept the later records if it refused the first, whenever both are in flight."""
+        target: Any = open_target(timeout_s=NEVER_S)
+        for _ in range(2):
+            assert [target._attempt(target._publish, numbered(3)) for _ in range(2)] == [1, 3]
+            target.close()
 
     def test_a_buckets_messages_share_a_partition(self, open_target: Open, broker: Any, name: str) -> None:
         messages = [each._replace(ordering_key=f"bucket-{n % 10}") for n, each in enumerate(numbered(100))]

@@ -54,6 +54,9 @@ class KafkaTarget(Driver[Producer]):
         super().__init__(timeout_s, batch_max)
         self._topic, self._is_keyed_by_object = topic, message_key == "object"
         self._errors: dict[int, KafkaError] = {}  # the client's latest error of each kind, during the current call
+        # The current producer's partitions without a confirmed record and, while there are any, its keys with one.
+        self._new_partitions: set[int] = set()
+        self._confirmed_keys: set[str] = set()
         self._settings: dict[str, Any] = {
             "bootstrap.servers": ",".join(brokers),
             "client.id": "bleepstore",
@@ -82,7 +85,7 @@ class KafkaTarget(Driver[Producer]):
     def _connect(self) -> Producer:
         producer = Producer(self._settings)
         try:
-            self._probe(producer)
+            self._new_partitions, self._confirmed_keys = self._partitions(producer), set()
         except BaseException:
             self._disconnect(producer)
             raise
@@ -91,12 +94,16 @@ class KafkaTarget(Driver[Producer]):
     def _publish(self, connection: Producer, batch: Sequence[Message]) -> int:
         self._errors.clear()
         outcomes: dict[int, KafkaError | None] = {}
+        keys = [f"{m.ordering_key}/{m.object_key}" if self._is_keyed_by_object else m.ordering_key for m in batch]
+        batch = batch[: self._count_in_order(keys)]
 
-        def note(index: int, error: KafkaError | None, _: object) -> None:
+        def note(index: int, error: KafkaError | None, record: Any) -> None:
             outcomes[index] = error
+            if error is None and self._new_partitions:
+                self._new_partitions.discard(record.partition())
+                self._confirmed_keys.add(keys[index])
 
-        for index, message in enumerate(batch):
-            key = f"{message.ordering_key}/{message.object_key}" if self._is_keyed_by_object else message.ordering_key
+        for index, (message, key) in enumerate(zip(batch, keys, strict=False)):
             headers: Any = {"id": message.id, "type": message.topic} if message.topic else {"id": message.id}
             try:
                 connection.produce(self._topic, message.body, key, headers=headers, on_delivery=partial(note, index))
@@ -119,7 +126,23 @@ class KafkaTarget(Driver[Producer]):
             self.close()  # so that the producer does not send the rest later
         return count
 
+    def _count_in_order(self, keys: Sequence[str]) -> int:
+        """Return how many leading messages can be sent together, so that none passes a refused one with its key.
+
+        A broker accepts any sequence number from a producer that has not yet written to the partition.
+        """
+        unconfirmed: set[str] = set()
+        for index, key in enumerate(keys if self._new_partitions else ()):
+            if key in unconfirmed:
+                return index
+            if key not in self._confirmed_keys:
+                unconfirmed.add(key)
+        return len(keys)
+
     def _probe(self, connection: Producer) -> None:
+        self._partitions(connection)
+
+    def _partitions(self, connection: Producer) -> set[int]:
         """Ask for the topic's partitions. The waits are short at first, so that a definite failure is seen early.
 
         The request makes the broker create a missing topic, if allowed. Until then, it reports the topic as unknown.
@@ -128,15 +151,16 @@ class KafkaTarget(Driver[Producer]):
         until_s, wait_s, error = time.monotonic() + self._timeout_s, _FIRST_WAIT_S, None
         while (left_s := until_s - time.monotonic()) > 0:
             try:
-                error = connection.list_topics(self._topic, min(wait_s, left_s)).topics[self._topic].error
+                topic = connection.list_topics(self._topic, min(wait_s, left_s)).topics[self._topic]
             except KafkaException:
                 connection.poll(0)
                 if self._errors.keys() & {*_DENIALS, KafkaError._ALL_BROKERS_DOWN}:
                     break
                 wait_s *= 2
                 continue
+            error = topic.error
             if error is None or error.code() == KafkaError.LEADER_NOT_AVAILABLE:  # the producer waits for a leader
-                return
+                return set(topic.partitions) or {0}
             if error.code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
                 break
             connection.poll(min(_FIRST_WAIT_S, left_s))
