@@ -10,7 +10,6 @@ import json
 import os
 import queue
 import secrets
-import shutil
 import signal
 import subprocess
 import sys
@@ -20,6 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from bleepstore.cluster import state
+from bleepstore.cluster.voters import build
 from bleepstore.runtime.lifetime import bound_to_caller
 from bleepstore.util import file_modes, syscalls
 
@@ -35,15 +35,15 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--directory", type=Path, default=Path("data/cluster"), help="where the nodes keep their data")
     parser.add_argument("--port", type=int, default=9000, help="the first node's S3 port; the others add 10 and 20")
     parser.add_argument("--cluster-port", type=int, default=9300, help="likewise, for the traffic between the nodes")
-    parser.add_argument("--rqlited", default="rqlited", help="the rqlited program")
+    parser.add_argument("--rqlited", default=build.NAME, help="the rqlited program")
     parser.add_argument("--tiered", action="store_true", help="use a fourth server as the cold tier; its port adds 30")
     parser.add_argument("--zones", action="store_true", help="put each node into a zone of its own")
     options, passed_on = parser.parse_known_args(arguments)
     if not syscalls.IS_LINUX:
         print("A cluster needs Linux.", file=sys.stderr)
         return 1
-    if (rqlited := shutil.which(options.rqlited)) is None:
-        print(f"{options.rqlited} was not found. `sh rqlite/build.sh /usr/local/bin` builds it.", file=sys.stderr)
+    if (rqlited := build.locate(options.rqlited)) is None:
+        print(f"{options.rqlited} was not found. {build.advice(build.NAME)}", file=sys.stderr)
         return 1
     files = _write_settings(options, os.path.abspath(rqlited))
     for number, name in enumerate(files):

@@ -277,7 +277,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The store at {{ $labels.instance }} has a voter whose rqlited lacks BleepStore's patches
-          description: A power cut can lose acknowledged writes. `bleepstore disk status` names the voters. Use this release's image, or run `sh rqlite/build.sh /usr/local/bin` in BleepStore's source directory. Then restart one node at a time.
+          description: A power cut can lose acknowledged writes. `bleepstore disk status` names the voters. Use this release's image or platform wheel, or run `sh rqlite/build.sh /usr/local/bin` in BleepStore's source directory. Then restart one node at a time.
           runbook: specs/alerts.md#bleepstorerqliteisunpatched
       - alert: BleepStoreNodeLags
         expr: bleepstore_cluster_raft_lag_entries > 1000

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import re
-import shutil
 import signal
 import subprocess
 import time
@@ -41,10 +40,6 @@ SOURCE_LOG_ENTRIES: Final = 512  # the leader truncates its log to this length b
 SNAPSHOT_WAL_BYTES: Final = 16 << 20  # voter_space.py takes snapshots earlier if free space is low
 FEW_CPUS: Final = 2
 
-_ADVICE: Final = (
-    f"Build it with {build.command()}, and put it on PATH or name it in cluster.rqlited. In a container, use the image "
-    "that `docker build --target cluster` makes"
-)
 _VERSION: Final = re.compile(r"rqlited v?(\d+)(?:\.(\d+))?\S*")  # a stock build may report only its major version
 
 _log = getLogger("bleepstore.cluster")
@@ -64,17 +59,18 @@ def stock_warning(config: Config) -> str:
 @cache
 def _program(name: str) -> tuple[str, str]:
     """Return the program's path and version."""
-    if (path := shutil.which(name)) is None:
-        raise Refusal(f"the program {name}, which stores the metadata, was not found. {_ADVICE}")
+    advice = build.advice(name)
+    if (path := build.locate(name)) is None:
+        raise Refusal(f"the program {name}, which stores the metadata, was not found. {advice}")
     try:
         done = subprocess.run([path, "-version"], capture_output=True, timeout=VERSION_MAX_S, check=False)
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise Refusal(f"{path} does not run ({error}). {_ADVICE}") from error
+        raise Refusal(f"{path} does not run ({error}). {advice}") from error
     found = _VERSION.search((done.stdout + done.stderr).decode(errors="replace"))
     if found is None:
-        raise Refusal(f"{path} does not report a version of rqlited. {_ADVICE}")
+        raise Refusal(f"{path} does not report a version of rqlited. {advice}")
     if int(found[1]) != MAJOR or int(found[2] or MINOR_MIN) < MINOR_MIN:
-        raise Refusal(f"{path} is {found[0]}, but only {MAJOR}.{MINOR_MIN} and later {MAJOR}.x are usable. {_ADVICE}")
+        raise Refusal(f"{path} is {found[0]}, but only {MAJOR}.{MINOR_MIN} and later {MAJOR}.x are usable. {advice}")
     return os.path.abspath(path), found[0]
 
 

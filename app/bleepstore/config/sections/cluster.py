@@ -56,7 +56,9 @@ class Cluster:
     )
     secret_file: str = setting("", FilePath(), "file to read cluster.secret from")
     tls: bool = setting(True, Flag(), "encrypt object data between nodes; metadata is always encrypted")
-    rqlited: str = setting("rqlited", Text(), "the rqlited program, as a path or a name to find on PATH")
+    rqlited: str = setting(
+        "rqlited", Text(), "the rqlited program, as a path or a name on PATH; by default the wheel's own, if it has one"
+    )
     read_consistency: str = setting(
         "linearizable",
         Choice(("eventual", "bounded", "session", "leader", "linearizable", "strong")),
