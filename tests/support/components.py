@@ -135,11 +135,11 @@ def require_tool(name: str, path: str) -> Path:
 
 
 def require_python(module: str, package: str | None = None) -> ModuleType:
-    """Import and return a Python module. `package` is its name for pip, if that differs."""
+    """Import and return a Python module. `package` is the name to report, if that differs."""
     try:
         return importlib.import_module(module)
     except ImportError:
-        _missing(package or module, f"make test-full, which installs it, or pip install {package or module}")
+        _missing(package or module, "make test-full, which installs it")
 
 
 def require_conda_python(version: str) -> str:

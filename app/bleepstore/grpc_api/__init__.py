@@ -1,4 +1,4 @@
-"""The gRPC API: a process that translates each call into an S3 request for a worker. Requires bleepstore[grpc].
+"""The gRPC API: a process that translates each call into an S3 request for a worker. Needs the extra "grpc".
 
 The process has no access to the store and holds no credentials of its own. server/grpc_process.py starts it.
 

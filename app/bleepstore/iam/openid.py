@@ -1,4 +1,4 @@
-"""Verifies OpenID Connect tokens from identity providers. Requires the extra bleepstore[oidc].
+"""Verifies OpenID Connect tokens from identity providers. Requires the extra "oidc".
 
 Source: OpenID Connect Core 1.0, section 3.1.3.7; RFC 7519 and 8725; "Available keys for AWS web identity federation",
 AWS IAM user guide.

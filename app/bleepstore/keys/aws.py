@@ -1,4 +1,4 @@
-"""Master keys in AWS KMS or a compatible service. Requires bleepstore[aws]."""
+"""Master keys in AWS KMS or a compatible service. Requires the extra "aws"."""
 
 from __future__ import annotations
 

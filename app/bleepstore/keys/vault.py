@@ -1,4 +1,4 @@
-"""Master keys in the transit secrets engine of Vault or OpenBao. Requires bleepstore[vault]."""
+"""Master keys in the transit secrets engine of Vault or OpenBao. Requires the extra "vault"."""
 
 from __future__ import annotations
 
