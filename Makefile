@@ -154,21 +154,28 @@ lock: ## Upgrade the dependencies and regenerate the lock files; with UPGRADE= t
 	@$(COMPILE) $(UPGRADE) --constraint requirements/base.lock --extra dev --output-file requirements/dev.lock
 	@$(COMPILE) --constraint requirements/dev.lock --extra test --output-file requirements/test.lock
 	@$(COMPILE) --constraint requirements/dev.lock --extra docs --output-file requirements/docs.lock
+	@$(COMPILE) --constraint requirements/dev.lock --extra dist --output-file requirements/dist.lock
 	@$(COMPILE) --constraint requirements/dev.lock --extra standard --output-file requirements/run.lock
 	@$(COMPILE) --constraint requirements/dev.lock --extra all --output-file requirements/slim.lock
 	@$(COMPILE) --constraint requirements/dev.lock --extra all --extra standard --output-file requirements/image.lock
 
+# Helm and Go may also come from `make test-deps`. CONTRIBUTING.md describes PARTS, IMAGE and DOCKER.
+.PHONY: dist
+dist: $(VENV)/.dist ## Build a release from a clean checkout into dist/, or some parts: PARTS="wheel platform-wheel"
+	@PATH="$$PATH:$$PWD/.tools/helm4/bin:$$PWD/.tools/go/bin" exec $(BIN)/python -m release \
+		$(if $(IMAGE),--image '$(IMAGE)') $(if $(DOCKER),--docker '$(DOCKER)') $(PARTS)
+
 .PHONY: sbom
 sbom: $(VENV)/.run ## Write sbom.json, the bill of materials (CycloneDX) of the image's Python packages
-	@$(BIN)/python -m tests.support.sbom requirements/image.lock > sbom.json
+	@$(BIN)/python -m release.sbom requirements/image.lock > sbom.json
 
 .PHONY: sbom-slim
 sbom-slim: $(VENV)/.run ## Write sbom.json for the image's target slim
-	@$(BIN)/python -m tests.support.sbom requirements/slim.lock > sbom.json
+	@$(BIN)/python -m release.sbom requirements/slim.lock > sbom.json
 
 .PHONY: sbom-cluster
 sbom-cluster: $(VENV)/.run ## Write sbom.json for the image's target cluster, with rqlited's Go modules (needs Go)
-	@$(BIN)/python -m tests.support.sbom requirements/image.lock rqlite > sbom.json
+	@$(BIN)/python -m release.sbom requirements/image.lock rqlite > sbom.json
 
 .PHONY: clean
 clean: ## Remove the environment, caches and build output, but keep ./data
@@ -208,10 +215,15 @@ $(VENV)/.docs: requirements/docs.lock | $(VENV)/bin/python
 	$(call install,requirements/docs.lock)
 	@touch $(VENV)/.run $@
 
+$(VENV)/.dist: requirements/dist.lock | $(VENV)/bin/python
+	@echo "Installing what make dist needs …"
+	$(call install,requirements/dist.lock)
+	@touch $(VENV)/.run $(VENV)/.docs $@
+
 $(VENV)/.dev: requirements/dev.lock | $(VENV)/bin/python
 	@echo "Installing what development needs …"
 	$(call install,requirements/dev.lock)
-	@touch $(VENV)/.run $(VENV)/.standard $(VENV)/.test $(VENV)/.docs $@
+	@touch $(VENV)/.run $(VENV)/.standard $(VENV)/.test $(VENV)/.docs $(VENV)/.dist $@
 
 # The installers are not quiet, so that a first run shows its progress.
 define install

@@ -9,7 +9,7 @@ commonAnnotations: {} # added to every object
 
 image:
   registry: "" # registry host; global.imageRegistry overrides it
-  repository: bleepstore
+  repository: bleepstore # with this name and no registry, a published chart uses the images published with it
   tag: "" # defaults to the chart's appVersion, followed by -cluster if the pods run rqlite
   digest: "" # sha256:…, used instead of the tag
   pullPolicy: IfNotPresent

@@ -16,6 +16,7 @@ import pytest
 import yaml
 
 from bleepstore.cluster.voters import build
+from release import sbom
 from tests import ROOT
 from tests.image.compose import Compose
 from tests.image.conftest import (
@@ -29,7 +30,6 @@ from tests.image.conftest import (
     writable_by_all,
 )
 from tests.image.privileges import USER, owners, refusal, users
-from tests.support import sbom
 from tests.support.components import require, require_root
 from tests.support.ports import free_port
 from tests.support.servers import boto_client

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from packaging.utils import canonicalize_name
 
+from release import sbom
 from tests import ROOT
 from tests.image.conftest import (
     ACCESS_KEY,
@@ -24,7 +25,6 @@ from tests.image.conftest import (
     wait_until_healthy,
     writable_by_all,
 )
-from tests.support import sbom
 from tests.support.components import require_engine
 from tests.support.ports import free_port
 from tests.support.waiting import NEVER_S, PATIENCE_S

@@ -11,12 +11,12 @@ from functools import cache
 
 import pytest
 
+from release.locks import pins
 from tests import ROOT
 from tests.console.site import settings
 from tests.pythons import like_macos
 from tests.support.components import require, require_conda_python, require_root
 from tests.support.installed import install
-from tests.support.locks import pins
 from tests.support.servers import GUARD, RunningServer
 from tests.support.waiting import LONG_PATIENCE_S
 from tests.support.webhooks import Receiver

@@ -15,8 +15,8 @@ from packaging.requirements import Requirement
 
 from bleepstore.util import extras
 from bleepstore.version import __version__
+from release import locks
 from tests import ROOT
-from tests.support import locks
 from tests.support.components import require_python
 from tests.support.installed import environ_of, install
 
@@ -50,6 +50,14 @@ def test_advice_on_an_extra_names_this_interpreter_and_never_our_package(install
         command = shlex.split(advice.partition("Run: ")[2])
         assert sys.executable in command
         assert set(map(Requirement, command[-len(wanted) :])) == set(map(Requirement, wanted))
+
+
+@pytest.mark.ci
+def test_no_extra_makes_pip_look_for_our_name(installed: Path) -> None:
+    """In pyproject.toml, some extras include others as `bleepstore[aws]`. That name on PyPI is not ours."""
+    required = re.findall(r"(?m)^Requires-Dist: (.*)", next(installed.glob("*.dist-info/METADATA")).read_text())
+    assert "boto3>=1.40; extra == 'all'" in required
+    assert "bleepstore" not in {Requirement(each).name for each in required}
 
 
 @pytest.mark.ci
@@ -120,7 +128,7 @@ def test_every_lock_file_is_a_subset_of_the_development_packages() -> None:
 
 
 def test_the_default_image_has_every_extra() -> None:
-    extras = set(locks.project()["optional-dependencies"]) - {"test", "dev", "docs"}
+    extras = set(locks.project()["optional-dependencies"]) - {"test", "dev", "docs", "dist"}
     assert set(locks.wanted_by_extras(extras)) <= set(locks.wanted_by("requirements/image.lock"))
 
 

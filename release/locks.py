@@ -12,12 +12,13 @@ from packaging.markers import Marker
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from tests import ROOT
+from release import ROOT
 
 EXTRAS = {
     "requirements/base.lock": (),
     "requirements/test.lock": ("test",),
     "requirements/dev.lock": ("dev",),
+    "requirements/dist.lock": ("dist",),
     "requirements/run.lock": ("standard",),
     "requirements/slim.lock": ("all",),
     "requirements/image.lock": ("all", "standard"),
