@@ -36,8 +36,9 @@ def earlier(tmp_path_factory: pytest.TempPathFactory) -> Version:
     """The chart and the image of an earlier release, from the repository's history."""
     tree = tmp_path_factory.mktemp("earlier")
     # With the file modes of a checkout, the build reuses the layer that compiles rqlited.
-    archive = subprocess.check_output(["git", "-c", "tar.umask=user", "archive", EARLIER_COMMIT], cwd=ROOT)
-    subprocess.run(["tar", "-x"], input=archive, cwd=tree, check=True)
+    archive = subprocess.run(["git", "-c", "tar.umask=user", "archive", EARLIER_COMMIT], cwd=ROOT, capture_output=True)
+    assert archive.returncode == 0, f"the commit {EARLIER_COMMIT} is missing. Get it by: git fetch --unshallow"
+    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=tree, check=True)
     version = Version(tree / "helm/bleepstore", f"tested-at-{EARLIER_COMMIT}")
     _provide(f"bleepstore:{version.tag}", "--target=cluster", str(tree))
     return version
