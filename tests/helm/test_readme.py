@@ -30,9 +30,8 @@ def test_install_lines_render(readme: Path, major: int) -> None:
     lines = installs(readme)
     assert lines
     for words in lines:
-        words = [
-            str(ROOT / word) if word == "helm/bleepstore" else word for word in words if word != "--create-namespace"
-        ]
+        charts = ("helm/bleepstore", f"bleepstore-{__version__}.tgz")
+        words = [str(CHART) if word in charts else word for word in words if word != "--create-namespace"]
         text = helm(major, "template", *words, "--kube-version", KUBERNETES).stdout
         (workload,) = [each for each in yaml.safe_load_all(text) if each and each["kind"] == "StatefulSet"]
         (image,) = [each["image"] for each in workload["spec"]["template"]["spec"]["containers"]]
