@@ -1,6 +1,7 @@
 """Builds a release, deletes its checkout, and installs from the files alone.
 
 Of the images, only the smallest is saved. The others differ in their target, and the other modules here test them.
+The manual is left out, because building the site has tests of its own.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ pytestmark = pytest.mark.image
 
 NAME = f"bleepstore-{__version__}"
 PUBLISHED = "registry.example.com/owner/store"
-PARTS = ("wheel", "source", "chart", "sboms", "manual", "platform-wheel", "image-slim")
+PARTS = ("wheel", "source", "chart", "sboms", "platform-wheel", "image-slim")
 
 
 @dataclass
@@ -172,11 +173,6 @@ def test_the_source_archive_has_every_file_of_the_commit(dist: Path) -> None:
     with tarfile.open(dist / f"{NAME}.tar.gz") as archive:
         names = {name.removeprefix(f"{NAME}/") for name in archive.getnames()}
     assert names == {"PKG-INFO", *(dist.parent / "tracked").read_text().split("\0")[:-1]}
-
-
-def test_the_manual_unpacks_to_a_site(dist: Path) -> None:
-    with tarfile.open(dist / f"{NAME}-manual.tar.gz") as archive:
-        assert f"{NAME}-manual/index.html" in archive.getnames()
 
 
 def test_an_image_archive_loads_and_serves(dist: Path) -> None:

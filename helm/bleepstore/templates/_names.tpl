@@ -57,7 +57,7 @@ annotations:
 {{- $image := deepCopy .Values.image -}}
 {{- if and (include "bleepstore.runsRqlite" .) (not $image.tag) }}{{ $_ := set $image "tag" (printf "%s-cluster" .Chart.AppVersion) }}{{ end -}}
 {{- /* A published chart names its release's images. They replace only the default name, which is in no registry. */ -}}
-{{- $published := get (default dict .Chart.Annotations) "bleepstore/published-image" -}}
+{{- $published := index .Chart.Annotations "bleepstore/published-image" -}}
 {{- if and $published (eq $image.repository "bleepstore") (not $image.registry) (not .Values.global.imageRegistry) }}{{ $_ := set $image "repository" $published }}{{ end -}}
 {{- include "bleepstore.imageOf" (list . $image) -}}
 {{- end -}}
