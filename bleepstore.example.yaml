@@ -171,7 +171,8 @@ cluster:
                                 # same on every node
   secret_file: ""               # file to read cluster.secret from
   tls: true                     # encrypt object data between nodes; metadata is always encrypted
-  rqlited: rqlited              # the rqlited program, as a path or a name to find on PATH
+  rqlited: rqlited              # the rqlited program, as a path or a name on PATH; by default the wheel's own, if it
+                                # has one
   read_consistency: linearizable # consistency level of reads with the raft engine; other engines always see every
                                 # acknowledged write
   zone: ""                      # name of this node's rack or availability zone; empty: no zones
