@@ -1,89 +1,189 @@
-"""A cluster of the previous release is upgraded to this checkout, node by node, as docs/operate/cluster.md describes."""
+"""A cluster of an earlier release is upgraded to this checkout, node by node, as docs/operate/upgrading.md describes."""
 
 from __future__ import annotations
 
-from contextlib import ExitStack
+import shutil
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from bleepstore import build_store
+from bleepstore import __version__, build_store
 from bleepstore.cli.admin.client import AdminError
 from tests import ROOT
 from tests.cluster import ledger
-from tests.cluster.load import Load
+from tests.cluster.across_releases import MASTER_KEY, RETRIES, Exchanges
 from tests.cluster.operating import healthy, succeeds
-from tests.cluster.storm import REAL_TIMEOUTS
+from tests.cluster.storm import BLOBS_CHECKED, Storm, prepared
+from tests.cluster.storm_checks import CODES
+from tests.s3.notified import webhooks
 from tests.support.bucket_jobs import BucketJobs
-from tests.support.cluster import Cluster, RunningNode
+from tests.support.cluster import SAMPLE, Cluster, RunningNode
 from tests.support.components import require_stock_rqlited
 from tests.support.ports import free_port
-from tests.support.releases import BEFORE_ARRIVALS, BEFORE_PATCHES, RQLITED, unpack_release
-from tests.support.waiting import wait_until
+from tests.support.releases import BEFORE_ARRIVALS, RQLITED, unpack_release
+from tests.support.servers import GUARD
+from tests.support.waiting import LONG_PATIENCE_S, wait_until
+from tests.support.webhooks import Receiver
 
-pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.full, pytest.mark.timeout(1_200)]
 
-PREVIOUS_RELEASE = "5cce9e72f9620471e3bef951c7859ce6e1e9c6dd"  # the commit of 0.26.0
-BEFORE_ORIGINS = "0f3227348a6cd28a270ea8a770ca60773617d2d3"  # 0.14.0, which knows neither origins nor forks
-WRITES_EACH = 3
-
-
-def allows_origins(node: RunningNode) -> bool:
-    return build_store(node.config()).all_nodes.check_guards()
-
-
-def allows_forks(node: RunningNode) -> bool:
-    with pytest.raises(AdminError, match="all nodes have been upgraded|does not exist") as refusal:
-        BucketJobs(node).start("fork", "missing", target="trial")
-    return "upgraded" not in str(refusal.value)
-
-
-def records_arrivals(node: RunningNode) -> bool:
-    return build_store(node.config()).all_nodes.know_arrivals()
-
-
-def warnings_of(status: dict[str, Any]) -> list[str]:
-    return [each.partition(" lacks ")[0] for each in status["warnings"] if "sh rqlite/build.sh" in each]
+PREVIOUS_RELEASE = "a76e71e15fe5731909ae9f4f1a7594debeae9dab"  # see "Rules for releases" in specs/cluster.md
+COMMITS = {"0.20.7": PREVIOUS_RELEASE, "0.11.2": BEFORE_ARRIVALS}
+NEW_RECORDS = {"arrivals", "origins", "forks", "findings"}
+KNOWN_RECORDS = {"0.20.7": {"arrivals", "origins", "forks"}, "0.11.2": set()}
+WRITES_EACH = 2
 
 
 @pytest.mark.parametrize(
-    "commit",
-    [PREVIOUS_RELEASE, BEFORE_PATCHES, BEFORE_ORIGINS, pytest.param(BEFORE_ARRIVALS, marks=pytest.mark.nightly)],
-    ids=["previous", "0.20.7", "0.14.0", "0.11.2"],
+    ("release", "code"),
+    [
+        ("0.20.7", "copies"),
+        ("0.11.2", "2+1"),
+        pytest.param("0.20.7", "2+1", marks=pytest.mark.nightly),
+        pytest.param("0.11.2", "copies", marks=pytest.mark.nightly),
+    ],
 )
-def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, commit: str) -> None:
-    """Each node also replaces its stock rqlited. tests/mutants/test_cluster_mutants.py shows that the checks can fail."""
-    cluster = Cluster(tmp_path, environ={**REAL_TIMEOUTS, RQLITED: require_stock_rqlited()})
-    previous, is_older = unpack_release(commit, tmp_path / "previous"), commit in (BEFORE_ORIGINS, BEFORE_ARRIVALS)
-    for node in cluster.nodes:
-        node.cwd = previous  # `python -m` looks in the working directory first
-    cluster.nodes[0].environ = {**cluster.nodes[0].environ, "BLEEPSTORE_SERVER_ADMIN_BIND": f"127.0.0.1:{free_port()}"}
-    with cluster.running(), ExitStack() as writing:
-        load = writing.enter_context(Load(cluster))
-        load.wait_for_writes(WRITES_EACH)
-        for node in cluster.nodes:
-            healthy(node)
-            assert not (is_older and allows_origins(cluster.nodes[0]))
-            if commit == BEFORE_ARRIVALS:
-                assert not records_arrivals(cluster.nodes[0])
-            assert node.terminate() == 0
-            load.wait_for_writes(WRITES_EACH, without=[node])
-            node.cwd = ROOT
-            node.environ = {name: value for name, value in node.environ.items() if name != RQLITED}
-            cluster.start(node)
-            load.wait_for_writes(WRITES_EACH)
-            stock = ", ".join(each.name for each in cluster.nodes if RQLITED in each.environ)
-            assert warnings_of(healthy(node)) == ([f"The rqlited of {stock}"] if stock else [])
-            assert not (stock and is_older and allows_forks(cluster.nodes[0]))
-            recent = load.ledger.acknowledged[-100:]
-            assert [ledger.complaints_of_reading([each], recent) for each in cluster.nodes] == [[], [], []]
+def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, release: str, code: str) -> None:
+    """Each node also replaces its stock rqlited. tests/mutants/test_cluster_mutants.py shows that the checks can fail.
+
+    While a node is down, the others take over the lead, the sweep and the healing. Stopping the only node of one
+    release therefore gives these roles to the other release.
+    """
+    with Receiver() as receiver, ExitStack() as running, ExitStack() as writing:
+        environ = {**CODES[code], **MASTER_KEY, **webhooks(primary=receiver)}
+        cluster = running.enter_context(old_cluster(tmp_path, release, environ).running())
+        storm, exchanges = Storm(cluster), Exchanges(receiver)
+        cluster.nodes[0].store_sample()
+        exchanges.run(*cluster.nodes[:2])
+        if (release, code) == ("0.11.2", "2+1"):
+            store_a_position_twice(cluster)
+            for node in cluster.nodes:
+                succeeds(node, "scrub")
+        writing.enter_context(storm.load).wait_for_writes(WRITES_EACH)
+
+        first = next(each for each in cluster.nodes if each is not cluster.leader())
+        with stopped(storm, cluster, first):
+            upgrade(first)
+        leader = cluster.leader()
+        second, last = sorted(
+            (each for each in cluster.nodes if each is not first), key=lambda each: each is not leader
+        )
+        check_mixed(cluster, exchanges, release, new=first, old=last)
+
+        with stopped(storm, cluster, second):
+            upgrade(second)
+        with stopped(storm, cluster, last, is_killed=True):
+            pass  # it starts with the old release again
+        check_mixed(cluster, exchanges, release, new=second, old=last)
+
+        with stopped(storm, cluster, last):
+            upgrade(last)
         writing.close()
-        wait_until(lambda: all(map(allows_origins, cluster.nodes)), "the nodes to notice the upgrade")
-        wait_until(lambda: allows_forks(cluster.nodes[0]), "the first node to allow forks")
-        assert all(map(records_arrivals, cluster.nodes))
-        assert any(previous.glob("bleepstore/cluster/__pycache__/*")), "the previous release did not run"
-        assert load.complaints() + load.ledger.complaints_of_listing(node) == []
-        assert ledger.complaints_of_reading(cluster.nodes, load.ledger.acknowledged) == []
-        healthy(node)
-        succeeds(node, "fsck")
+        check_status(cluster, last, release)
+        succeeds(last, "disk", "status")
+        wait_until(lambda: all(records_of(each) == NEW_RECORDS for each in cluster.nodes), "the new records")
+        succeeds(last, "fsck")
+        storm.check_writes(cluster.nodes)
+
+        first.wipe()  # its disk has missed the most writes of the old release
+        exchanges.assert_served_by(last)
+        storm.check_writes([second, last])
+        assert storm.complaints + storm.load.complaints() == []
+        assert [each.name for each in cluster.nodes if "place.unsettled" in each.log()] == []
+
+
+def old_cluster(folder: Path, release: str, environ: dict[str, str]) -> Cluster:
+    """Return three nodes of a release, with its own version of hurried.py. They have not been started."""
+    cluster, tree = prepared(Cluster(folder, environ=environ)), folder / release
+    app = unpack_release(COMMITS[release], tree, "tests/__init__.py", "tests/cluster", "tests/support")
+    for node in cluster.nodes:
+        old = {"PYTHONPATH": f"{app}:{GUARD}", RQLITED: require_stock_rqlited()}
+        node.cwd, node.environ = (
+            tree,
+            {**node.environ, **old, "BLEEPSTORE_SERVER_ADMIN_BIND": f"127.0.0.1:{free_port()}"},
+        )
+    return cluster
+
+
+def upgrade(node: RunningNode) -> None:
+    node.cwd = ROOT
+    node.environ = {name: value for name, value in node.environ.items() if name not in ("PYTHONPATH", RQLITED)}
+
+
+def store_a_position_twice(cluster: Cluster) -> None:
+    """Damage the sample as releases before 0.12 could. Until a scrub, it needs the node with the other position."""
+    ref = blob_of(cluster.nodes[0], "first")
+    paths = [wait_until(lambda: files_of(node, ref), "the fragments")[0] for node in cluster.nodes]  # noqa: B023
+    shutil.copyfile(paths[0], paths[1])
+
+
+@contextmanager
+def stopped(storm: Storm, cluster: Cluster, node: RunningNode, *, is_killed: bool = False) -> Iterator[None]:
+    """Stop a node when the status allows it, check that the others do all the work, and start it after the block."""
+    others, load = [each for each in cluster.nodes if each is not node], storm.load
+    healthy(node)
+    if is_killed:
+        node.kill9()
+    else:
+        assert node.terminate() == 0
+    deleted = storm.deleted()
+    load.wait_for_writes(WRITES_EACH, without=[node])
+    s3, key = others[0].client(**RETRIES), f"missed-{load.writes}"
+    s3.put_object(Bucket="sample", Key=key, Body=SAMPLE)
+    assert s3.get_object(Bucket="sample", Key="first")["Body"].read() == SAMPLE
+    assert ledger.complaints_of_reading(others, load.ledger.blobs()[-BLOBS_CHECKED:]) == []
+    wait_until(lambda: storm.deleted() > deleted, "the sweep to delete a blob", LONG_PATIENCE_S)
+    yield
+    cluster.start(node)
+    load.wait_for_writes(WRITES_EACH)
+    ref = blob_of(others[0], key)
+    wait_until(lambda: files_of(node, ref), f"the healing of {node.name}", LONG_PATIENCE_S)
+    recent = load.ledger.acknowledged[-100:]
+    assert [ledger.complaints_of_reading([each], recent) for each in cluster.nodes] == [[], [], []]
+
+
+def check_mixed(cluster: Cluster, exchanges: Exchanges, release: str, *, new: RunningNode, old: RunningNode) -> None:
+    s3 = new.client(**RETRIES)
+    s3.put_object(Bucket="sample", Key=f"swept-{new.name}", Body=SAMPLE)
+    ref = blob_of(new, f"swept-{new.name}")
+    s3.delete_object(Bucket="sample", Key=f"swept-{new.name}")
+    exchanges.run(new, old)
+    exchanges.run(old, new)
+    wait_until(lambda: not any(files_of(each, ref) for each in cluster.nodes), "the sweep", LONG_PATIENCE_S)
+    check_status(cluster, new, release)
+    assert records_of(new) <= KNOWN_RECORDS[release]
+
+
+def check_status(cluster: Cluster, asked: RunningNode, release: str) -> None:
+    """Assert that the nodes run the intended releases, and that the status warns of each stock rqlited."""
+    status, old = healthy(asked), [each.name for each in cluster.nodes if each.cwd != ROOT]
+    releases = [release if each.name in old else __version__ for each in cluster.nodes]
+    assert [each.wait_for("serving").release for each in cluster.nodes] == releases
+    warnings = [each.partition(" lacks ")[0] for each in status["warnings"] if " lacks " in each]
+    assert warnings == ([f"The rqlited of {', '.join(old)}"] if old else [])
+
+
+def records_of(node: RunningNode) -> set[str]:
+    """Return the kinds of new record that an upgraded node would write."""
+    with pytest.raises(AdminError, match="all nodes have been upgraded|does not exist") as refusal:
+        BucketJobs(node).start("fork", "missing", target="trial")
+    nodes = build_store(node.config()).all_nodes
+    allowed = {
+        "arrivals": nodes.know_arrivals(),
+        "origins": nodes.check_guards(),
+        "forks": "upgraded" not in str(refusal.value),
+        "findings": nodes.observe_findings(),
+    }
+    return {name for name, is_allowed in allowed.items() if is_allowed}
+
+
+def blob_of(node: RunningNode, key: str) -> str:
+    """Return the reference of the only blob with this key."""
+    ((ref,),) = wait_until(lambda: node.query(f"SELECT blob FROM versions WHERE key = '{key}'"), f"the row of {key}")
+    return str(ref)
+
+
+def files_of(node: RunningNode, ref: str) -> list[Path]:
+    return list(node.disk.glob(f"fragments/*/*/*/{ref}"))

@@ -18,9 +18,9 @@ BEFORE_ARRIVALS = "04733c38b0e812907a3cb92d1bef594c37c84d20"  # 0.11.2, which ca
 RQLITED = "BLEEPSTORE_CLUSTER_RQLITED"
 
 
-def unpack_release(commit: str, folder: Path) -> Path:
-    """Return a directory with the package as of a commit."""
-    done = subprocess.run([require("git"), "archive", commit, "app"], cwd=ROOT, capture_output=True)
+def unpack_release(commit: str, folder: Path, *more: str) -> Path:
+    """Return a directory with the package as of a commit. `more` names other paths to unpack into `folder`."""
+    done = subprocess.run([require("git"), "archive", commit, "app", *more], cwd=ROOT, capture_output=True)
     if done.returncode:
         pytest.skip(f"{MISSING}the commit {commit}. Get it by: git fetch --unshallow")
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
