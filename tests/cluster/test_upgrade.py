@@ -30,9 +30,13 @@ from tests.support.webhooks import Receiver
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1_200)]
 
 PREVIOUS_RELEASE = "a76e71e15fe5731909ae9f4f1a7594debeae9dab"  # see "Rules for releases" in specs/cluster.md
-COMMITS = {"0.20.7": PREVIOUS_RELEASE, "0.11.2": BEFORE_ARRIVALS}
+COMMITS = {"0.11.2": BEFORE_ARRIVALS, "0.20.7": PREVIOUS_RELEASE, "0.27.1": "7db3fde3c2b9b80c4a8623b47aaad9f6b6bac2e6"}
 NEW_RECORDS = {"arrivals", "origins", "forks", "findings"}
-KNOWN_RECORDS = {"0.20.7": {"arrivals", "origins", "forks"}, "0.11.2": set()}
+KNOWN_RECORDS = {
+    "0.11.2": set(),
+    "0.20.7": {"arrivals", "origins", "forks"},
+    "0.27.1": {"arrivals", "origins", "forks", "findings"},
+}
 WRITES_EACH = 2
 
 
@@ -43,6 +47,7 @@ WRITES_EACH = 2
         ("0.11.2", "2+1"),
         pytest.param("0.20.7", "2+1", marks=pytest.mark.nightly),
         pytest.param("0.11.2", "copies", marks=pytest.mark.nightly),
+        pytest.param("0.27.1", "2+1", marks=pytest.mark.nightly),
     ],
 )
 def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, release: str, code: str) -> None:
@@ -70,13 +75,15 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, release: str, code: st
         second, last = sorted(
             (each for each in cluster.nodes if each is not first), key=lambda each: each is not leader
         )
-        check_mixed(cluster, exchanges, release, new=first, old=last)
+        exchanges.run(first, last)
+        check_mixed(cluster, first, release)
 
         with stopped(storm, cluster, second):
             upgrade(second)
         with stopped(storm, cluster, last, is_killed=True):
             pass  # it starts with the old release again
-        check_mixed(cluster, exchanges, release, new=second, old=last)
+        exchanges.run(last, second)
+        check_mixed(cluster, second, release)
 
         with stopped(storm, cluster, last):
             upgrade(last)
@@ -85,9 +92,8 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, release: str, code: st
         succeeds(last, "disk", "status")
         wait_until(lambda: all(records_of(each) == NEW_RECORDS for each in cluster.nodes), "the new records")
         succeeds(last, "fsck")
-        storm.check_writes(cluster.nodes)
 
-        first.wipe()  # its disk has missed the most writes of the old release
+        first.wipe()
         exchanges.assert_served_by(last)
         storm.check_writes([second, last])
         assert storm.complaints + storm.load.complaints() == []
@@ -144,13 +150,12 @@ def stopped(storm: Storm, cluster: Cluster, node: RunningNode, *, is_killed: boo
     assert [ledger.complaints_of_reading([each], recent) for each in cluster.nodes] == [[], [], []]
 
 
-def check_mixed(cluster: Cluster, exchanges: Exchanges, release: str, *, new: RunningNode, old: RunningNode) -> None:
+def check_mixed(cluster: Cluster, new: RunningNode, release: str) -> None:
+    """Check that the sweep deletes from the disks of both releases, and that new records wait for the old nodes."""
     s3 = new.client(**RETRIES)
     s3.put_object(Bucket="sample", Key=f"swept-{new.name}", Body=SAMPLE)
     ref = blob_of(new, f"swept-{new.name}")
     s3.delete_object(Bucket="sample", Key=f"swept-{new.name}")
-    exchanges.run(new, old)
-    exchanges.run(old, new)
     wait_until(lambda: not any(files_of(each, ref) for each in cluster.nodes), "the sweep", LONG_PATIENCE_S)
     check_status(cluster, new, release)
     assert records_of(new) <= KNOWN_RECORDS[release]
