@@ -62,19 +62,17 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, release: str, code: st
         storm, exchanges = Storm(cluster), Exchanges(receiver)
         cluster.nodes[0].store_sample()
         exchanges.run(*cluster.nodes[:2])
+        first = next(each for each in cluster.nodes if each is not cluster.leader())
+        others = [each for each in cluster.nodes if each is not first]
         if (release, code) == ("0.11.2", "2+1"):
-            store_a_position_twice(cluster)
+            store_a_position_twice(*others)
             for node in cluster.nodes:
                 succeeds(node, "scrub")
         writing.enter_context(storm.load).wait_for_writes(WRITES_EACH)
 
-        first = next(each for each in cluster.nodes if each is not cluster.leader())
         with stopped(storm, cluster, first):
             upgrade(first)
-        leader = cluster.leader()
-        second, last = sorted(
-            (each for each in cluster.nodes if each is not first), key=lambda each: each is not leader
-        )
+        second, last = others if others[0] is cluster.leader() else reversed(others)
         exchanges.run(first, last)
         check_mixed(cluster, first, release)
 
@@ -118,11 +116,11 @@ def upgrade(node: RunningNode) -> None:
     node.environ = {name: value for name, value in node.environ.items() if name not in ("PYTHONPATH", RQLITED)}
 
 
-def store_a_position_twice(cluster: Cluster) -> None:
-    """Damage the sample as releases before 0.12 could. Until a scrub, it needs the node with the other position."""
-    ref = blob_of(cluster.nodes[0], "first")
-    paths = [wait_until(lambda: files_of(node, ref), "the fragments")[0] for node in cluster.nodes]  # noqa: B023
-    shutil.copyfile(paths[0], paths[1])
+def store_a_position_twice(source: RunningNode, target: RunningNode) -> None:
+    """Damage the sample as releases before 0.12 could. Until a scrub, it cannot be read without the third node."""
+    ref = blob_of(source, "first")
+    wait_until(lambda: files_of(source, ref) and files_of(target, ref), "the sample's fragments")
+    shutil.copyfile(files_of(source, ref)[0], files_of(target, ref)[0])
 
 
 @contextmanager
