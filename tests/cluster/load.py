@@ -1,4 +1,4 @@
-"""Sixteen clients that keep writing to a cluster, each through one node, whatever happens to that node."""
+"""Clients that keep writing to a cluster, each through one node, whatever happens to that node."""
 
 from __future__ import annotations
 
@@ -44,14 +44,14 @@ class Load:
     ever more to repair and no CPU for it. With a real clock they never rest, as that would be measured as a stall.
     """
 
-    def __init__(self, cluster: Cluster, clock: Callable[[], float] = tick) -> None:
+    def __init__(self, cluster: Cluster, clock: Callable[[], float] = tick, clients: int = CLIENTS) -> None:
         self.ledger = Ledger()
         self.history = History(commits_late=True)
-        self.clients = [Client(cluster.nodes[number % len(cluster.nodes)]) for number in range(CLIENTS)]
+        self.clients = [Client(cluster.nodes[number % len(cluster.nodes)]) for number in range(clients)]
         self.clock = clock
         self._cluster = cluster
         self._is_over = False
-        self._threads = [threading.Thread(target=self._write_on, args=(number,)) for number in range(CLIENTS)]
+        self._threads = [threading.Thread(target=self._write_on, args=(number,)) for number in range(clients)]
 
     def __enter__(self) -> Self:
         create_bucket(self._cluster.nodes[0], writers.BUCKET)

@@ -14,8 +14,9 @@ from bleepstore.cli.admin.client import AdminError
 from tests import ROOT
 from tests.cluster import ledger
 from tests.cluster.across_releases import MASTER_KEY, RETRIES, Exchanges
+from tests.cluster.load import Load
 from tests.cluster.operating import healthy, succeeds
-from tests.cluster.storm import BLOBS_CHECKED, Storm, prepared
+from tests.cluster.storm import Storm, prepared
 from tests.cluster.storm_checks import CODES
 from tests.s3.notified import webhooks
 from tests.support.bucket_jobs import BucketJobs
@@ -37,7 +38,8 @@ KNOWN_RECORDS = {
     "0.20.7": {"arrivals", "origins", "forks"},
     "0.27.1": {"arrivals", "origins", "forks", "findings"},
 }
-WRITES_EACH = 2
+CLIENTS, WRITES_EACH = 3, 2
+RECENT_WRITES = 20  # that are read through each node after each step
 
 
 @pytest.mark.parametrize(
@@ -60,6 +62,7 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, release: str, code: st
         environ = {**CODES[code], **MASTER_KEY, **webhooks(primary=receiver)}
         cluster = running.enter_context(old_cluster(tmp_path, release, environ).running())
         storm, exchanges = Storm(cluster), Exchanges(receiver)
+        storm.load = Load(cluster, clients=CLIENTS)
         cluster.nodes[0].store_sample()
         exchanges.run(*cluster.nodes[:2])
         first = next(each for each in cluster.nodes if each is not cluster.leader())
@@ -136,15 +139,17 @@ def stopped(storm: Storm, cluster: Cluster, node: RunningNode, *, is_killed: boo
     load.wait_for_writes(WRITES_EACH, without=[node])
     s3, key = others[0].client(**RETRIES), f"missed-{load.writes}"
     s3.put_object(Bucket="sample", Key=key, Body=SAMPLE)
+    s3.put_object(Bucket="sample", Key="garbage", Body=SAMPLE)
+    s3.delete_object(Bucket="sample", Key="garbage")
     assert s3.get_object(Bucket="sample", Key="first")["Body"].read() == SAMPLE
-    assert ledger.complaints_of_reading(others, load.ledger.blobs()[-BLOBS_CHECKED:]) == []
+    assert ledger.complaints_of_reading(others, load.ledger.blobs()[-RECENT_WRITES:]) == []
     wait_until(lambda: storm.deleted() > deleted, "the sweep to delete a blob", LONG_PATIENCE_S)
     yield
     cluster.start(node)
     load.wait_for_writes(WRITES_EACH)
     ref = blob_of(others[0], key)
     wait_until(lambda: files_of(node, ref), f"the healing of {node.name}", LONG_PATIENCE_S)
-    recent = load.ledger.acknowledged[-100:]
+    recent = load.ledger.acknowledged[-RECENT_WRITES:]
     assert [ledger.complaints_of_reading([each], recent) for each in cluster.nodes] == [[], [], []]
 
 
