@@ -95,6 +95,11 @@ def require_firestore() -> str:
     return str(path)
 
 
+def missing_commit(commit: str) -> NoReturn:
+    """Report that the repository lacks a commit, as a shallow clone does."""
+    _missing(f"the commit {commit}", "git fetch --unshallow")
+
+
 def require_vault() -> str:
     """Return the path of the Vault or OpenBao server."""
     return _find("vault") or _find("bao") or _missing("vault", WITH_CONDA)

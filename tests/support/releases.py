@@ -7,11 +7,9 @@ import subprocess
 import tarfile
 from pathlib import Path
 
-import pytest
-
 from tests import ROOT
 from tests.released.stores import SAFELY
-from tests.support.components import MISSING, require
+from tests.support.components import missing_commit, require
 
 BEFORE_PATCHES = "a76e71e15fe5731909ae9f4f1a7594debeae9dab"  # 0.20.7, which came with a stock rqlited
 BEFORE_ARRIVALS = "04733c38b0e812907a3cb92d1bef594c37c84d20"  # 0.11.2, which cannot read the arrival times of replicas
@@ -22,7 +20,7 @@ def unpack_release(commit: str, folder: Path, *more: str) -> Path:
     """Return a directory with the package as of a commit. `more` names other paths to unpack into `folder`."""
     done = subprocess.run([require("git"), "archive", commit, "app", *more], cwd=ROOT, capture_output=True)
     if done.returncode:
-        pytest.skip(f"{MISSING}the commit {commit}. Get it by: git fetch --unshallow")
+        missing_commit(commit)
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
         archive.extractall(folder, **SAFELY)
     return folder / "app"
