@@ -13,7 +13,11 @@ import shlex
 import signal
 import sys
 import tempfile
+from collections import deque
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from itertools import chain
 from typing import IO
 
 from pytest import ExitCode  # noqa: PT013
@@ -85,7 +89,10 @@ def parse(words: list[str]) -> tuple[dict[str, Group], argparse.Namespace]:
 
 
 def run_all(groups: dict[str, Group], options: argparse.Namespace, passes: Passes) -> dict[str, Result]:
-    """Run the groups in turn. Those with only one process leave the CPUs idle, so they run beside the others."""
+    """Run two groups at a time, because one leaves the CPUs idle while its tests wait and while its last file runs.
+
+    The foreground starts with the first group. The background starts with the groups that have only one process.
+    """
 
     def run(name: str, output: IO[str] | None = None) -> Result:
         print(
@@ -111,14 +118,22 @@ def run_all(groups: dict[str, Group], options: argparse.Namespace, passes: Passe
 
     is_interrupted = False
     signal.signal(signal.SIGINT, interrupt)
-    serial = [name for name in groups if name in FULL and groups[name].is_serial]
-    # Two runs cannot share arguments such as --pdb or --basetemp.
-    beside = serial if options.jobs != 0 and not options.arguments and len(serial) < len(groups) else []
-    if len(groups) > 1:
-        print("Groups:", *(f"{name}{' (in the background)' if name in beside else ''}" for name in groups), sep="\n  ")
+    # Two runs cannot share arguments such as --pdb or --basetemp. The groups outside FULL may need an idle machine.
+    if options.jobs == 0 or options.arguments or len(groups) < 2 or not groups.keys() <= FULL.keys():
+        return {name: run(name) for name in groups}
+    waiting = deque(sorted(groups, key=lambda name: groups[name].is_serial))
+    first = waiting.popleft()
+    print("Groups:", first, *waiting, sep="\n  ")
     with ThreadPoolExecutor(1) as background:
-        later = background.map(run_in_background, beside)
-        return {name: run(name) for name in groups if name not in beside} | dict(zip(beside, later, strict=True))
+        later = background.submit(lambda: {name: run_in_background(name) for name in _taken(waiting.pop)})
+        return {name: run(name) for name in chain([first], _taken(waiting.popleft))} | later.result()
+
+
+def _taken(take: Callable[[], str]) -> Iterator[str]:
+    """Yield names from one end of a queue until it is empty. Another thread takes them from the other end."""
+    with suppress(IndexError):
+        while True:
+            yield take()
 
 
 if __name__ == "__main__":

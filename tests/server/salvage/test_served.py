@@ -20,6 +20,7 @@ from tests.support.servers import boto_client
 from tests.support.waiting import PATIENCE_S, wait_until
 
 PAGES, PAGES_PER_TEST = 200, 10
+PAGES_FULL = 30  # most pages are of a few kinds, and test_rows.py chooses pages by their kind
 AT_ONCE = ("--storage.garbage_grace_s=0", "--storage.orphan_grace_s=1", "--storage.orphan_keep_s=0")
 
 pytestmark = pytest.mark.full
@@ -38,8 +39,13 @@ def shows_damage(server, database="metadata"):
     return is_in_text
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("first", range(0, PAGES, PAGES_PER_TEST))
+@pytest.mark.parametrize(
+    "first",
+    [
+        pytest.param(each, marks=[pytest.mark.nightly] * (each >= PAGES_FULL))
+        for each in range(0, PAGES, PAGES_PER_TEST)
+    ],
+)
 def test_a_salvaged_store_serves_every_object_that_is_not_reported(
     sample, data_dir, run, start_server, tmp_path, first
 ):
