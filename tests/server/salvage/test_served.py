@@ -20,7 +20,7 @@ from tests.support.servers import boto_client
 from tests.support.waiting import PATIENCE_S, wait_until
 
 PAGES, PAGES_PER_TEST = 200, 10
-PAGES_FULL = 30  # most pages are of a few kinds, and test_rows.py chooses pages by their kind
+PAGES_FULL = 30  # test_rows.py salvages every page, without a server
 AT_ONCE = ("--storage.garbage_grace_s=0", "--storage.orphan_grace_s=1", "--storage.orphan_keep_s=0")
 
 pytestmark = pytest.mark.full

@@ -27,8 +27,8 @@ ZONED = (
     Shape(Code(1, 2), 5, 1, "abc"),
     Shape(Code(2, 2), 4, 2, "ab"),
 )
-SEEDS = [
-    pytest.param(seed, marks=pytest.mark.ci if seed < 1 else pytest.mark.full if seed < 21 else pytest.mark.nightly)
+SEEDS = [  # `make test-full` runs each shape at least twice
+    pytest.param(seed, marks=pytest.mark.ci if seed < 1 else pytest.mark.full if seed < 14 else pytest.mark.nightly)
     for seed in range(500)
 ]
 
