@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -12,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from tests import ROOT
 from tests.support.advice import advised
 from tests.support.cluster import SAMPLE, free_range
 from tests.support.one_machine import Machine
@@ -69,6 +72,20 @@ def test_commands_find_the_ports_of_the_voters_by_themselves(machine: Machine, t
     for words in (["export"], ["import", "--replace"]):
         done = elsewhere.run(*words, str(tmp_path / "file"))
         assert done.returncode == 0, done.stderr
+
+
+def test_commands_without_the_disks_create_no_second_store(machine: Machine, tmp_path: Path) -> None:
+    """Later backups without the disks would save that store, and `--keep` would remove the real snapshots."""
+    backup, export = str(tmp_path / "backup"), str(tmp_path / "export")
+    assert [machine.run(*each).returncode for each in (("backup", backup), ("export", export))] == [0, 0]
+    in_its_directory = {"cwd": machine.data_dir.parent, "env": {"PYTHONPATH": str(ROOT / "app")}}
+    before = sorted(machine.data_dir.iterdir())
+    for words in (["restore", backup], ["import", export], ["backup", backup], ["fsck"]):
+        done = subprocess.run(
+            [sys.executable, "-m", "bleepstore", *words], capture_output=True, text=True, **in_its_directory
+        )
+        assert (done.returncode, "BLEEPSTORE_STORAGE_ERASURE_DISKS" in done.stderr) == (2, True), (words, done.stderr)
+    assert sorted(machine.data_dir.iterdir()) == before
 
 
 def test_founders_that_crashed_before_the_roster_recorded_their_votes_elect_a_leader(machine: Machine) -> None:

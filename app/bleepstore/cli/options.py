@@ -4,8 +4,9 @@
 
 from __future__ import annotations
 
-from argparse import ArgumentParser
+from argparse import ArgumentParser, ArgumentTypeError
 from collections.abc import Collection
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from bleepstore.cli import cluster_options, disk_options, tier_options
@@ -189,7 +190,7 @@ def _add_backup(commands: Commands) -> None:
         "--list", action="store_true", dest="lists", help="list the snapshots in PLACE instead of backing up"
     )
     parser.add_argument(
-        "--keep", type=_positive, metavar="N", help="after the backup, remove all but the newest N snapshots"
+        "--keep", type=_snapshots_to_keep, metavar="N", help="after the backup, remove all but the newest N snapshots"
     )
     parser.add_argument(
         "--skip-damaged", action="store_true", dest="skips_damaged", help="skip objects that cannot be read"
@@ -265,8 +266,8 @@ def _add_repository_options(parser: ArgumentParser) -> None:
     parser.set_defaults(is_anonymous=True)
 
 
-def _positive(text: str) -> int:
-    number = int(text)
-    if number < 1:
-        raise ValueError
-    return number
+def _snapshots_to_keep(text: str) -> int:
+    with suppress(ValueError):
+        if int(text) >= 1:
+            return int(text)
+    raise ArgumentTypeError(f"must be 1 or more, not {text!r}; without the flag, all snapshots are kept")

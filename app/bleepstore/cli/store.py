@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
 from bleepstore.bootstrap.lost_database import require_database
 from bleepstore.bootstrap.store_factory import build_store, check_tiered, root
+from bleepstore.cli.exclusive import require_servers_settings
 from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import Invocation
 from bleepstore.cli.suspend import deferring_suspend
@@ -80,6 +81,8 @@ def fsck(invocation: Invocation) -> int:
             if adoption and not options.json:
                 _print_adoption(adoption)
             report = run(store, Progress(), verify_bytes=not options.quick)
+            if not report.errors:
+                _warn_of_missing_keys(config, store)
         except S3Error as error:
             return print_error(error)
     if not (options.quick or report.errors):
@@ -91,6 +94,19 @@ def fsck(invocation: Invocation) -> int:
     else:
         _print_fsck(report)
     return 1 if report.exit_code or (adoption and adoption.missing_disks) else 0
+
+
+def _warn_of_missing_keys(config: Config, store: Store) -> None:
+    """The stored bytes of encrypted objects can be intact although the configuration lacks their master key."""
+    from bleepstore.core.encryption.key_checks import count_missing
+    from bleepstore.keys.ring import KeyRing
+
+    ring = KeyRing({each.name: each.key for each in config.encryption.keys})
+    for name, count in sorted(count_missing(store.metadata, ring).items()):
+        print(
+            f"fsck: warning: the master key {name} is not in encryption.keys. Versions that need it: {count}",
+            file=sys.stderr,
+        )
 
 
 def _print_fsck(report: FsckReport) -> None:
@@ -284,6 +300,7 @@ def opened(config: Config) -> Iterator[Store]:
             "metadata.engine: memory keeps its data inside the server process, where no command can read it"
         )
     path = config.metadata.path
+    require_servers_settings(config)
     require_database(config)
     if path and not os.path.exists(path):
         if any(os.path.isdir(os.path.join(disk, "raft")) for disk in config.storage.erasure.disks):

@@ -66,6 +66,23 @@ def test_reload_records_new_keys_and_rejects_wrong_ones(server: Configured) -> N
 
 @pytest.mark.full
 @pytest.mark.needs_sqlite
+def test_fsck_names_a_master_key_that_objects_need_and_the_configuration_lacks(server: Configured) -> None:
+    give(server, FIRST, ring("unused"))
+    write(server.start())
+    server.kill9()
+    warning = "fsck: warning: the master key first is not in encryption.keys. Versions that need it: 1"
+    for keys, expected in (
+        ((), [warning]),
+        ((SECOND,), [warning]),
+        ((FIRST,), []),
+        ((FIRST.replace("first:", "renamed:"),), []),
+    ):
+        done = command(server, "fsck", **{"BLEEPSTORE_ENCRYPTION_KEYS": key for key in keys})
+        assert (done.returncode, [line for line in done.stderr.splitlines() if "warning" in line]) == (0, expected)
+
+
+@pytest.mark.full
+@pytest.mark.needs_sqlite
 @pytest.mark.parametrize(("out", "back"), [("export", "import"), ("backup", "restore")])
 def test_exports_and_backups_include_the_key_check_values(
     server: Configured, tmp_path: Path, out: str, back: str

@@ -15,6 +15,7 @@ from __future__ import annotations
 import json
 import secrets
 import sys
+from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING, Final
 
@@ -74,6 +75,22 @@ def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, 
         return checks | new if records else checks
 
     _update(metadata, completed)
+
+
+def count_missing(metadata: MetadataStore, ring: KeyRing) -> Counter[str]:
+    """Return the number of versions and uploads that `ring` cannot decrypt, by the name of the key that it lacks.
+
+    This reads all rows, but only if the store has used a name that is not in `ring`.
+    """
+    missing = Counter[str]()
+    used = _load(properties.KEY_CHECKS.text(metadata)) if metadata.keeps_notes else {}
+    if names := used.keys() - set(ring.names):
+        for encryption in _encryptions(metadata):
+            if encryption is not None and encryption.kind != SSE_C and encryption.key_id in names:
+                wrapped = Wrapped(encryption.wrapped_key, encryption.key_id)
+                if ring.recognises(wrapped) and ring.opened(wrapped, encryption.context) is None:
+                    missing[wrapped.key_id] += 1
+    return missing
 
 
 def import_check_values(metadata: MetadataStore, exported: str) -> None:
