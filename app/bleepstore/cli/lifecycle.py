@@ -28,13 +28,14 @@ def preview(invocation: Invocation) -> int:
     Uses the rules in the --rules file if one is given, otherwise the bucket's own.
     """
     options = invocation.options
+    bucket = options.bucket.removeprefix("s3://").removesuffix("/")
     rules = None if options.rules is None else _read(options.rules)
     now, later = 0, 0
     with opened(invocation.config) as store:
         try:
             if rules is None:
-                rules = lifecycle.configuration(store.metadata.bucket(options.bucket))
-            for action in filter(None, next_actions(store, options.bucket, rules)):
+                rules = lifecycle.configuration(store.metadata.bucket(bucket))
+            for action in filter(None, next_actions(store, bucket, rules)):
                 verdict, name, _, is_held = action
                 shown = name if name.isprintable() else ascii(name)
                 why = f"rule {printable(verdict.rule_id)}" + (", after its legal hold" if is_held else "")
@@ -43,7 +44,7 @@ def preview(invocation: Invocation) -> int:
                 now, later = now + is_due, later + (not is_due)
             is_paused = store.awaits_review()
         except S3Error as error:
-            return print_error(error, options.bucket)
+            return print_error(error, bucket)
     sys.stdout.flush()  # keeps the summary last when both streams go to one file or pipe
     if is_paused:
         print("preview: all rules pause while deletes are suspended, until `bleepstore fsck --adopt`", file=sys.stderr)

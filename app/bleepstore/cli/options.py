@@ -165,7 +165,7 @@ def _add_expiry(commands: Commands) -> None:
     group = commands.group("lifecycle", "Inspect lifecycle rules.")
     text = "List what a bucket's lifecycle rules will delete, and when. Changes nothing."
     parser = group.add("preview", lambda call: lifecycle.preview(call), text, "BUCKET")
-    parser.add_argument("bucket", metavar="BUCKET", help="the bucket's name")
+    parser.add_argument("bucket", metavar="BUCKET", help="the bucket's name, or s3://BUCKET")
     parser.add_argument(
         "--rules",
         metavar="FILE",

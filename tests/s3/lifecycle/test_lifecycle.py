@@ -282,6 +282,10 @@ def test_preview_fails_without_valid_rules(crowd: Crowd, tmp_path: Path) -> None
         shown = preview(crowd.server, bucket, "--rules", str(tmp_path / path))
         assert shown.returncode == 2
         assert f"--rules {tmp_path / path}: " in shown.stderr
+    (tmp_path / "rules").write_text('{"Rules": [{"Status": "Enabled", "Filtre": {}, "Expiration": {"Days": 1}}]}')
+    shown = preview(crowd.server, bucket, "--rules", str(tmp_path / "rules"))
+    assert shown.returncode == 2
+    assert "Unknown field Filtre in Rule. The known fields are " in shown.stderr
 
 
 @pytest.mark.ci

@@ -185,7 +185,9 @@ def _noncurrent_transition(transition: Element) -> Transition:
 def _reject_unknown(parent: Element, known: frozenset[str]) -> None:
     for child in parent.children:
         if child.name not in known:
-            raise S3NotImplemented(f"{child.name} is not implemented in lifecycle rules.")
+            raise S3NotImplemented(
+                f"Unknown field {child.name} in {parent.name}. The known fields are {', '.join(sorted(known))}."
+            )
 
 
 def _date_ms(parent: Element) -> int | None:
