@@ -95,6 +95,7 @@ def test_lifecycle(reader: Reader, s3: Any) -> None:
     reader.open("tasks/lifecycle.md")
     preview = reader.follow("lifecycle preview")
     assert re.findall(r"^\S+Z", preview, re.MULTILINE) == [midnight_after("logs/", 30), midnight_after("prices", 90)]
+    assert reader.run("bleepstore lifecycle preview s3://shop/ --rules rules.json") == preview
     assert "Expiration" not in s3.head_object(Bucket="shop", Key="logs/web.log")
     printed = reader.follow("get-bucket-lifecycle-configuration")
     assert json.loads(printed) == json.loads((reader.home / "rules.json").read_text())
@@ -154,6 +155,10 @@ def test_cors(reader: Reader, s3: Any) -> None:
 
 
 def test_bucket_policies(reader: Reader, s3: Any) -> None:
+    def next_user() -> Any:
+        printed = reader.follow("admin keys add")
+        return boto_client(reader.server.endpoint, *re.findall(r"^(?:access|secret) key +(\S+)", printed, re.MULTILINE))
+
     news = {"Bucket": "team", "Key": "public/news.txt"}
     bob = boto_client(reader.server.endpoint, *astuple(new_user(iam_of(reader.server), "bob", ALLOW_ALL)))
     reader.open("tasks/bucket-policies.md")
@@ -164,14 +169,23 @@ def test_bucket_policies(reader: Reader, s3: Any) -> None:
         403,
     ]
     assert [status(reader.port, "/team/public/news.txt", method) for method in ("PUT", "DELETE")] == [403, 403]
-    printed = reader.follow("admin keys add")
-    ann = boto_client(reader.server.endpoint, *re.findall(r"^(?:access|secret) key +(\S+)", printed, re.MULTILINE))
+    ann = next_user()
     ann.put_object(Bucket="team", Key="hers")
     ann.delete_object(Bucket="team", Key="hers")
     assert ann.list_objects_v2(Bucket="team")["KeyCount"] == 2
     assert content(ann, "team", news["Key"]) == content(s3, "team", news["Key"]) == b"Welcome\n"
     assert refusal(bob.get_object, **news) == DENIED
     assert status(reader.port, "/team/public/news.txt") == 403
+    eve = next_user()
+    s3.put_object(Bucket="homes", Key="evelyn/hers")
+    eve.put_object(Bucket="homes", Key="eve/notes/a", Body=b"mine")
+    assert content(eve, "homes", "eve/notes/a") == b"mine"
+    assert [eve.list_objects_v2(Bucket="homes", Prefix=each)["KeyCount"] for each in ("eve/", "eve/notes/")] == [1, 1]
+    eve.delete_object(Bucket="homes", Key="eve/notes/a")
+    for listing in ({}, {"Prefix": "eve"}, {"Prefix": "evelyn/"}):
+        assert refusal(eve.list_objects_v2, Bucket="homes", **listing) == DENIED
+    for call in (eve.get_object, eve.put_object, eve.delete_object):
+        assert refusal(call, Bucket="homes", Key="evelyn/hers") == DENIED
     everything = {"Action": "s3:*", "Resource": ["arn:aws:s3:::team", "arn:aws:s3:::team/*"]}
     s3.put_bucket_policy(Bucket="team", Policy=policy({"Effect": "Deny", "Principal": "*", **everything}))
     assert refusal(s3.get_object, **news) == DENIED
