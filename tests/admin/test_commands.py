@@ -48,6 +48,36 @@ def test_secrets_and_policies_are_read_from_stdin_and_files(run: Run, name: str,
     assert (missing.status, missing.err) == (2, "bleepstore: cannot read no-such-file: No such file or directory\n")
 
 
+def test_a_policy_with_misspelt_names_is_stored_with_warnings(run: Run, name: str, tmp_path: Path) -> None:
+    statement = {"Effect": "Deny", "Action": "s3:DeleteObjcet", "Resource": "*"}
+    policy = {"Version": "2012-10-17", "Statement": [statement | {"Condition": {"StringLike": {"s3:prefx": "a/*"}}}]}
+    (tmp_path / "policy.json").write_text(json.dumps(policy))
+    (tmp_path / "state.json").write_text(json.dumps({"policies": [{"name": name, "document": policy}]}))
+    run("users", "add", name)
+    for arguments in (
+        ("policies", "put", name, "policy.json"),
+        ("keys", "add", name, "--access-key", f"{name}-key", "--policy", "policy.json"),
+        ("keys", "change", f"{name}-key", "--policy", "policy.json"),
+        ("apply", "state.json", "--dry-run"),
+    ):
+        done = run(*arguments)
+        assert (done.status, done.err.splitlines()) == (0, [
+            "bleepstore: warning: no request has the action 's3:DeleteObjcet'; did you mean s3:DeleteObject?",
+            "bleepstore: warning: no request has the condition key 's3:prefx'; did you mean s3:prefix?",
+        ]), arguments  # fmt: skip
+    assert json.loads(run("policies", "show", name).out) == policy
+
+
+def test_wildcards_and_names_from_aws_minio_and_other_services_cause_no_warning(run: Run, name: str) -> None:
+    actions = ["*", "s3:Get*", "s3:?etObject", "S3:getobject", "s3:ListAllMyBuckets", "s3:GetAccessPointPolicy"]
+    actions += ["s3:ForceDeleteBucket", "admin:Heal", "ec2:RunInstances", "s3express:CreateSession"]
+    keys = ["s3:ExistingObjectTag/a/b", "s3:locationconstraint", "aws:SourceOrgPaths", "aws:groups", "jwt:sub"]
+    condition = {"StringEquals": dict.fromkeys(keys, "a")}
+    statement = {"Effect": "Deny", "Action": actions, "Resource": "*", "Condition": condition}
+    done = run("policies", "put", name, "-", stdin=json.dumps({"Version": "2012-10-17", "Statement": statement}))
+    assert (done.status, done.err) == (0, "")
+
+
 @pytest.mark.full
 def test_group_members_and_policies_are_added_and_removed(run: Run, name: str) -> None:
     users = [f"{name}-{number}" for number in range(2)]

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Add, Options, print_rows, prints_json
+from bleepstore.cli.admin.user_input import warn_of_misspellings
 from bleepstore.cli.spellings import add_dry_run, whole_seconds
 from bleepstore.cli.terminal import printable_lines
 from bleepstore.config import ConfigError
@@ -68,6 +69,7 @@ def _apply(client: AdminClient, options: Options) -> None:
     try:
         if problems:
             raise AdminError(reasons)
+        warn_of_misspellings(file.state)
         rows.extend(_seed(client, file, is_dry=options.dry_run))
     finally:  # if a request fails, still print the changes that were already applied
         if options.dry_run and not options.as_json:

@@ -21,7 +21,7 @@ from bleepstore.cli.admin.common import (
     remove,
     show,
 )
-from bleepstore.cli.admin.user_input import expiry, policy_of, read_file, secret_from_stdin
+from bleepstore.cli.admin.user_input import expiry, policy_of, read_file, secret_from_stdin, warn_of_misspellings
 from bleepstore.cli.terminal import print_json
 
 _USER_COLUMNS: Final = ("name", "enabled", "source", "groups", "policies", "access_keys")
@@ -124,11 +124,13 @@ def _print_keys(keys: list[dict[str, Any]], options: Options) -> None:
 def _create_key(client: AdminClient, options: Options) -> None:
     body = {"user": options.user, "access_key": options.access_key, **_key_fields(options)}
     print_one(client.request("POST", "credentials", body=body), options)
+    warn_of_misspellings(body)
 
 
 def _change_key(client: AdminClient, options: Options) -> None:
     body = ({"policy": None} if options.no_policy else {}) | _key_fields(options)
     print_one(client.request("PATCH", "credentials", options.name, body=body), options)
+    warn_of_misspellings(body)
 
 
 def _key_fields(options: Options) -> dict[str, Any]:
@@ -222,7 +224,9 @@ def _show_policy(client: AdminClient, options: Options) -> None:
 
 
 def _put_policy(client: AdminClient, options: Options) -> None:
-    print_one(client.request("PUT", "policies", options.name, body=read_file(options.file)), options)
+    policy = client.request("PUT", "policies", options.name, body=read_file(options.file))
+    print_one(policy, options)
+    warn_of_misspellings(policy)
 
 
 def _attach(method: str, client: AdminClient, options: Options) -> None:

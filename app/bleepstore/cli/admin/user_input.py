@@ -58,6 +58,14 @@ def policy_of(path: str) -> Any:
         raise ConfigError(f"{path} is not JSON: {error}") from None
 
 
+def warn_of_misspellings(policies: object) -> None:
+    """Print a warning for each unknown action or condition key in policies that the server has accepted."""
+    from bleepstore.domain.policy import spelling  # imported lazily: every admin command loads this module
+
+    for warning in spelling.warnings(policies):
+        print(f"bleepstore: warning: {warning}", file=sys.stderr)
+
+
 def secret_from_stdin() -> str:
     """Return the first non-empty line of standard input, without echo on a terminal. Raises: ConfigError.
 
