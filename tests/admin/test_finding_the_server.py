@@ -68,6 +68,19 @@ def test_the_error_suggests_the_config_flag_when_no_server_is_found(
     assert "--config" in capsys.readouterr().err
 
 
+def test_the_error_says_which_address_was_tried_or_why_none_was(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        port = closed.getsockname()[1]
+        assert status(port - 2) == 2
+        assert f"nothing responds at the usual address, 127.0.0.1:{port}." in capsys.readouterr().err
+        monkeypatch.setenv("BLEEPSTORE_AUTH_ADMIN_TOKEN", "token-of-the-operator-0123456789")
+        assert status(port - 2) == 2
+        assert "auth.admin_token is never sent to a guessed address" in capsys.readouterr().err
+
+
 def test_the_error_suggests_the_config_flag_when_default_keys_are_rejected(
     administered: RunningServer, capsys: pytest.CaptureFixture[str]
 ) -> None:

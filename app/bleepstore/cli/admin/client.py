@@ -25,13 +25,16 @@ from bleepstore.domain.principals import Principal
 from bleepstore.util import logins
 from bleepstore.util.tls_client import why_refused
 
-__all__ = ["ENDPOINT_VARIABLE", "AdminClient", "AdminError"]
+__all__ = ["DEFAULT_KEYS_HINT", "ENDPOINT_VARIABLE", "AdminClient", "AdminError"]
 
 ENDPOINT_VARIABLE: Final = "BLEEPSTORE_ADMIN_ENDPOINT"
 TIMEOUT_S: Final = 60.0
 RESPONSE_MAX_BYTES: Final = 64 << 20
 
 _CONFIG_HINT: Final = "If the server has a configuration file, name it with --config or BLEEPSTORE_CONFIG"
+DEFAULT_KEYS_HINT: Final = (
+    f"The request was signed with the default keys. {_CONFIG_HINT}, or set the server's variables"
+)
 
 Query = Mapping[str, str | None]  # parameters that are None or empty are not sent
 
@@ -134,7 +137,7 @@ class AdminClient:
             )
         is_stranger = status == 401 or error["code"] in ("InvalidAccessKeyId", "SignatureDoesNotMatch")
         if is_stranger and not self._auth.admin_token and self._auth.secret_key == DEFAULT_SECRET_KEY:
-            reason += f". The request was signed with the default keys. {_CONFIG_HINT}, or set the server's variables"
+            reason += f". {DEFAULT_KEYS_HINT}"
         return AdminError(reason, status, error["code"])
 
 
@@ -149,12 +152,16 @@ def _automatic_address(config: Config) -> str:
     Raises: ConfigError if that token is set, or if no process listens at the guessed address.
     """
     address = fill(config, {"server.admin_bind": AUTO}).admin_address
-    if address and not config.auth.admin_token:
+    reason = "none is configured"
+    if config.auth.admin_token:
+        reason += ", and auth.admin_token is never sent to a guessed address"
+    elif address:
         with suppress(OSError), socket.create_connection(host_and_port(address), TIMEOUT_S):
             return address
+        reason += f", and nothing responds at the usual address, {address}"
     raise ConfigError(
-        f"the address of the administration API is not known. {_CONFIG_HINT}. The server needs server.admin_bind, for "
-        "example 127.0.0.1:9002. For any other server, use --endpoint-url http://HOST:PORT or the variable "
+        f"the address of the administration API is not known: {reason}. {_CONFIG_HINT}. The server needs "
+        "server.admin_bind, for example auto. For any other server, use --endpoint-url http://HOST:PORT or the variable "
         f"{ENDPOINT_VARIABLE}"
     )
 
