@@ -8,7 +8,7 @@ from hashlib import md5
 
 import pytest
 
-from bleepstore.config import ConfigError
+from bleepstore.config import DEFAULT_SECRET_KEY, ConfigError
 from bleepstore.migration.further_keys import read_further_keys
 from bleepstore.migration.inventory import Inventory
 from bleepstore.migration.report import Report
@@ -18,8 +18,9 @@ from bleepstore.migration.versions import read_stored
 from bleepstore.s3_client.client import Client
 from bleepstore.s3_client.errors import Rejected
 from loadtests.support import peers
-from tests.migration.sides import ENABLED, MIB, client_of, destination, migrate, put_parts, refusal, rewrite
+from tests.migration.sides import ENABLED, MIB, client_of, destination, keys_of, migrate, put_parts, refusal, rewrite
 from tests.s3.naming import fresh_name
+from tests.support.commands import command, signing_with
 from tests.support.comparer import assert_alike
 from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, receive_body
 
@@ -75,6 +76,17 @@ def test_two_addresses_must_be_of_one_server(minio, here, start_server, tells_id
             other.client().create_bucket(Bucket="elsewhere")
             proxy.add(Fault(rewrite(lambda _, head, body: (re.sub(rb"x-bleepstore-store:.*\n", b"", head), body))))
         assert "different servers" in refusal(here, minio, *destination(here, proxy.url))
+
+
+@pytest.mark.full
+def test_only_default_keys_that_the_destination_rejects_get_a_hint(minio, here):
+    def said(**environ):
+        return "".join(command(here, "migrate", minio.endpoint, status=1, **keys_of(minio) | environ))
+
+    defaults = signing_with("bleepstore", DEFAULT_SECRET_KEY)
+    assert "default keys. If the server has a configuration file, name it with --config" in said(**defaults)
+    assert "default keys" not in said(**signing_with("other", "another-secret-0123456789"))
+    assert "default keys" not in said(**defaults, AWS_ACCESS_KEY_ID="unknown-at-the-source")
 
 
 @pytest.mark.full

@@ -21,6 +21,7 @@ from bleepstore.s3_client.listing import NO_CONTINUATION
 
 BUCKET_PAGES_MAX: Final = 1_000
 
+_WRONG_KEYS: Final = ("InvalidAccessKeyId", "SignatureDoesNotMatch")
 # The elements that can lead to the next page of buckets, and their parameters. A service that has one of the first two
 # repeats the request's value in one of the others. Without any, a truncated list continues after its last name.
 _CONTINUATIONS: Final = {
@@ -43,7 +44,10 @@ def identify(service: Service, *, needs_buckets: bool = True) -> Identity:
         identity = _from_bucket_listing(service)
     except (Rejected, Unavailable) as error:
         if needs_buckets or isinstance(error, Unavailable):
-            raise Unavailable(f"cannot list the buckets of {service.title} at {service.url}: {error}") from None
+            reason = f"cannot list the buckets of {service.title} at {service.url}: {error}"
+            if service.keys_hint and any(code in str(error) for code in _WRONG_KEYS):
+                reason = f"{reason.removesuffix('.')}. {service.keys_hint}"
+            raise Unavailable(reason) from None
         identity = Identity("", {})
     if not identity.is_bleepstore and service.is_minio:
         with suppress(Rejected, ValueError, KeyError):  # it takes an administrator's keys

@@ -46,10 +46,11 @@ def _may_pass(error: Exception) -> bool:
 
 
 class Service:
-    """A service, or one of its buckets. `title` names it in messages."""
+    """A service, or one of its buckets. `title` names it in messages, and `keys_hint` explains rejected keys."""
 
-    def __init__(self, title: str, client: Client, parent: Service | None = None) -> None:
+    def __init__(self, title: str, client: Client, parent: Service | None = None, *, keys_hint: str = "") -> None:
         self.title, self.client, self.name, self.url = title, client, client.bucket, client.endpoint
+        self.keys_hint = keys_hint
         self._parent = parent
         self._known_versioning: Response | None = None
         self._buckets: dict[str, Service] = {}

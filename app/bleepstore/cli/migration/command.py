@@ -12,7 +12,7 @@ from typing import Final, NoReturn
 import apsw
 
 from bleepstore import runtime
-from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient, AdminError
+from bleepstore.cli.admin.client import DEFAULT_KEYS_HINT, ENDPOINT_VARIABLE, AdminClient, AdminError
 from bleepstore.cli.endpoint import endpoint
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, Invocation
 from bleepstore.cli.migration.options import JOBS_MAX
@@ -21,7 +21,7 @@ from bleepstore.cli.origin_guard import require_outside
 from bleepstore.cli.progress import Display
 from bleepstore.cli.spellings import ENDPOINT_URL
 from bleepstore.cli.trust import trusting
-from bleepstore.config import Config, ConfigError
+from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError
 from bleepstore.config.checks.cluster import expand_ranges
 from bleepstore.domain.errors import S3Error
 from bleepstore.migration import run
@@ -115,7 +115,9 @@ def _destination(config: Config, options: argparse.Namespace) -> tuple[Service, 
         raise ConfigError(str(error).replace(ENDPOINT_URL, "--to-admin")) from None
     admin.wait_up_to(ADMIN_WAIT_MAX_S)
     keys, tls = (config.auth.access_key, config.auth.secret_key), trusting(cert_file, config.client)
-    return Service("BleepStore", Client(url, "", config.server.region or "us-east-1", *keys, tls=tls)), admin
+    client = Client(url, "", config.server.region or "us-east-1", *keys, tls=tls)
+    hint = DEFAULT_KEYS_HINT if config.auth.secret_key == DEFAULT_SECRET_KEY else ""
+    return Service("BleepStore", client, keys_hint=hint), admin
 
 
 def _stop(*_: object) -> NoReturn:
