@@ -8,6 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from sphinx.application import Sphinx
+from sphinx.search.en import SearchEnglish
 from sphinx.util.docutils import docutils_namespace, patch_docutils
 
 from bleepstore.version import __version__
@@ -29,6 +30,13 @@ ENTRY = f"""\
 """
 
 
+class _EnglishWithVersions(SearchEnglish):
+    """Treats a version such as 0.11.2 as one word. Sphinx would split it into numbers, which it does not index."""
+
+    _word_re = re.compile(r"\d+(?:\.\d+)+|\w+")
+    js_splitter_code = r"var splitQuery = (query) => query.match(/\d+(?:\.\d+)+|[\p{L}\p{N}_]+/gu) ?? [];"
+
+
 def _colours(accent: str) -> dict[str, str]:
     return dict.fromkeys(("color-brand-primary", "color-brand-content", "color-brand-visited"), accent)
 
@@ -47,8 +55,9 @@ CONFIGURATION = {
     "html_title": f"BleepStore {__version__}",
     "html_logo": LOGO,
     "html_favicon": LOGO,
-    "html_static_path": [str(STATIC / "site.css")],
+    "html_static_path": [str(STATIC / "site.css"), str(STATIC / "sidebar.js")],
     "html_css_files": ["site.css"],
+    "html_js_files": ["sidebar.js"],
     "html_search_scorer": str(STATIC / "search.js"),
     "html_theme_options": {
         "light_css_variables": _colours("#4f46e5"),  # the console's colours
@@ -69,6 +78,7 @@ def build(root: Path, site: Path) -> list[str]:
         sources.stage(root, pages, site)
         app = Sphinx(pages, None, site, cache, "html", dict(CONFIGURATION), status=None, warning=warnings)
         Site(root).connect(app)
+        app.add_search_language(_EnglishWithVersions)
         app.build()
     (site / "index.html").write_text(ENTRY, "utf-8")
     without_colours = re.sub(r"\x1b\[[\d;]*m", "", warnings.getvalue())

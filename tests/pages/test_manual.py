@@ -95,6 +95,7 @@ def test_the_entry_leads_to_a_menu_with_the_parts_and_pages_of_the_index(page: A
         ("upgrade", "docs/operate/upgrading.html"),
         ("server.port", "docs/reference/settings.html#serverport"),
         ("admin keys add", "docs/reference/commands/admin.html#admin-keys-add"),
+        ("restore backup", "docs/tasks/backups.html#restore-a-backup"),
         ("BleepStoreDown", "specs/alerts.html#bleepstoredown"),
     ],
 )
@@ -104,6 +105,26 @@ def test_search_puts_the_page_about_the_words_first(page: Any, address: str, que
     page.keyboard.press("Enter")
     assert _results(page)[0] == first
     page.locator("ul.search > li:first-child p.context").wait_for()
+
+
+def test_search_finds_a_version_number(page: Any, address: str) -> None:
+    page.goto(f"{address}search.html?q=0.11.2")
+    assert "docs/operate/upgrading.html" in _results(page)
+
+
+def test_search_labels_specifications(page: Any, address: str) -> None:
+    page.goto(f"{address}search.html?q={quote('lifecycle rules')}")
+    titles = dict(zip(_results(page), page.locator("ul.search > li > a").all_text_contents(), strict=True))
+    assert titles["docs/tasks/lifecycle.html"] == "Lifecycle rules"
+    assert titles["specs/lifecycle.html"] == "Specification: Lifecycle rules"
+
+
+@pytest.mark.parametrize("path", ["docs/start/install", "docs/reference/performance", "specs/versioning"])
+def test_the_menu_shows_the_current_page(page: Any, address: str, path: str) -> None:
+    page.goto(f"{address}{path}.html")
+    box = page.locator(".sidebar-tree .current-page > a").bounding_box()
+    assert 0 < box["y"] < page.viewport_size["height"] - box["height"]
+    assert page.evaluate("scrollY") == 0
 
 
 def test_search_ranks_the_manual_above_decision_records(page: Any, address: str) -> None:

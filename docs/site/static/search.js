@@ -6,11 +6,17 @@ const WEIGHTS = [
   ["docs/operate/troubleshooting", 1.2], // where to look for the text of an error
   ["docs/", 1],
   ["specs/decisions/", 0.02], // below every result from the manual
-  ["specs/", 0.6],
+  ["specs/", 0.39], // its title ranks below a heading of the manual, and its headings above the manual's text
   ["README", 0.6],
   ["SECURITY", 0.6],
   ["helm/", 0.6],
   ["", 0.2],
+];
+// A specification often has the same title as a page of the manual, so its result is labelled.
+const LABELS = [
+  ["specs/decisions/", "Decision: "],
+  ["specs/", "Specification: "],
+  ["", ""],
 ];
 const IN_TEXT_MAX = 8;
 const IN_HEADING = 20;
@@ -43,7 +49,9 @@ Scorer.score = (result) => {
   const [page, , , , score] = result;
   const found = (headings ??= findHeadings()).get(page);
   if (found) [result[1], result[2]] = [found.title, found.anchor]; // Sphinx then drops the page's duplicate results
-  return (found?.score ?? Math.min(score, IN_TEXT_MAX)) * WEIGHTS.find(([prefix]) => page.startsWith(prefix))[1];
+  const forPage = (table) => table.find(([prefix]) => page.startsWith(prefix))[1];
+  result[1] = forPage(LABELS) + result[1];
+  return (found?.score ?? Math.min(score, IN_TEXT_MAX)) * forPage(WEIGHTS);
 };
 
 // Sphinx uses an anchor as a CSS selector, which fails if it begins with a digit, as those of the changelog do.
