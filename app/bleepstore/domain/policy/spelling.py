@@ -40,20 +40,20 @@ _SIMILARITY_MIN: Final = 0.85  # any lower, and s3:ListObjects would be taken fo
 
 
 def warnings(document: Any) -> list[str]:
-    """Return a sentence for each unknown name in a valid policy, or in all policies inside a larger JSON value."""
+    """Return a sentence for each unknown name in a policy, or in all policies inside a larger JSON value."""
     found: list[str] = []
     for statement in _statements(document):
         for action in _as_list(statement.get("Action", statement.get("NotAction", []))):
             found += _unknown("action", str(action), ("s3:",), _ACTIONS)
-        for keys in statement.get("Condition", {}).values():
-            for key in keys:
-                found += _unknown("condition key", key.partition("/")[0], ("s3:", "aws:"), _KEYS)
+        for keys in _as_dict(statement.get("Condition")).values():
+            for key in _as_dict(keys):
+                found += _unknown("condition key", str(key).partition("/")[0], ("s3:", "aws:"), _KEYS)
     return list(dict.fromkeys(found))
 
 
 def _statements(value: Any) -> Iterator[dict[str, Any]]:
     if isinstance(value, dict) and "Statement" in value:
-        yield from (each for each in _as_list(value["Statement"]) if isinstance(each, dict))
+        yield from map(_as_dict, _as_list(value["Statement"]))
     elif isinstance(value, dict | list):
         for each in value.values() if isinstance(value, dict) else value:
             yield from _statements(each)
@@ -61,6 +61,10 @@ def _statements(value: Any) -> Iterator[dict[str, Any]]:
 
 def _as_list(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [value]
+
+
+def _as_dict(value: Any) -> dict[str, Any]:
+    return value if isinstance(value, dict) else {}
 
 
 def _unknown(kind: str, name: str, services: tuple[str, ...], known: Iterable[str]) -> Iterator[str]:
