@@ -15,7 +15,8 @@ def rights(container: Container) -> set[tuple[str, ...]]:
     found = set()
     for line in docker("top", container.id, "-eo", "pid,args").splitlines()[1:]:
         pid, command = line.split(None, 1)
-        if "bleepstore" in command and "healthcheck" not in command:
+        # A health check starts as root at any moment, either as a command or as a script such as container/curl.
+        if "bleepstore" in command and "healthcheck" not in command and "/container/" not in command:
             status = dict(each.split(":", 1) for each in Path(f"/proc/{pid}/status").read_text().splitlines())
             names = ("Uid", "Gid", "Groups", "CapPrm")
             found.add(tuple(" ".join(sorted(set(status[name].split()))) for name in names))
