@@ -19,7 +19,7 @@ from tests.guard.long_timeouts import real_timeouts
 from tests.reliability.caller import Caller
 from tests.reliability.counting import kill_one
 from tests.support.servers import RunningServer, ServerDied
-from tests.support.waiting import PATIENCE_S, eventually, wait_until
+from tests.support.waiting import PATIENCE_S, attempts, eventually, wait_until
 
 KEYS = [f"k{number}" for number in range(40)]
 HOLDS_THE_TURN = """
@@ -96,8 +96,12 @@ def test_deleted_database_file_stops_writes_and_deleted_wal_or_shm_loses_nothing
         before = set(server.worker_pids())
         kill_one(server, 0)
         (new,) = set(server.worker_pids()) - before
-        until_logged(server, "metadata.unwritable", f"pid={new} ")
-        assert put(server, ["b1", "b2", "b3", "b4"]) == []
+        for _ in attempts(PATIENCE_S):  # a worker notices only when it writes
+            assert put(server, ["b1", "b2", "b3", "b4"]) == []
+            if f" metadata.unwritable pid={new} " in server.log():
+                break
+        else:
+            pytest.fail("the new worker has logged nothing")
     server.terminate()
     if end:  # if the database file itself was deleted, the objects cannot be saved
         server.start()
@@ -141,10 +145,10 @@ def metadata_health(server: RunningServer) -> str:
     return str(document["components"]["metadata"]["detail"])
 
 
-def until_logged(server: RunningServer, event: str, text: str = "") -> str:
-    """Wait for the first log line that contains both `event` and `text`, and return it."""
+def until_logged(server: RunningServer, event: str) -> str:
+    """Wait for the first log line that has `event`, and return it."""
 
     def find() -> str | None:
-        return next((line for line in server.log().splitlines() if f" {event} " in line and text in line), None)
+        return next((line for line in server.log().splitlines() if f" {event} " in line), None)
 
     return wait_until(find, f"{event} in the log")
