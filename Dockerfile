@@ -34,7 +34,7 @@ RUN apt-get update -q && apt-get install -q -y --no-install-recommends binutils 
  && rm -rf azure/storage/blob/aio azure/storage/blob/_generated/aio azure/identity/aio google/cloud/_storage_v2 boto3/examples boto3/data zope/interface/tests \
  && rm -rf azure/cosmos/aio google/cloud/storage/asyncio apsw/fts* apsw/shell.py apsw/speedtest.py apsw/trace.py \
  && rm -rf cffi pycparser \
- && rm -rf lxml/objectify* lxml/html lxml/includes lxml/isoschematron \
+ && rm -rf lxml/objectify* lxml/html lxml/includes lxml/isoschematron lxml/sax.*.so lxml/builder.*.so \
  && find gevent greenlet zope apsw lxml -type f \( -name '*.c' -o -name '*.cpp' -o -name '*.h' -o -name '*.pyx' -o -name '*.px[di]' \) -delete \
  && rm -rf gevent/tests gevent/testing gevent/libuv gevent/resolver/ares.py gevent/resolver/cares* greenlet/tests apsw/tests \
  && find botocore/data -name 'examples-*' -delete \
@@ -42,7 +42,9 @@ RUN apt-get update -q && apt-get install -q -y --no-install-recommends binutils 
  && gzip -n botocore/data/endpoints.json \
  && find . \( -name '*.pyi' -o -name '*.proto' \) -delete \
  && find . -name '*.so*' ! -path './pyeclib*' -exec strip --strip-unneeded {} + \
- && PYTHONNODEBUGRANGES=1 $COMPILE -x 'semconv/_incubating|redis/commands/(search|timeseries)|gunicorn/asgi' .
+ && unused='semconv/_incubating|redis/commands/(search|timeseries|bf)|multidb|gunicorn/(asgi|dirty|http2)|werkzeug/debug' \
+ && unused="$unused|/aio/|_async_resumable|api_core/(resumable_transfer|operations_v1|gapic_v1)|google/api/|^./proto/" \
+ && PYTHONNODEBUGRANGES=1 $COMPILE -x "$unused|pyasn1|zope/interface/common" .
 # The build backend goes into the base image's Python. Keeping the bytecode of this run speeds up the later ones.
 RUN env -u PYTHONDONTWRITEBYTECODE python -m pip install hatchling
 
@@ -50,7 +52,7 @@ FROM packages AS application
 COPY . .
 RUN python -m hatchling build --target wheel \
  && $PIP install --no-compile --no-index --no-warn-script-location --root /out dist/*.whl \
- && $COMPILE /out
+ && PYTHONNODEBUGRANGES=1 $COMPILE /out
 # Check that the application needs none of the removed files.
 RUN cd /out/opt/bleepstore/lib/python3*/site-packages \
  && /opt/bleepstore/bin/python -c "import apsw, argon2, cryptography.hazmat.primitives.ciphers.aead, joserfc.jwt, lxml.etree, bleepstore.server.worker, bleepstore.storage.aws.backend, bleepstore.storage.gcp.backend, bleepstore.storage.azure.backend, boto3, requests, bleepstore.metadata.engines.postgres, bleepstore.metadata.engines.cosmos; boto3.client('kms', region_name='eu-west-1')" \
