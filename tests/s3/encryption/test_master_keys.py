@@ -71,13 +71,8 @@ def test_fsck_names_a_master_key_that_objects_need_and_the_configuration_lacks(s
     write(server.start())
     server.kill9()
     warning = "fsck: warning: the master key first is not in encryption.keys. Versions that need it: 1"
-    for keys, expected in (
-        ((), [warning]),
-        ((SECOND,), [warning]),
-        ((FIRST,), []),
-        ((FIRST.replace("first:", "renamed:"),), []),
-    ):
-        done = command(server, "fsck", **{"BLEEPSTORE_ENCRYPTION_KEYS": key for key in keys})
+    for key, expected in (("", [warning]), (SECOND, [warning]), (FIRST, []), (FIRST.replace("first:", "renamed:"), [])):
+        done = command(server, "fsck", BLEEPSTORE_ENCRYPTION_KEYS=key)
         assert (done.returncode, [line for line in done.stderr.splitlines() if "warning" in line]) == (0, expected)
 
 
