@@ -39,6 +39,9 @@ def earlier(tmp_path_factory: pytest.TempPathFactory) -> Version:
     archive = subprocess.run(["git", "-c", "tar.umask=user", "archive", EARLIER_COMMIT], cwd=ROOT, capture_output=True)
     assert archive.returncode == 0, f"the commit {EARLIER_COMMIT} is missing. Get it by: git fetch --unshallow"
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=tree, check=True)
+    # Without --no-deps, an old pip takes `pyjwt[crypto]` for another, unpinned package. The packages stay the same.
+    dockerfile = tree / "Dockerfile"
+    dockerfile.write_text(dockerfile.read_text().replace("--require-hashes", "--require-hashes --no-deps"))
     version = Version(tree / "helm/bleepstore", f"tested-at-{EARLIER_COMMIT}")
     _provide(f"bleepstore:{version.tag}", "--target=cluster", str(tree))
     return version
