@@ -234,6 +234,7 @@ def test_settings_and_variables_named_in_the_documentation_exist() -> None:
         "metadata.voter_joining",
         "metadata.voter_joined",
         "metadata.voter_lost",
+        "metadata.db",
         "metadata.db.converted",
     }
     for name in set(re.findall(rf"`(?:--)?((?:{sections})\.[a-z_.]+)`", text)) - events_and_files:
