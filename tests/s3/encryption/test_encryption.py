@@ -239,7 +239,8 @@ def test_no_plaintext_is_on_disk_and_fsck_and_backup_need_no_keys(own: RunningSe
     own.terminate()
     assert not any(PLAIN[:28] in content for content in on_disk(own.data_dir))
     checked = command(own, "fsck")
-    assert (checked.returncode, without_progress(checked.stderr)) == (0, "")
+    warning = "fsck: warning: the master key first is not in encryption.keys. Versions that need it: 3\n"
+    assert (checked.returncode, without_progress(checked.stderr)) == (0, warning)
     saved = command(own, "backup", str(tmp_path / "backup"))
     assert saved.returncode == 0, saved.stderr
     assert not any(PLAIN[:28] in content for content in on_disk(tmp_path / "backup"))
