@@ -131,7 +131,7 @@ def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True
     if config.encryption.keys:
         from bleepstore.core.encryption import key_checks
 
-        key_checks.check(store.metadata, _ring(config.encryption), may_read_all=may_read_all, records=records)
+        key_checks.check(store.metadata, key_ring(config.encryption), may_read_all=may_read_all, records=records)
 
 
 def ensure_default_buckets(config: Config, store: Store) -> None:
@@ -318,14 +318,14 @@ def _keys(encryption: Encryption) -> Keys:
     from bleepstore.core.encryption.data_keys import Keys
 
     return Keys(
-        _ring(encryption) if encryption.keys else None,
+        key_ring(encryption) if encryption.keys else None,
         _kms(encryption, "kms", encryption.kms, encryption.kms_endpoint_url),
         former_kms=_kms(encryption, "former_kms", encryption.former_kms, encryption.former_kms_endpoint_url),
         by_default=encryption.by_default,
     )
 
 
-def _ring(encryption: Encryption) -> KeyRing:
+def key_ring(encryption: Encryption) -> KeyRing:
     from bleepstore.keys.ring import KeyRing
 
     return KeyRing({each.name: each.key for each in encryption.keys})

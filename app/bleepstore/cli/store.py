@@ -12,7 +12,7 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
 from bleepstore.bootstrap.lost_database import require_database
-from bleepstore.bootstrap.store_factory import build_store, check_tiered, root
+from bleepstore.bootstrap.store_factory import build_store, check_tiered, key_ring, root
 from bleepstore.cli.exclusive import require_servers_settings
 from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import Invocation
@@ -99,10 +99,8 @@ def fsck(invocation: Invocation) -> int:
 def _warn_of_missing_keys(config: Config, store: Store) -> None:
     """The stored bytes of encrypted objects can be intact although the configuration lacks their master key."""
     from bleepstore.core.encryption.key_checks import count_missing
-    from bleepstore.keys.ring import KeyRing
 
-    ring = KeyRing({each.name: each.key for each in config.encryption.keys})
-    for name, count in sorted(count_missing(store.metadata, ring).items()):
+    for name, count in sorted(count_missing(store.metadata, key_ring(config.encryption)).items()):
         print(
             f"fsck: warning: the master key {name} is not in encryption.keys. Versions that need it: {count}",
             file=sys.stderr,
