@@ -154,6 +154,19 @@ def test_cors(reader: Reader, s3: Any) -> None:
     assert preflight(page, "PUT") == 403
 
 
+def test_append_and_rename(reader: Reader, s3: Any) -> None:
+    def keys() -> list[str]:
+        return [each["Key"] for each in s3.list_objects_v2(Bucket="logs")["Contents"]]
+
+    reader.open("tasks/append-and-rename.md")
+    reader.follow("rename-object")
+    assert keys() == ["new/monday"]
+    reader.follow("bleepstore mv")
+    assert not reader.blocks
+    assert keys() == ["archive/monday"]
+    assert content(s3, "logs", "archive/monday") == b"started\nstopped\n"
+
+
 def test_bucket_policies(reader: Reader, s3: Any) -> None:
     def next_user() -> Any:
         printed = reader.follow("admin keys add")
