@@ -6,6 +6,7 @@ A *question* is a kind of request, such as "GET of 1,000". A *step* is a value o
 from __future__ import annotations
 
 import json
+import statistics
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
@@ -37,8 +38,8 @@ class Measured:
 
     @property
     def cpu_us(self) -> float:
-        """The server's CPU time per request. This is the lowest of the rounds, because noise only adds to it."""
-        return min((each.server_cpu_us or 0.0 for each in self.rounds if each.requests), default=0.0)
+        """The server's CPU time per request. This is the median of the rounds."""
+        return statistics.median([each.server_cpu_us or 0.0 for each in self.rounds if each.requests] or [0.0])
 
 
 @dataclass(frozen=True)

@@ -25,13 +25,13 @@ def one_round(server_cpu_us: float | None = 100.0, **changes: object) -> Result:
 
 
 def a_report() -> Growth:
-    cheap, dear = [one_round(120.0), one_round(100.0)], [one_round(260.0), one_round(250.0)]
+    cheap, dear = [*map(one_round, (130.0, 90.0, 100.0))], [*map(one_round, (260.0, 250.0, 200.0))]
     measured = [Measured("keys", 1_000, "GET", cheap), Measured("keys", 10_000, "GET", dear)]
     size = Size("keys", 1_000, 0.1, 0.5, 0.6, 0.7, 50.0, 70.0, 1.5)
     return Growth({"kernel": "6.1"}, measured, [size])
 
 
-def test_growth_is_the_ratio_of_the_last_steps_lowest_cost_to_the_earlier_lowest() -> None:
+def test_growth_is_the_ratio_of_the_last_steps_median_cost_to_the_earlier_lowest() -> None:
     curve = a_report().curve("keys", "GET")
     assert growth_of(curve) == 2.5
     assert growth_of(curve[:1]) is None
