@@ -18,6 +18,7 @@ EXTRAS = {
     "requirements/base.lock": (),
     "requirements/test.lock": ("test",),
     "requirements/dev.lock": ("dev",),
+    "requirements/docs.lock": ("docs",),
     "requirements/dist.lock": ("dist",),
     "requirements/run.lock": ("standard",),
     "requirements/slim.lock": ("all",),

@@ -17,7 +17,7 @@ from tests import ROOT
 from tests.helm.charts import CHART, Refused
 from tests.image.conftest import BUILD_TIMEOUT_S, build, docker
 from tests.kubernetes.releases import KUBECONFIG, TODAY, Release, Version
-from tests.support.components import require_path
+from tests.support.components import missing_commit, require_path
 
 LOAD = os.environ.get("BLEEPSTORE_TEST_KUBERNETES_LOAD")  # without it, the cluster must have the images already
 EARLIER_COMMIT = os.environ.get("BLEEPSTORE_TEST_UPGRADE_FROM", "04733c38")
@@ -37,7 +37,8 @@ def earlier(tmp_path_factory: pytest.TempPathFactory) -> Version:
     tree = tmp_path_factory.mktemp("earlier")
     # With the file modes of a checkout, the build reuses the layer that compiles rqlited.
     archive = subprocess.run(["git", "-c", "tar.umask=user", "archive", EARLIER_COMMIT], cwd=ROOT, capture_output=True)
-    assert archive.returncode == 0, f"the commit {EARLIER_COMMIT} is missing. Get it by: git fetch --unshallow"
+    if archive.returncode != 0:
+        missing_commit(EARLIER_COMMIT)
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=tree, check=True)
     # Without --no-deps, an old pip takes `pyjwt[crypto]` for another, unpinned package. The packages stay the same.
     dockerfile = tree / "Dockerfile"
