@@ -55,8 +55,9 @@ def refusal(server: RunningServer) -> str:
 def follow(server: RunningServer, message: str) -> None:
     """Run the indented lines of a message in a shell, from another directory and without the server's settings."""
     lines = [line for line in message.splitlines() if line.startswith("    ")]
-    environ = {"PATH": f"{Path(sys.executable).parent}:{os.defpath}", "PYTHONPATH": server.environment()["PYTHONPATH"]}
-    subprocess.run(["sh", "-c", "\n".join(lines)], env=environ, cwd="/", check=True)
+    script = "\n".join([f'bleepstore() {{ "{sys.executable}" -m bleepstore "$@"; }}', *lines])
+    environ = {"PATH": os.defpath, "PYTHONPATH": server.environment()["PYTHONPATH"]}
+    subprocess.run(["sh", "-c", script], env=environ, cwd="/", check=True)
 
 
 @pytest.mark.parametrize("loss", ["deleted", "deleted with its log", "emptied", "overwritten"])
