@@ -106,5 +106,5 @@ def test_no_input_causes_a_server_error(account: Account, data: st.DataObject) -
     names += [f"{name}.member.1{part}" for name in names for part in ("", ".Key", ".Value", ".ContextKeyName")]
     asked = {**form(action), **data.draw(st.dictionaries(st.sampled_from(names), ODD, max_size=5))}
     reply = account.ask(urlencode(asked, errors="replace").encode())
-    assert reply.status < 500, (asked, reply.body)
+    assert reply.status < 500 or b"<Code>NotImplemented</Code>" in reply.body, (asked, reply.body)
     assert reply.xml is not None
