@@ -58,8 +58,17 @@ _Parser = argparse.ArgumentParser
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run one command and return its exit code."""
-    arguments = with_command(sys.argv[1:] if arguments is None else list(arguments))
+    """Run one command and return its exit code. Without `arguments`, the command is the whole process."""
+    try:
+        return _main(with_command(sys.argv[1:] if arguments is None else list(arguments)))
+    finally:
+        if arguments is None and "_ssl" in sys.modules:
+            from bleepstore.util.syscalls import skip_c_exit_handlers
+
+            skip_c_exit_handlers()
+
+
+def _main(arguments: list[str]) -> int:
     if arguments[:1] in (["serve"], ["server"]):
         for name in DEFERRED_SHUTIL_IMPORTS:
             import_later(name)

@@ -313,6 +313,15 @@ def prepare_to_fork() -> None:
         os.environ["no_proxy"] = "*"
 
 
+def skip_c_exit_handlers() -> None:
+    """Make the process end as soon as Python has shut down, with the same exit code. Only glibc offers that.
+
+    Otherwise OpenSSL frees its state at exit, and a daemon thread that is in a TLS call crashes the process.
+    """
+    if on_exit := _libc("on_exit"):
+        on_exit(_libc("_exit"), None)  # the last handler runs first, and its argument is the exit code
+
+
 @contextmanager
 def _if_supported() -> Iterator[None]:
     """Continue after the block if its call is not supported. A real failure, such as EIO, must not reach a fallback."""

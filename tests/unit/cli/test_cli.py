@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import platform
 import re
 import subprocess
 import sys
@@ -37,6 +38,20 @@ def no_settings_around(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize("asked", ["version", "--version"])
 def test_the_version_is_printed(asked: str) -> None:
     assert run(asked) == (0, f"bleepstore {__version__}\n", "")
+
+
+@pytest.mark.parametrize(("words", "code"), [("version", 0), ("config check --no-such-flag", 2)])
+def test_a_command_that_has_used_tls_exits_before_the_libraries_clean_up(words: str, code: int) -> None:
+    """OpenSSL's cleanup crashes only if a thread is in a TLS call at that moment. This cleanup always does."""
+    if platform.libc_ver()[0] != "glibc":
+        pytest.skip("only glibc has on_exit")
+    program = (
+        "import atexit, ctypes, ssl, sys; from bleepstore.cli import main; libc = ctypes.CDLL(None);"
+        "libc.on_exit(libc.abort, None); atexit.register(print, 'Python has shut down'); sys.exit(main())"
+    )
+    environ = {"PYTHONPATH": str(ROOT / "app")}
+    done = subprocess.run([sys.executable, "-c", program, *words.split()], env=environ, capture_output=True, text=True)
+    assert (done.returncode, done.stdout.splitlines()[-1:]) == (code, ["Python has shut down"])
 
 
 def test_an_unknown_setting_exits_with_code_2_and_a_one_line_error() -> None:
