@@ -14,6 +14,7 @@ from tests.support.nowhere import ADDRESS
 from tests.support.servers import GUARD
 
 OURS = ROOT / "app/bleepstore/container/mc"
+INSTALLATION = Path(__file__).with_name("bin")  # our `mc` runs the `python` that it finds beside `bleepstore`
 # `bleepstore healthcheck` asks 127.0.0.1, so a server on this address is in "another container".
 ELSEWHERE = "127.0.0.2"
 LINE_MAX_S = 240
@@ -37,7 +38,8 @@ class Shell:
     def __call__(self, line: str) -> subprocess.CompletedProcess[str]:
         self.home.mkdir(exist_ok=True)
         environ = {
-            "PATH": f"{self.program.parent}:{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "PATH": f"{self.program.parent}:{INSTALLATION}:{os.environ['PATH']}",
+            "PYTHON": sys.executable,
             "PYTHONPATH": f"{ROOT}/app:{GUARD}",
             "HOME": str(self.home),
             "TMPDIR": str(self.home),
