@@ -21,10 +21,11 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from loadtests.support import conditions, interrupts, ladder, questions, wrk
 from loadtests.support.client import Target
 from loadtests.support.filling import fill, user_of
@@ -47,6 +48,7 @@ QUICK = {"keys": (1_000, 2_000), "buckets": (1, 5), "users": (1, 5), "clients": 
 CLIENT_PROCESSES = 2
 WARM_UP_S, WARM_UP_MAX_S = 0.5, 60.0
 DELETE_TIMEOUT_S = 60.0
+VERIFICATION_MAX_S = 1_800.0
 BYTES_OF_KEY = 400  # approximate size of one key in the database
 FREE_BYTES_MIN = 4 << 30
 DATABASE = "metadata.db"
@@ -130,6 +132,8 @@ class Climb:
         with _running(server):
             start_s, start_cpu_s = server.started_s, cpu_s(server.pid)
             idle_mb = pss_bytes(server.pid) / 1e6
+            if not self.options.quick:
+                _await_verification(server)
             measured = list(self._ask_all(server, at))
             used_mb = pss_bytes(server.pid) / 1e6
             server.restart()
@@ -233,6 +237,16 @@ def _running(server: RunningServer) -> Iterator[None]:
         server.terminate()
     finally:
         server.kill9()
+
+
+def _await_verification(server: RunningServer) -> None:
+    """Wait until the sweep has verified the database, as it does after a kill or a fill. Its CPU time would count."""
+    until_s = time.monotonic() + VERIFICATION_MAX_S
+    with closing(StateFile(str(server.data_dir / DATABASE))) as state:
+        while state.read(StateRecord.CHECK):
+            if time.monotonic() > until_s:
+                raise RuntimeError(f"the database was not verified within {VERIFICATION_MAX_S:.0f} s:\n{server.log()}")
+            time.sleep(0.1)
 
 
 def _users_yaml(count: int) -> str:

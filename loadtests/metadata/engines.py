@@ -30,9 +30,10 @@ from loadtests.support.engines_fill import fill, key_of
 from loadtests.support.interrupts import end_in_order
 from loadtests.support.measure import Job, Result, measure, median_of
 from loadtests.support.prepare import LIST_KEYS, Signer, others, puts
+from loadtests.support.usage import Usage
 from tests import ROOT
 from tests.support import engines
-from tests.support.process_tree import cpu_s, tree
+from tests.support.process_tree import tree
 from tests.support.servers import GUARD, OWN, RunningServer, with_own_place
 
 OPERATIONS = ("PUT", "GET", "LIST")
@@ -69,7 +70,8 @@ def running(engine: str, directory: Path, keys: int, checkout: Path = ROOT, work
         environ = with_own_place(variables, engine)
         OWN.clear()  # keep this engine's settings away from the servers that start later
         started = set(tree(os.getpid())) - before
-        database_pids = sorted(started - {child for pid in started for child in tree(pid)[1:]})
+        roots = started - {child for pid in started for child in tree(pid)[1:]}
+        database_pids = sorted(roots.intersection(tree(os.getpid())))  # without a child that has exited meanwhile
         code = {"PYTHONPATH": f"{checkout}:{checkout}/app:{checkout / GUARD.relative_to(ROOT)}"}
         server = RunningServer(directory / "data", environ=environ | code, workers=workers, cwd=checkout)
         try:
@@ -97,9 +99,9 @@ def one_round(stage: Stage, folder: str, filled: int, options: argparse.Namespac
     target = Target(server.host, server.port, server.pid)
 
     def run(job: Job) -> list[int]:
-        before_s = sum(map(cpu_s, stage.database_pids))
+        before_s = Usage.of(stage.database_pids).cpu_s
         result, counts = measure(target, job, options.concurrency, CLIENT_PROCESSES, options.duration)
-        database_s = sum(map(cpu_s, stage.database_pids)) - before_s
+        database_s = Usage.of(stage.database_pids).cpu_s - before_s
         found[job.operation] = Round(result, database_s / max(1, sum(counts)) * 1e6)
         return counts
 
