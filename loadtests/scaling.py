@@ -50,10 +50,10 @@ class Source(NamedTuple):
 _postgres = partial(Source, "operate/metadata.md", ("`postgres`",), corner="CPU time")
 SOURCES = {
     "sqlite_put": Source(PERFORMANCE, ("PUT, CPU µs",), "10,000,000"),
-    "sqlite_get": Source(PERFORMANCE, ("GET 1 KiB, uncached",), "BleepStore"),
+    "sqlite_get": Source(PERFORMANCE, ("GET 1 KiB, uncached",), "BleepStore, CPU µs"),
     "sqlite_row": Source(PERFORMANCE, ("Database, MB",), "10,000,000", 1e6 / 1e7),
-    "local_put_1mib": Source(PERFORMANCE, ("PUT 1 MiB",), "BleepStore"),
-    "local_get_1mib": Source(PERFORMANCE, ("GET 1 MiB",), "BleepStore"),
+    "local_put_1mib": Source(PERFORMANCE, ("PUT 1 MiB",), "BleepStore, CPU µs"),
+    "local_get_1mib": Source(PERFORMANCE, ("GET 1 MiB",), "BleepStore, CPU µs"),
     "cluster_put": Source(PERFORMANCE, ("PUT 1 KiB", "16"), "BleepStore, CPU ms", 1e3),
     "cluster_get": Source(PERFORMANCE, ("GET 1 KiB, linearizable", "16"), "BleepStore, CPU ms", 1e3),
     "cluster_put_1mib": Source(PERFORMANCE, ("PUT 1 MiB", "16"), "BleepStore, CPU ms", 1e3),
