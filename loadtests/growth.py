@@ -37,6 +37,7 @@ from loadtests.support.questions import Question
 from tests import ROOT
 from tests.support.process_tree import cpu_s, pss_bytes
 from tests.support.servers import RunningServer, ServerDied
+from tests.support.waiting import eventually
 
 RESULTS = ROOT / "bench-results"
 KEYS = (1_000, 10_000, 100_000, 1_000_000, 10_000_000)
@@ -241,12 +242,9 @@ def _running(server: RunningServer) -> Iterator[None]:
 
 def _await_verification(server: RunningServer) -> None:
     """Wait until the sweep has verified the database, as it does after a kill or a fill. Its CPU time would count."""
-    until_s = time.monotonic() + VERIFICATION_MAX_S
     with closing(StateFile(str(server.data_dir / DATABASE))) as state:
-        while state.read(StateRecord.CHECK):
-            if time.monotonic() > until_s:
-                raise RuntimeError(f"the database was not verified within {VERIFICATION_MAX_S:.0f} s:\n{server.log()}")
-            time.sleep(0.1)
+        if not eventually(lambda: not state.read(StateRecord.CHECK), VERIFICATION_MAX_S):
+            raise RuntimeError(f"the database was not verified within {VERIFICATION_MAX_S:.0f} s:\n{server.log()}")
 
 
 def _users_yaml(count: int) -> str:
