@@ -6,6 +6,8 @@
                called the cluster healthy, although some fragments were at wrong positions.
     TIERED     A tiered 2+1 cluster in three zones, with evicted blobs and one write that was not shipped. Its
                `data/cold` has the objects of the cold tier.
+    URLS       Four nodes that were started with URLs, and chose the code 2+2.
+    DISKS      One machine with four disks, which also hold its metadata.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ import tempfile
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -24,13 +27,16 @@ import pytest
 from bleepstore.cluster import hello
 from tests.cluster import hurried
 from tests.cluster.operating import assert_serves, fill, healthy, set_zones, status, succeeds, wait_for_spare_zone
+from tests.cluster.url_nodes import UrlNode
 from tests.guard.long_timeouts import real_timeouts
 from tests.released.dump import differences, dump
 from tests.released.fill import fill_versions
 from tests.released.make import pack
+from tests.released.ranges import assert_ranges, fill_ranges
 from tests.released.stores import recorded, unpack
 from tests.support import gateways, tiered_cluster, tiers
 from tests.support.cluster import Cluster
+from tests.support.one_machine import Machine
 from tests.support.origins import keys_in
 from tests.support.servers import RunningServer
 from tests.support.waiting import LONG_PATIENCE_S, PATIENCE_S, wait_until
@@ -38,6 +44,7 @@ from tests.support.waiting import LONG_PATIENCE_S, PATIENCE_S, wait_until
 pytestmark = pytest.mark.timeout(900)
 
 REPEATED, TIERED = "cluster-v0.11/rqlite8-erasure", "cluster-v0.20/rqlite8-tiered"
+URLS, DISKS = "cluster-v0.28/rqlite8-urls", "cluster-v0.28/rqlite8-disks"
 ADDRESSES = [f"127.0.11.{number}:9300" for number in range(1, 5)]  # the archive records them
 CODE = {"BLEEPSTORE_STORAGE_ERASURE_DATA": "2", "BLEEPSTORE_STORAGE_ERASURE_PARITY": "1"}
 POSITION_AT = -29  # in a fragment's file
@@ -102,8 +109,49 @@ def make_tiered(environ: dict[str, str]) -> Path:
         return pack_nodes(TIERED, folder)
 
 
+def make_filled(name: str, environ: dict[str, str]) -> Path:
+    with tempfile.TemporaryDirectory() as temporary:
+        cluster = SET_UPS[name](folder := Path(temporary))
+        for node in cluster.nodes:
+            node.environ = environ
+        with cluster.running():
+            s3 = cluster.nodes[0].client()
+            fill_versions(s3)
+            fill_ranges(s3)
+            (folder / "dump.json").write_text(json.dumps(dump(s3), sort_keys=True))
+        return pack_nodes(name, folder)
+
+
+class NodeOnOwnHost(UrlNode):
+    def command(self) -> list[str]:
+        return [f"{self.host}{each}" if each == f":{self.port}" else each for each in super().command()]
+
+
+def url_cluster_in(folder: Path) -> Cluster:
+    cluster = Cluster(folder / "data", 0)
+    cluster.folder.mkdir(exist_ok=True)
+    for number in range(1, 5):
+        host = f"127.0.28.{number}"  # the archive records it
+        cluster.nodes.append(NodeOnOwnHost(cluster.folder / f"n{number}", host=host, port=9000, address=f"{host}:9300"))
+    for node in cluster.nodes:
+        node.peers = [each.url for each in cluster.nodes]
+    return cluster
+
+
+def machine_in(folder: Path) -> Cluster:
+    cluster = Cluster(folder / "data", 0)
+    machine = Machine(cluster.folder / "machine", address="127.0.0.1:9728")  # the archive records the port
+    cluster.nodes.append(machine)
+    for disk in machine.disks:
+        disk.mkdir(parents=True, exist_ok=True)
+    return cluster
+
+
+SET_UPS = {URLS: url_cluster_in, DISKS: machine_in}
+
+
 def pack_nodes(name: str, folder: Path) -> Path:
-    for certificates in folder.glob("data/*/cluster/tls"):
+    for certificates in list(folder.glob("data/**/tls")):
         shutil.rmtree(certificates)
     for log in folder.glob("data/**/*.log"):
         log.unlink()
@@ -203,6 +251,39 @@ def test_a_new_cluster_is_rebuilt_from_the_cold_tier_of_a_released_one(tmp_path:
         assert "errors 0" in succeeds(node, "fsck")
 
 
+@pytest.mark.full
+def test_a_released_cluster_of_four_is_served_whole_and_without_a_node(tmp_path: Path) -> None:
+    unpack(URLS, tmp_path)
+    before = recorded(tmp_path)
+    with url_cluster_in(tmp_path).running() as cluster:
+        first, second, *_, last = cluster.nodes
+        assert_ranges(first.client())
+        assert differences(before, dump(first.client())) == []
+        healthy(first)
+        assert "errors 0" in succeeds(first, "fsck")
+        assert all(list(node.data_dir.glob("d?/fragments/2+2/*/*/*")) for node in cluster.nodes)
+        objects = fill(first, "later", 3)
+        last.kill9()
+        wait_until(lambda: status(second)["leader"], "a leader")
+        assert_serves(second, objects)
+        assert differences(before, dump(second.client(), *before)) == []
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("missing", [None, "disk1"])
+def test_the_four_disks_of_a_released_machine_are_served_whole(missing: str | None, tmp_path: Path) -> None:
+    unpack(DISKS, tmp_path)
+    before = recorded(tmp_path)
+    if missing:
+        shutil.rmtree(tmp_path / "data" / missing)
+    with machine_in(tmp_path).running() as cluster:
+        (machine,) = cluster.nodes
+        assert_ranges(machine.client())
+        assert differences(before, dump(machine.client())) == []
+        assert_serves(machine, fill(machine, "later", 3))
+        assert missing or "errors 0" in succeeds(machine, "fsck")
+
+
 if __name__ == "__main__":
-    make = {REPEATED: make_repeated, TIERED: make_tiered}[sys.argv[1]]
+    make = {REPEATED: make_repeated, TIERED: make_tiered}.get(sys.argv[1], partial(make_filled, sys.argv[1]))
     print(make({"BLEEPSTORE_CLUSTER_RQLITED": sys.argv[2]} if sys.argv[2:] else {}))

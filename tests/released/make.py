@@ -9,7 +9,7 @@ import json
 import sys
 import tarfile
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -19,14 +19,14 @@ from tests.released.identities import dump_identities, fill_identities
 from tests.released.stores import DATABASE_DUMP, HERE, SUFFIX, StoreServer, database_for
 from tests.support.servers import boto_client
 
-CONTENT = ("bleepstore.yaml", "data", "dump.json", "identities.json", "jobs.json", "origin", DATABASE_DUMP)
+CONTENT = ("backups", "bleepstore.yaml", "data", "dump.json", "identities.json", "jobs.json", "origin", DATABASE_DUMP)
 LOCAL = "storage: {local: {root_dir: ./data/objects}}\nmetadata: {sqlite: {path: ./data/metadata.db}}\n"
 LAST_DISK = "data/disk3"
 ANN = ("ann-key", "ann-secret-of-a-test")  # the configuration must define this user
 
 
-def make(name: str, configuration: str) -> Path:
-    """Fill a new server, kill it, and pack its files. Return the path of the archive."""
+def make(name: str, configuration: str, finish: Callable[[StoreServer], object] = str) -> Path:
+    """Fill a new server, let `finish` add to it, kill it, and pack its files. Return the path of the archive."""
     with tempfile.TemporaryDirectory() as folder:
         place = Path(folder)
         (place / "data").mkdir()
@@ -36,6 +36,7 @@ def make(name: str, configuration: str) -> Path:
             server.start()
             fill(server.client(), boto_client(server.endpoint, *ANN))
             identities = {"keys": fill_identities(server), "dump": dump_identities(server)}
+            finish(server)
             if name.endswith("-erasure"):
                 _store_degraded_blob(server)
             (place / "identities.json").write_text(json.dumps(identities, sort_keys=True))
@@ -70,7 +71,7 @@ def local_server(environ: Mapping[str, str]) -> Iterator[StoreServer]:
 def pack(name: str, place: Path) -> Path:
     archive = HERE / f"{name}{SUFFIX}"
     archive.parent.mkdir(exist_ok=True)
-    with tarfile.open(archive, "w:xz") as packed:
+    with tarfile.open(archive, "w:xz", preset=9) as packed:
         for each in CONTENT:
             if (place / each).exists():
                 packed.add(place / each, each, filter=_anonymous)
@@ -78,8 +79,8 @@ def pack(name: str, place: Path) -> Path:
 
 
 def _anonymous(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
-    """Leave out the owner, and RocksDB's diagnostic logs, which describe the machine."""
-    if Path(entry.name).name.startswith("LOG"):
+    """Leave out the owner, ballast files, and RocksDB's diagnostic logs, which describe the machine."""
+    if Path(entry.name).name.startswith("LOG") or entry.name.endswith(".ballast"):
         return None
     entry.uid = entry.gid = 0
     entry.uname = entry.gname = ""

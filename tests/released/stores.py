@@ -4,6 +4,7 @@ A store's name gives its metadata format and its storage backend. Each NAME.tar.
 server left behind, and a record of the server's contents at that time:
 
     bleepstore.yaml   the configuration, with paths relative to this directory
+    backups/          only in schema8-v0.28-local: a repository with one backup of the store
     data/             the data directory
     dump.json         the server's entire contents, read through S3 (dump.py)
     identities.json   since schema 8: the users, groups, roles and policies, and one user's keys (identities.py)
