@@ -59,7 +59,14 @@ class Backup:
         self.repository_lock = RepositoryLock(repository, run)
         self._pin = GcPin(store, run)
 
-    def run(self, *, has_objects: bool = True, skips_damaged: bool = False, supersedes: bool = False) -> Manifest:
+    def run(
+        self,
+        *,
+        has_objects: bool = True,
+        skips_damaged: bool = False,
+        supersedes: bool = False,
+        is_scheduled: bool = False,
+    ) -> Manifest:
         """Create a snapshot and return its manifest. If `has_objects` is False, it contains only the metadata.
 
         `supersedes` allows the snapshot to follow those of another copy of this store. Raises: BackupError, S3Error.
@@ -90,7 +97,7 @@ class Backup:
                     self._begin("saving the metadata")
                     writer = SnapshotWriter(self._repository, self._scratch, self.report, self.tick)
                     engine = copy.engine or self._store.metadata.name
-                    origin = Origin(owner, engine, moment_ms, self.repository_lock.suffix, run, uncopied)
+                    origin = Origin(owner, engine, moment_ms, self.repository_lock.suffix, run, uncopied, is_scheduled)
                     return writer.write(copy, origin, damaged.keys(), has_objects=has_objects)
             finally:
                 self._pin.end()

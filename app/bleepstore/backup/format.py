@@ -39,7 +39,8 @@ _SNAPSHOT = re.compile(r"snapshots/(\d{4}-\d\d-\d\dT\d{6}Z-[0-9a-f]{4})/([a-z.]+
 _CHUNK = re.compile(r"metadata/([0-9a-f]{2})/(\1[0-9a-f]{62})", re.ASCII)
 _OBJECT = re.compile(r"objects/([a-z][a-z0-9-]{0,31})/([^/]{1,6})/([^/]+)", re.ASCII)
 _ID_TIME = "%Y-%m-%dT%H%M%SZ"
-_OPTIONAL: Final[dict[str, Any]] = {"run": "", "uncopied": 0, "uncopied_bytes": 0}  # fields of a manifest
+# The fields that a manifest may lack.
+_OPTIONAL: Final[dict[str, Any]] = {"run": "", "uncopied": 0, "uncopied_bytes": 0, "is_scheduled": False}
 
 
 class RequiredBlob(NamedTuple):
@@ -77,6 +78,7 @@ class Manifest:
     run: str = ""  # see lineage.py; empty in the snapshots of releases before 0.13
     uncopied: int = 0  # objects whose bytes only an origin has; the file omits this and the next if there are none
     uncopied_bytes: int = 0
+    is_scheduled: bool = False  # a server's schedule made the snapshot, and so may remove it
 
     def dump(self) -> bytes:
         written = {name: value for name, value in asdict(self).items() if value or not name.startswith("uncopied")}

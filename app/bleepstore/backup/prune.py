@@ -42,6 +42,7 @@ def prune(
     *,
     has_objects: bool = True,
     made: str = "",
+    only_scheduled: bool = False,
 ) -> Pruned:
     """Keep the newest `keep` intact snapshots, and remove all older snapshots.
 
@@ -49,6 +50,8 @@ def prune(
 
     `has_objects` selects the kind of snapshot to prune: snapshots with object data if it is True, and metadata-only
     snapshots if it is False. Snapshots of the other kind are kept. Unfinished snapshots of either kind are removed.
+
+    With `only_scheduled`, a snapshot that lacks the schedule's mark is neither counted nor removed.
 
     `made` is the snapshot that this run has written. A listing without it is not trusted (I16). Raises: BackupError.
     """
@@ -59,9 +62,12 @@ def prune(
         return pruned
     files = _snapshot_files(repository, made)
     complete = [backup_format.read_manifest(repository, snapshot) for snapshot in backup_format.complete(files)]
-    whole = [each.id for each in complete if each.has_objects == has_objects and not each.damaged]
+    own = {
+        each.id for each in complete if each.has_objects == has_objects and (each.is_scheduled or not only_scheduled)
+    }
+    whole = [each.id for each in complete if each.id in own and not each.damaged]
     oldest = whole[-keep:][0] if whole else ""
-    manifests = [each for each in complete if each.has_objects != has_objects or each.id >= oldest]
+    manifests = [each for each in complete if each.id not in own or each.id >= oldest]
     kept = {each.id for each in manifests}
     chunks = {
         backup_format.name_of_chunk(each)

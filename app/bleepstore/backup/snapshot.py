@@ -47,6 +47,7 @@ class Origin(NamedTuple):
     suffix: str
     run: str = ""  # see lineage.py
     uncopied: Uncopied = Uncopied()
+    is_scheduled: bool = False
 
 
 def required_blob(blob: CopiedBlob) -> RequiredBlob:
@@ -102,6 +103,7 @@ class SnapshotWriter:
             run=origin.run,
             uncopied=origin.uncopied.objects,
             uncopied_bytes=origin.uncopied.size_bytes,
+            is_scheduled=origin.is_scheduled,
         )
         self._confirm(manifest)
         self._repository.sync()  # all files that the manifest refers to must be durable before it exists

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 from collections.abc import Iterator
@@ -67,6 +68,25 @@ def test_scheduled_backups_are_pruned_and_restore(start_server: StartServer, tmp
         command(restored, "restore", *place)
         assert_alike(s3, "kept", start_server(data_dir=restored.data_dir).client(), "kept")
         server.kill9()
+
+
+def test_the_schedule_prunes_only_its_own_snapshots(start_server: StartServer, tmp_path: Path) -> None:
+    server, repository = start_server(), tmp_path / "backups"
+    s3 = server.client()
+    s3.create_bucket(Bucket="kept")
+    for body in (b"a", b"b"):
+        s3.put_object(Bucket="kept", Key="large", Body=body * 200_000)
+        command(server, "backup", repository)
+    s3.delete_object(Bucket="kept", Key="large")
+    server.kill9()
+    by_hand = snapshots(repository)
+    server = start_server(data_dir=server.data_dir, environ=scheduled(repository, BLEEPSTORE_BACKUP_KEEP="1"))
+    wait_until(lambda: "removed 1 old snapshots" in server.log(), "the schedule to prune")
+    server.kill9()
+    listed = json.loads(command(server, "backup", repository, "--list", "--json")[0])["snapshots"]
+    assert [each["id"] for each in listed if not each["is_scheduled"]] == by_hand
+    assert listed[-1]["is_scheduled"]
+    assert "is whole" in command(server, "restore", "--verify", repository, "--snapshot", by_hand[0])[0]
 
 
 def test_a_restart_keeps_the_schedule(start_server: StartServer, disk: Path) -> None:

@@ -58,7 +58,8 @@ def _back_up(config: Config, *, has_succeeded: bool) -> int:
         supersedes=False,
         json=False,
     )
-    return command.back_up(options, config, partial(_mounted_repository, config, has_succeeded=has_succeeded))
+    opener = partial(_mounted_repository, config, has_succeeded=has_succeeded)
+    return command.back_up(options, config, opener, is_scheduled=True)
 
 
 @contextmanager

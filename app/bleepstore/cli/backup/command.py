@@ -75,9 +75,16 @@ def restore(invocation: Invocation) -> int:
 
 
 def back_up(
-    options: argparse.Namespace, config: Config, opener: Callable[[], AbstractContextManager[Repository]] | None = None
+    options: argparse.Namespace,
+    config: Config,
+    opener: Callable[[], AbstractContextManager[Repository]] | None = None,
+    *,
+    is_scheduled: bool = False,
 ) -> int:
-    """Make a backup, and prune if it is complete. `opener` replaces the usual way to open the repository."""
+    """Make a backup, and prune if it is complete. `opener` replaces the usual way to open the repository.
+
+    A backup that `is_scheduled` marks its snapshot, and prunes only snapshots with that mark.
+    """
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
         store.require_rebuilt()
@@ -98,6 +105,7 @@ def back_up(
                 has_objects=not options.metadata_only,
                 skips_damaged=options.skips_damaged,
                 supersedes=options.supersedes,
+                is_scheduled=is_scheduled,
             )
             display.end()
             output.made(manifest, run.report, target.location)
@@ -116,6 +124,7 @@ def back_up(
                     run.tick,
                     has_objects=manifest.has_objects,
                     made=manifest.id,
+                    only_scheduled=is_scheduled,
                 )
                 display.end()
                 output.pruned(pruned)

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 _SNAPSHOT_FIELDS: Final = (
     *("id", "version", "engine", "has_objects", "blobs", "blobs_bytes", "metadata_bytes"),
-    *("damaged", "uncopied", "uncopied_bytes"),
+    *("damaged", "uncopied", "uncopied_bytes", "is_scheduled"),
 )
 _SUSPENDED: Final = (
     "no old snapshot was removed, because deletes are suspended until `bleepstore fsck --adopt`. The old snapshots may "
@@ -98,7 +98,8 @@ def described(manifest: Manifest) -> str:
         text = f"metadata alone, {decimal_size(manifest.metadata_bytes)}"
     damaged = f", without {manifest.damaged} damaged objects" if manifest.damaged else ""
     uncopied = f", without {Uncopied(manifest.uncopied, manifest.uncopied_bytes)}" if manifest.uncopied else ""
-    return f"{manifest.id}: {text}{damaged}{uncopied}, version {manifest.version}"
+    scheduled = ", scheduled" if manifest.is_scheduled else ""
+    return f"{manifest.id}: {text}{damaged}{uncopied}{scheduled}, version {manifest.version}"
 
 
 def _snapshot_json(manifest: Manifest) -> dict[str, object]:
