@@ -37,6 +37,7 @@ BACKUP_RUNS = _declare("backup_runs", _EXPORTED, "the list of backups")
 BACKUP_SCHEDULE = _declare("schedule.backup", _DATABASE, "the schedule of backups")
 SAFETY_COPY_SCHEDULE = _declare("schedule.safety_copy", _NEVER, "the schedule of safety copies")
 KEY_CHECKS = _declare("master_keys", _EXPORTED, "the check values of the master keys")  # every import merges them
+REMOVED_KEYS = _declare("removed_master_keys", _NEVER, "the searches for objects of removed master keys")
 STORE_ID = _declare(STORE_NOTE, _EXPORTED, "the store's id")
 
 # A store recognises new storage by its blobs, and a rebuild has a new hot tier. Kept records lose their sessions.
