@@ -12,7 +12,7 @@ from bleepstore.domain.errors import BucketReadOnly
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.metadata import properties
-from bleepstore.metadata.base import LOOK_UPS_MAX
+from bleepstore.metadata.base import LOOK_UPS_MAX, MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.features.consistency import ASSUMED_BUCKET, NEEDS_CURRENT
 from bleepstore.util.lazy_import import LazyModule
 
@@ -100,6 +100,8 @@ __all__ = [
     "require_fresh",
     "ASSUMED_BUCKET",
     "NEEDS_CURRENT",
+    "MetadataUnavailable",
+    "OutcomeUnknown",
     "bucket",
     "current_versions",
     "last_seen_bucket",

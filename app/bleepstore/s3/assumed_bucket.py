@@ -1,7 +1,7 @@
 """Serves a small PUT without first reading its bucket from a remote database (decision 0090).
 
 The request is authorised against the bucket as this worker last saw it, and the commit checks that the bucket is still
-the same. No refusal rests on that assumption: if the bucket has changed, the request starts again with the same body.
+the same. No error rests on that assumption: if the bucket has changed, the request starts again with the same body.
 """
 
 from __future__ import annotations
@@ -31,8 +31,10 @@ def attempt(request: S3Request, bucket: Bucket, serve: Callable[[S3Request], S3R
     token = lookup.ASSUMED_BUCKET.set(bucket)
     try:
         return serve(assuming)
-    except S3Error as error:
-        if error.status >= 500 or _is_current(request, bucket):
+    except (lookup.OutcomeUnknown, lookup.MetadataUnavailable):
+        raise  # no setting causes these, and a commit that may have succeeded must not be repeated (I9)
+    except Exception:
+        if _is_current(request, bucket):
             raise
         return None
     finally:

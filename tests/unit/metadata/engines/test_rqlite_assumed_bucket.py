@@ -7,11 +7,14 @@ from __future__ import annotations
 import json
 import secrets
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Any, NamedTuple
 
 import pytest
 from botocore.exceptions import ClientError
 
+from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from tests.server.wire import Wire
 from tests.support.databases import Rqlite
 from tests.support.fault_proxy import ALWAYS, Exchange, Fault, FaultProxy, answer, passing
@@ -136,6 +139,20 @@ def test_a_repeated_put_has_the_same_signed_chunks_and_the_new_defaults(pair: Pa
     assert (stored["Body"].read(), stored["VersionId"]) == (BODY, reply.header("x-amz-version-id"))
     assert (stored["ServerSideEncryption"], stored["ObjectLockMode"]) == ("AES256", "GOVERNANCE")
     assert keys(pair, bucket) == ["first", "k"]
+
+
+@pytest.mark.parametrize("document", ["encryption", "policy"])
+def test_a_server_error_ends_with_the_setting_that_caused_it(
+    pair: Pair, bucket: str, node: Rqlite, document: str
+) -> None:
+    """Such a request fails before its commit, which would have noticed the change."""
+    with closing(RqliteStore(RqliteClient([node.url]))) as store:
+        before = store.bucket(bucket).documents.get(document)
+        store.put_document(bucket, document, "unreadable", secrets.token_hex(16))
+        assert [put(pair, bucket, "refused")[0] for _ in range(2)] == [500, 500]
+        store.put_document(bucket, document, before, secrets.token_hex(16))
+    assert put(pair, bucket, "stored") == (200, "")
+    assert keys(pair, bucket) == ["first", "stored"]
 
 
 def test_an_append_reads_its_bucket(pair: Pair, bucket: str) -> None:
