@@ -187,6 +187,21 @@ class GarbageContract(Contract):
         assert scene.sweep(scene.now_ms) == [other]
         assert scene.sweep() == sorted([held, *parts])
 
+    def test_a_download_keeps_a_blob_whose_copies_were_deleted_in_any_order_of_time(self, scene: Scene) -> None:
+        if type(scene.store).postpone_garbage is GarbageMethods.postpone_garbage:
+            pytest.skip("The engine does not implement the optional method postpone_garbage.")
+        buckets, blob = [scene.bucket() for _ in range(4)], scene.blob()
+        for bucket in buckets:
+            scene.put(bucket, "copy", Content(blob=blob))
+        for bucket, by_ms in zip(buckets, (20, -10, 30, -25), strict=True):  # the clocks of servers differ
+            scene.later(by_ms)
+            scene.delete(bucket, "copy")
+        for _ in range(2):
+            scene.store.postpone_garbage([(GarbageKind.BLOB, blob)], scene.later())
+            assert scene.store.count_garbage(scene.now_ms + 1, 10) - scene.store.count_garbage(scene.now_ms, 10) == 1
+            assert scene.sweep(scene.now_ms) == []
+        assert scene.sweep() == [blob]
+
     # -- batches -------------------------------------------------------------------------------------------------
 
     def test_blobs_condemned_together_cannot_be_published_and_stay_until_each_is_forgotten(self, scene: Scene) -> None:

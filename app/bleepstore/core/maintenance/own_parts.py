@@ -32,7 +32,8 @@ def with_own_parts(store: Store, version: Version, target: ObjectStorage) -> Ver
     version = _read_again(store.metadata, version)  # it may have got its own parts with another version of its key
     assert version.content.manifest is not None
     upload_id = version.content.manifest.upload_id
-    if not store.metadata.shares_parts(version.bucket, upload_id) or is_on(store, target, version.content):
+    # The parts have moved with an object's first copy. For its other copies, `shares_parts` would read them all again.
+    if is_on(store, target, version.content) or not store.metadata.shares_parts(version.bucket, upload_id):
         return version
     with suppress(BlobCondemned):
         _unshare(store, version, upload_id)

@@ -31,21 +31,29 @@ class GarbageQueue(GarbageCheck):
         for kind, ref in contents:
             content = layout.blob_content(ref) if kind is GarbageKind.BLOB else layout.upload_content(ref)
             for holder in self._content(content).holders:
-                self._retried(partial(self._postpone, holder, content, kind, ref, now_ms))
+                if self._retried(partial(self._postpone, holder, content, kind, ref, now_ms)):
+                    break  # this item supersedes the older ones of all other buckets
 
-    def _postpone(self, bucket_id: int, content: bytes, kind: GarbageKind, ref: str, now_ms: int) -> None:
-        """Replace a bucket's garbage item by a new one. A sweep that has read the old item finds it superseded."""
+    def _postpone(self, bucket_id: int, content: bytes, kind: GarbageKind, ref: str, now_ms: int) -> bool:
+        """Replace a bucket's garbage item by a new one. A sweep that has read the old item finds it superseded.
+
+        Return whether the bucket has an item from `now_ms` or later.
+        """
         tx = self._in(layout.bucket_scope(bucket_id))
         ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
         old = ref_count.garbage
-        if old is None or old[0] >= now_ms or ref_count.is_fenced:
-            return
+        if old is None or ref_count.is_fenced:
+            return False
+        if old[0] >= now_ms:
+            return True
         item, bucket = tx.get(layout.GARBAGE + layout.number(old[1])), tx.get(layout.BUCKET)
         if item and bucket and load(item)[:2] == [kind, ref]:  # a part's blob has the item of its whole upload
             self._drop_garbage(tx, old)
             new = self._add_garbage(tx, load_bucket(bucket).bucket, kind.value, ref, now_ms)
             self._put_ref_count(tx, content, dataclasses.replace(ref_count, garbage=new))
             tx.commit()
+            return True
+        return False
 
     def _garbage_in(self, bucket_id: int, before_ms: int, limit: int) -> list[Age]:
         tag = layout.GARBAGE_BY_AGE

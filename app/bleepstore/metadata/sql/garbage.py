@@ -28,10 +28,12 @@ READ_GARBAGE_ENTRY: Final = "SELECT kind, ref FROM garbage WHERE id = :id"
 _CONDEMN: Final = "ON CONFLICT (blob) DO UPDATE SET condemned_ms = excluded.condemned_ms"
 
 # The grace period begins when the last reference is dropped, so a newer garbage entry for the same blob or upload
-# supersedes this entry.
+# supersedes this entry. Every deleted copy of an object leaves an entry, so there can be thousands. The search starts
+# at the last one, which is nearly always the newest (I5). EXISTS would ignore that order.
 _YOUNGER: Final = """
-    EXISTS (SELECT 1 FROM garbage AS younger WHERE younger.ref = garbage.ref AND younger.kind = garbage.kind
-        AND (younger.created_ms, younger.id) > (garbage.created_ms, garbage.id))
+    (SELECT 1 FROM garbage AS younger WHERE younger.ref = garbage.ref AND younger.kind = garbage.kind
+        AND (younger.created_ms, younger.id) > (garbage.created_ms, garbage.id)
+        ORDER BY younger.id DESC LIMIT 1) IS NOT NULL
 """
 
 CONDEMN_BLOB: Final = Mutation(
@@ -250,12 +252,12 @@ FORGET_EACH: Final = Mutation(
     ),
 )
 
-# The newest entry of each [kind, ref] in `contents`, which supersedes the others.
-_POSTPONABLE: Final = f"""
-SELECT garbage.id FROM json_each(:contents) AS content
-CROSS JOIN garbage ON garbage.ref = content.value ->> 1 AND garbage.kind = content.value ->> 0
-WHERE +garbage.created_ms < :now_ms AND NOT {_YOUNGER}
-"""  # noqa: S608 - constants
+# The last entry of each [kind, ref] in `contents`. Once it is postponed, it supersedes all entries that are due earlier.
+_POSTPONABLE: Final = """
+SELECT garbage.id FROM json_each(:contents) AS content CROSS JOIN garbage ON garbage.id =
+    (SELECT max(id) FROM garbage AS same WHERE same.ref = content.value ->> 1 AND same.kind = content.value ->> 0)
+WHERE +garbage.created_ms < :now_ms
+"""
 READ_POSTPONABLE: Final = f"{_POSTPONABLE} LIMIT 1"
 POSTPONE: Final = Mutation("", None, (Step(f"UPDATE garbage SET created_ms = :now_ms WHERE id IN ({_POSTPONABLE})"),))  # noqa: S608
 

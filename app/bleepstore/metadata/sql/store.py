@@ -162,7 +162,8 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
         return len(self._write_rows(garbage.EXPIRE_CONDEMNED, {"before_ms": before_ms, "limit": limit}))
 
     def shares_parts(self, bucket: str, upload_id: str) -> bool:
-        return bool(self._read(move.SHARES_PARTS, {"bucket": bucket, "upload_id": upload_id}))
+        # This may read every copy in the bucket, so it must not run on the hub.
+        return bool(self._opened.scan_rows(move.SHARES_PARTS, {"bucket": bucket, "upload_id": upload_id}))
 
     def backends(self) -> Sequence[str]:
         return [row[0] for row in self._read(move.READ_BACKENDS, {})]
