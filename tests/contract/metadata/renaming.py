@@ -86,11 +86,10 @@ class RenameContract(Contract):
         assert keys(scene, bucket) == ["new"]
         assert scene.store.usage(10) == scene.counted()
         assert list(scene.store.verify()) == []
+        assert published.modified_ms == START_MS + 1_000, "its age counts from the rename"
         if versioning is Versioning.UNVERSIONED:
-            assert published.modified_ms == START_MS, "nothing about the object has changed but its name"
             assert scene.versions(bucket, "old") == []
         else:
-            assert published.modified_ms == START_MS + 1_000, "a new version"
             marker = scene.current(bucket, "old")
             assert marker is not None
             assert marker.is_delete_marker
@@ -348,6 +347,17 @@ class RenameContract(Contract):
         rename(scene, bucket, "old", "new")
         found = scene.store.reminders(scene.store.bucket(bucket), START_MS, 10)
         assert list(found) == [Reminder(0, "new")]
+
+    def test_a_scan_that_has_passed_the_old_key_finds_the_new_one(self, scene: Scene) -> None:
+        if not scene.store.ages:
+            pytest.skip("this engine has no ages: ages = False")
+        name = scene.bucket()
+        bucket = scene.store.bucket(name)
+        scene.put(name, "old")
+        passed = scene.put(name, "other").sequence
+        rename(scene, name, "old", "new")
+        assert [each.key for each in scene.store.written_after(bucket, passed, 10).versions] == ["new"]
+        assert [each.key for each in scene.store.written_after(bucket, 0, 10).versions] == ["other", "new"]
 
     def test_the_change_log_has_both_ends(self, scene: Scene) -> None:
         for versioning in (Versioning.UNVERSIONED, Versioning.ENABLED):

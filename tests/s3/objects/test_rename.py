@@ -50,6 +50,7 @@ def test_renamed_object_keeps_its_body_metadata_and_tags(crowd: Crowd, bucket: s
     before = s3.head_object(**source, ChecksumMode="ENABLED")
     s3.rename_object(Bucket=bucket, Key="new/ä", RenameSource="a%20b/%C3%BC%2B%25")
     after = s3.head_object(Bucket=bucket, Key="new/ä", ChecksumMode="ENABLED")
+    assert after.pop("LastModified") >= before.pop("LastModified")
     for answer in (before, after):
         del answer["ResponseMetadata"]
     assert after == before

@@ -26,7 +26,7 @@ from bleepstore.domain.errors import (
     SlowDown,
 )
 from bleepstore.domain.names import check_key
-from bleepstore.domain.types import Condition, ListQuery, Version, Versioning
+from bleepstore.domain.types import Condition, ListQuery, Version
 
 BATCH_INLINE_MAX_BYTES = 16 << 20  # inline data that one commit may have to rewrite
 ATTEMPTS_MAX = 20  # attempts per batch while other clients keep changing its objects
@@ -112,15 +112,13 @@ class PrefixRenamer:
     def _batches(self, page: Sequence[Version]) -> Iterator[list[Pair]]:
         """Split a page of objects into batches, each of which is renamed in one commit.
 
-        In a versioned bucket, a rename copies the object's inline data. A batch therefore ends once its inline data
-        exceeds BATCH_INLINE_MAX_BYTES.
+        A rename rewrites the object's inline data, so a batch ends once its inline data exceeds BATCH_INLINE_MAX_BYTES.
         """
-        is_copying = self._bucket.versioning is not Versioning.UNVERSIONED
         batch: list[Pair] = []
         size_bytes = 0
         for version in page:
             batch.append(Pair(version, self._target + version.key[len(self._source) :]))
-            size_bytes += version.size_bytes if is_copying and version.content.is_inline else 0
+            size_bytes += version.size_bytes if version.content.is_inline else 0
             if size_bytes > BATCH_INLINE_MAX_BYTES:
                 yield batch
                 batch, size_bytes = [], 0

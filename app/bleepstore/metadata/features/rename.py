@@ -24,7 +24,8 @@ class Renaming:
         """Rename up to `renames_max` objects of one bucket atomically, in one commit.
 
         If the bucket has never had versioning, the source's row gets the new key and replaces any object at that key.
-        The row's other fields, including the modification time, stay the same.
+        It also gets the time of the rename and a new sequence number, so that lifecycle rules treat it as a new object.
+        Its other fields stay the same.
 
         In other buckets, the new key gets a new version with the source's content, attributes, tags, ACL and
         encryption. The source is then deleted as if by `remove()` without a version id.

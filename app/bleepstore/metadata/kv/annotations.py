@@ -151,6 +151,18 @@ class KeyedAnnotations(Feed, Annotations):
                 if found is not None:
                     self._put_annotation(copy, *found, new_op_id(), staged_ms=0, is_copy=True)
 
+    def _carry_annotations(self, tx: Transaction, source: Version, successor: Version, now_ms: int) -> None:
+        """Stage copies of the annotations of `source` for the version `successor`, which `tx` is about to add.
+
+        The commit of `tx` makes them all visible, and conflicts if the annotations of `source` have changed meanwhile.
+        """
+        if not _count(tx, source.sequence):
+            return
+        for each in self.annotations(source, "", "", COUNT_MAX):
+            if (found := self.annotation(source, each.name)) is not None:
+                self._put_annotation(successor, *found, "", staged_ms=now_ms)
+        tx.put(ANNOTATED + layout.number(successor.sequence), dump([_count(tx, successor.sequence), 0]))
+
     def stage_annotations(self, version: Version, given: Iterable[tuple[Annotation, bytes]], now_ms: int) -> Version:
         staged = version._replace(sequence=self._sequence(self._read_bucket(version.bucket)))
         for new, payload in given:

@@ -142,22 +142,13 @@ class History:
         if version.is_current:
             self._set_head(version)
 
-    def take_over(self, other: History, version: Version) -> None:
-        """Move `version` from another object key to this one. `other` is the history of that other key.
-
-        The version must be the other key's only version. The object's data is not copied.
-        """
-        # Data in the database itself (inline) can stay too, because its row is keyed by the unchanged sequence number.
-        other.drop(version, keeps_bytes=True)
-        self.add(version._replace(key=self.key), None)
-
-    def drop(self, version: Version, *, keeps_bytes: bool = False) -> None:
+    def drop(self, version: Version) -> None:
         """Delete a version. If it was the newest, the next older version becomes current."""
         sequence = layout.number(version.sequence)
         self.tx.delete(self._by_sequence(version.sequence))
         self.tx.delete(self._by_id(version.version_id))
         self.tx.delete(layout.BY_SEQUENCE + sequence)
-        if version.content.is_inline and not keeps_bytes:
+        if version.content.is_inline:
             self.tx.delete(layout.INLINE + sequence)
         self.tally.count_version(version, -1)
         if self.head and version.sequence == self.head.sequence:

@@ -24,11 +24,7 @@ class Renames(Objects, KeyedAnnotations):
 
     def rename(self, renames: Sequence[Rename], op_id: str) -> Sequence[Published]:
         (rename,) = renames
-        source = self.look_up(rename.bucket, rename.source).version
-        published = self._retried(lambda: self._rename(rename, op_id))
-        if source is not None and published.sequence not in (0, source.sequence):
-            self._copy_annotations(source, source._replace(key=rename.key, sequence=published.sequence))
-        return [published]
+        return [self._retried(lambda: self._rename(rename, op_id))]
 
     def _rename(self, rename: Rename, op_id: str) -> Published:
         tx, row = self._change_in(rename.bucket)
@@ -41,16 +37,18 @@ class Renames(Objects, KeyedAnnotations):
         replaced = target.same(rename.version_id) if is_enabled else target.named(NULL_VERSION)
         if replaced is not None and is_enabled:
             return Published(replaced.version_id, replaced.sequence, replaced.modified_ms, row.bucket.versioning)
-        version = self._checked(rename, source, target)
+        old = self._checked(rename, source, target)
         if replaced is not None and replaced.lock is not None and replaced.lock.protects(rename.created_ms):
             raise ObjectLocked
+        version = self._successor(rename, target, old)
+        self._carry_annotations(tx, old, version, rename.created_ms)
         counts = Counter[bytes]()
         self._drop(target, replaced, counts)
+        target.add(version, tx.get(layout.INLINE + layout.number(old.sequence)) if old.content.is_inline else None)
         if row.bucket.versioning is Versioning.UNVERSIONED:
-            target.take_over(source, version)
+            source.drop(old)  # its reference to the content passes to the new row
             version_id = NULL_VERSION
         else:
-            version = self._add_copy(rename, target, version)
             self._refer(version.content, row.bucket.id, counts)
             version_id = self._delete_source(rename, source, counts)
         remind_of(tx, row, rename.key)
@@ -77,17 +75,19 @@ class Renames(Objects, KeyedAnnotations):
         check_condition(rename.condition, target.head)
         return version
 
-    def _add_copy(self, rename: Rename, target: History, old: Version) -> Version:
-        """Add a version under the new key, with the content and metadata of the source version `old`."""
+    def _successor(self, rename: Rename, target: History, old: Version) -> Version:
+        """Return the version for the new key, with the content and metadata of the source version `old`."""
+        is_versioned = target.row.bucket.versioning is not Versioning.UNVERSIONED
+        attributes = old.attributes._replace(replication=rename.replication) if is_versioned else old.attributes
         new = NewVersion(
             rename.bucket, rename.key, rename.version_id, old.owner_id, rename.created_ms, old.size_bytes, old.etag,
-            old.content, old.attributes._replace(replication=rename.replication), old.tags, old.acl, old.checksum, None,
+            old.content, attributes, old.tags, old.acl, old.checksum, None,
             inherited_lock(old.lock, rename.retention), old.encryption, old.writer,
         )  # fmt: skip
         is_enabled = target.row.bucket.versioning is Versioning.ENABLED
         version = self._version(new, target, target.next_id(rename.version_id) if is_enabled else NULL_VERSION)
-        body = target.tx.get(layout.INLINE + layout.number(old.sequence)) if old.content.is_inline else None
-        target.add(version, body)
+        if version.sequence < old.sequence:  # a running scan, such as an export's, could miss both rows
+            return version._replace(sequence=self._sequence(target.row.bucket, old.sequence))
         return version
 
     def _delete_source(self, rename: Rename, source: History, counts: Counter[bytes]) -> str:

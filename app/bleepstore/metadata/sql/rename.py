@@ -3,8 +3,8 @@
 A rename runs two mutations (lists of SQL statements) in one savepoint: one for the destination key and one for the
 source key.
 
-In a bucket that never had versioning, the object's row is updated with the new key. Content stored in the database (for
-small objects) stays where it is, because it is keyed by the row's sequence number, which does not change.
+In a bucket that never had versioning, the object's row is updated with the new key, the time of the rename and a new
+sequence number. Lifecycle scans rely on the rows being in the order of their times.
 
 In other buckets, the destination gets a new version, and the source is deleted with the ordinary `REMOVE` mutation.
 """
@@ -93,7 +93,7 @@ _IN_PLACE_PLAN: Final = plan(
     bucket_id="found.bucket_id",
     versioning="found.versioning",
     version_id="'null'",
-    modified_ms="source_ms",
+    modified_ms=MODIFIED_MS,
     target="source",
     doomed="null_row",
     is_counted="CASE WHEN newest_writer IS NOT NULL THEN 1 END",
@@ -102,7 +102,17 @@ _IN_PLACE: Final = (
     *COUNT_REMOVED,
     *COUNT_OLD_ROWS,
     *DROP_DOOMED,
-    Step("UPDATE versions SET key = :key WHERE sequence = (SELECT target FROM plan)"),
+    *(
+        Step(f"UPDATE {table} SET sequence = (SELECT sequence FROM plan) WHERE sequence = (SELECT target FROM plan)")  # noqa: S608 - constants
+        for table in ("inline_data", "annotations")
+    ),
+    Step(
+        """
+        UPDATE versions SET key = :key, sequence = (SELECT sequence FROM plan),
+            modified_ms = (SELECT modified_ms FROM plan)
+        WHERE sequence = (SELECT target FROM plan)
+        """
+    ),
     REMIND_OF_CHANGE,
 )
 # The second mutation of an in-place rename. The row has already moved, so this only logs the removal of the source key

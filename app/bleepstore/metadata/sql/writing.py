@@ -135,12 +135,7 @@ class SqlWrites(MetadataStore):
             if outcome.rejection is None:
                 break
         # Each rename produces two plan rows. The first is for the destination key.
-        destinations = [PlanRow._make(row) for row in outcome.rows[::2]]
-        is_in_place = destinations[0].versioning == ""
-        return [
-            _published(each._replace(sequence=each.target) if is_in_place and each.target else each)
-            for each in destinations
-        ]
+        return [_published(PlanRow._make(row)) for row in outcome.rows[::2]]
 
     def remove(self, removal: Removal, condition: Condition | None, op_id: str) -> Removed:
         return _removed(self.submit(RemoveRequest(removal, condition, op_id)))

@@ -14,6 +14,7 @@ import pytest
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.objects import replicas
+from bleepstore.core.objects.rename_prefix import PrefixRenamer
 from bleepstore.core.objects.versions import put_tags
 from bleepstore.domain.config.lifecycle import DAY_MS, Configuration, Filter, Rule, due_verdict
 from bleepstore.domain.config.replication import rules_of
@@ -41,6 +42,25 @@ def test_objects_expire_at_the_first_midnight_after_reaching_their_age(world: Wo
     run(world, runner)
     assert keys(world) == ["other"]
     assert runner.report.objects_expired == 2
+
+
+@pytest.mark.parametrize("has_rule_first", [True, False])
+def test_a_moved_object_ages_from_its_move_and_delays_no_other(world: World, has_rule_first: bool) -> None:
+    if has_rule_first:
+        rules(world, expire(3, "trash/"))
+    world.put_inline("a/moved", b"m")
+    world.later(5 * DAY_S)
+    world.put_inline("trash/older", b"o")
+    runner = run(world)
+    world.later(2 * DAY_S)
+    PrefixRenamer(world.store, BUCKET, "a/", "trash/", OWNER).run()
+    rules(world, expire(3, "trash/"))
+    left = []
+    for _ in range(5):
+        run(world, runner)
+        left.append(keys(world))
+        world.later(DAY_S)
+    assert left == [["trash/moved", "trash/older"]] * 2 + [["trash/moved"]] * 2 + [[]]
 
 
 def test_no_rule_runs_while_deletes_are_suspended(world: World) -> None:
