@@ -13,7 +13,10 @@ import requests
 
 from bleepstore.console.objects.bulk import DELETE_KEYS
 from bleepstore.console.objects.json_text import indented
-from tests.console.site import at, in_folder, names
+from bleepstore.console.objects.tables import from_records
+from tests.console.site import ROOT, at, in_folder, names
+from tests.support.exchange import exchange
+from tests.support.signing import Draft, sign
 
 ODD_KEYS = ("../up", "a//b", " spaced ", "line\nend", "nul\0", "100% +?#&", "größe 日本")
 
@@ -215,3 +218,59 @@ def test_sharing_a_folder_with_a_wildcard_in_its_name_publishes_no_other(site, r
     assert [requests.get(f"{server}/{bucket}{path}").status_code for path in paths] == [200, 200, 403, 403]
     root.post(action_on(root.get(at(bucket, "/settings/access")), "statement=0"))
     assert {requests.get(f"{server}/{bucket}{path}").status_code for path in paths} == {403}
+
+
+def cells(page):
+    """Return the rows of a preview's table, beginning with its headings."""
+    rows = re.findall("<tr>(.*?)</tr>", page.text, re.DOTALL)
+    return [[html.unescape(each) for each in re.findall("<t[hd]>(.*?)</t[hd]>", row, re.DOTALL)] for row in rows]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("text", "rows"),
+    [
+        ("#,colour\n#1,#fff\n2,red\n", [["#", "colour"], ["#1", "#fff"], ["2", "red"]]),
+        ("a\tb\ta\ta\n1\t2\t3\t4\n", [["a", "b", "a", "a"], ["1", "2", "3", "4"]]),
+        ('a, "b,c" ,d\n "1", "x"", ""y", z\n', [["a", "b,c", "d"], ["1", 'x", "y', " z"]]),
+    ],
+    ids=["comments", "repeated headings", "spaces around quotes"],
+)
+def test_query_returns_what_the_preview_shows(site, root, text, rows):
+    bucket = site.bucket({"a.csv": text.encode()})
+    for sql in ("", "SELECT * FROM S3Object"):
+        assert cells(root.get(at(bucket, "/preview", key="a.csv", sql=sql))) == rows, sql
+
+
+def test_result_keeps_each_field_of_a_repeated_name():
+    table = from_records(b'{"a":1.10,"b":{"c":[1]},"a":"x"}\n{"a":2}\n', False)
+    assert (table.columns, table.rows) == (["a", "b", "a"], [["1.10", '{"c": [1]}', "x"], ["2", "", ""]])
+
+
+ACCENTS = {"last": "voilà", "long": "日本語 " * 170 + "Å", "space": "\xa0é\tè\xa0", "literal": "=?UTF-8?b?YQ==?="}
+
+
+@pytest.mark.parametrize("action", ["copy", "save", "restore"])
+def test_metadata_with_accents_survives(site, root, action):
+    bucket = site.bucket(versioned=True)
+    texts = {"content-type": 'text/plain; name="é"'} | {f"x-amz-meta-{name}": text for name, text in ACCENTS.items()}
+    upload = Draft("PUT", f"/{bucket}/a", [(name, text.encode().decode("latin-1")) for name, text in texts.items()])
+    answer = exchange(site.server.port, [("PUT", sign(upload, ROOT).wire())])[0]
+    assert answer.status == 200, answer.body
+    version = answer.header("x-amz-version-id")
+    before, key = site.s3.head_object(Bucket=bucket, Key="a"), "b" if action == "copy" else "a"
+    page = root.get(at(bucket, "/object", key="a"))
+    fields = re.findall('name="(name|value|content_type)"[^>]* value="([^"]*)"', page.text)
+    form = {name: [html.unescape(value) for each, value in fields if each == name] for name, _ in fields}
+    assert dict(zip(form["name"], form["value"], strict=True)) == {**ACCENTS, "": ""}
+    assert form["content_type"] == [texts["content-type"]]
+    if action == "copy":
+        assert root.bulk(bucket, "copy", "a", to_bucket=bucket, new_name=key) == "Copied 1 object."
+    elif action == "save":
+        assert root.post(action_on(page, "object/metadata"), **form).ok
+    else:
+        assert root.post(at(bucket, "/versions/restore"), key=key, version=version).ok
+    after = site.s3.head_object(Bucket=bucket, Key=key)
+    assert after["VersionId"] != version
+    assert (after["Metadata"], after["ContentType"]) == (before["Metadata"], before["ContentType"])
+    assert key in root.search(bucket, metadata="last=voilà")  # the search reads the stored values

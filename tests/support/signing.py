@@ -201,7 +201,7 @@ def _signature(
 ) -> tuple[str, Chain]:
     values: dict[str, list[str]] = {}
     for name, value in headers:
-        values.setdefault(name.lower(), []).append(" ".join(value.split()))
+        values.setdefault(name.lower(), []).append(" ".join(filter(None, value.replace("\t", " ").split(" "))))
     canonical = "\n".join([
         draft.method,
         quote(unquote_to_bytes(path), safe="/~"),

@@ -43,6 +43,7 @@ from bleepstore.console.objects import (
     versions,
 )
 from bleepstore.domain.errors import S3Error
+from bleepstore.domain.header_text import text_of
 from bleepstore.s3.wsgi_app import Application, Environ
 from bleepstore.util.sizes import binary_size
 from bleepstore.version import __version__
@@ -105,7 +106,7 @@ def _prepare_templates(app: flask.Flask) -> None:
         size=binary_size, counted=pages.counted, moment=pages.moment, pretty=pages.pretty, grouped="{:,}".format,
         quoted=quote, shell=shlex.quote, icon=kinds.icon, parent=paths.parent, basename=paths.basename,
         ancestors=paths.ancestors, fingerprint=forms.fingerprint, exact_size=pages.exact_size,
-        giving_way=pacing.giving_way,
+        giving_way=pacing.giving_way, header_text=text_of,
     )  # fmt: skip
     for name in templates.list_templates():
         templates.get_template(name)

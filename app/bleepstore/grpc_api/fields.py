@@ -5,10 +5,7 @@ from __future__ import annotations
 import base64
 import re
 from collections.abc import Mapping
-from contextlib import suppress
 from datetime import datetime
-from email.errors import HeaderParseError
-from email.header import decode_header
 from email.utils import parsedate_to_datetime
 from typing import Final
 from urllib.parse import quote, urlencode
@@ -17,6 +14,7 @@ from lxml import etree
 
 from bleepstore.domain.digests import CHECKSUM_ALGORITHMS, header_name
 from bleepstore.domain.errors import InvalidArgument, InvalidBucketName, MetadataTooLarge
+from bleepstore.domain.header_text import from_ascii, text_of
 from bleepstore.domain.names import broken_bucket_rule, check_key
 from bleepstore.grpc_api.v1 import object_store_pb2 as pb
 
@@ -73,7 +71,7 @@ def condition_headers(conditions: pb.Conditions, prefix: str = "") -> dict[str, 
 
 def object_info(headers: Mapping[str, str]) -> pb.ObjectInfo:
     metadata = {
-        name.removeprefix(_METADATA): _metadata_value(value)
+        name.removeprefix(_METADATA): text_of(from_ascii(value))
         for name, value in headers.items()
         if name.startswith(_METADATA)
     }
@@ -82,9 +80,9 @@ def object_info(headers: Mapping[str, str]) -> pb.ObjectInfo:
         etag=headers["etag"].strip('"'),
         last_modified=parsedate_to_datetime(headers["last-modified"]),
         version_id=headers.get(VERSION_ID),
-        attributes=pb.Attributes(content_type=_from_wire(headers.get("content-type", "")), metadata=metadata),
+        attributes=pb.Attributes(content_type=text_of(headers.get("content-type", "")), metadata=metadata),
         checksum=checksum_in(headers),
-        headers={name: _from_wire(value) for name, value in headers.items() if _is_other_header(name)},
+        headers={name: text_of(value) for name, value in headers.items() if _is_other_header(name)},
     )
 
 
@@ -102,20 +100,3 @@ def text_in(element: etree._Element, name: str) -> str:
 
 def time_in(element: etree._Element, name: str) -> datetime:
     return datetime.fromisoformat(text_in(element, name))
-
-
-def _from_wire(value: str) -> str:
-    try:
-        return value.encode("latin-1").decode()
-    except UnicodeDecodeError:
-        return value
-
-
-def _metadata_value(value: str) -> str:
-    """Undo the RFC 2047 encoding that S3 applies to values that are not ASCII."""
-    if value.startswith("=?UTF-8?"):
-        with suppress(HeaderParseError, ValueError):  # the value only looks encoded
-            ((data, charset),) = decode_header(value)  # adjacent words with one character set come as one
-            if charset == "utf-8" and not data.isascii():
-                return str(data, "utf-8")
-    return value

@@ -15,6 +15,7 @@ from urllib.parse import quote, urlencode
 from bleepstore.auth.authz import resource as access
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import AccessDenied, InvalidArgument
+from bleepstore.domain.header_text import text_of
 from bleepstore.domain.names import capitalised
 from bleepstore.domain.types import Listed, Page, Version
 from bleepstore.runtime import paced
@@ -113,8 +114,4 @@ def _xml_name(name: str) -> str:
 
 
 def _text(value: str) -> str:
-    """Read a stored header value, which has one character for each byte, as UTF-8 or else as latin-1."""
-    try:
-        return _NOT_IN_XML.sub("\ufffd", value.encode("latin-1").decode())
-    except UnicodeError:
-        return value
+    return _NOT_IN_XML.sub("\ufffd", text_of(value))

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from bleepstore.console import forms, gateway
 from bleepstore.console.errors import Failure
+from bleepstore.console.objects.properties import as_stored
 
 # A response to HEAD has no message.
 _REASONS: Final = {
@@ -33,9 +34,9 @@ class Address(NamedTuple):
         )
 
     def head(self) -> dict[str, str]:
-        """Return the object's headers. Raises: Failure."""
+        """Return the object's headers, with their values as they are stored. Raises: Failure."""
         path = self.target()
         try:
-            return gateway.s3("HEAD", path).headers
+            return as_stored(gateway.s3("HEAD", path).headers)
         except Failure as failure:
             raise Failure(_REASONS.get(failure.status, failure.message), failure.status) from None

@@ -66,12 +66,12 @@ def set_metadata(bucket: str) -> flask.Response:
     head = address.head()
     forms.require_unchanged([head["etag"], head.get("content-type"), properties.user_metadata(head)])
     described = {name: value for name, value in head.items() if not name.startswith(properties.META)}
-    described["content-type"] = properties.to_header(forms.required("content_type"))
+    described["content-type"] = properties.to_header(forms.required("content_type"), head.get("content-type", ""))
     for typed, value in forms.pairs().items():
         name = typed.strip().lower().removeprefix(properties.META)
         if not _HEADER_NAME.fullmatch(name):
             raise Failure(f"{typed} is not a valid name. Use ASCII letters, digits and hyphens.")
-        described[properties.META + name] = properties.to_header(value)
+        described[properties.META + name] = properties.to_header(value, head.get(properties.META + name, ""))
     copying.copy(address, address, described, {"if-match": described["etag"]})
     return done("Saved the metadata.")
 

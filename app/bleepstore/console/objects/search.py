@@ -14,12 +14,12 @@ from bleepstore import runtime
 from bleepstore.console import forms, gateway
 from bleepstore.console.errors import Failure
 from bleepstore.console.objects import listing, reach
-from bleepstore.console.objects.properties import from_header
 from bleepstore.console.pacing import give_way
 from bleepstore.console.pages import render
 from bleepstore.core import lookup
 from bleepstore.core.objects import versions
 from bleepstore.domain.encryption import SSE_C
+from bleepstore.domain.header_text import text_of
 from bleepstore.domain.policy.globs import Glob
 from bleepstore.domain.types import Listed, ListQuery, Version
 from bleepstore.s3.access.authorize import may
@@ -82,7 +82,7 @@ class Criteria:
         ):
             return False
         return not self.metadata or (
-            _has([(name, from_header(value)) for name, value in version.attributes.user_metadata], self.metadata)
+            _has([(name, text_of(value)) for name, value in version.attributes.user_metadata], self.metadata)
             and (version.encryption is None or version.encryption.kind != SSE_C)
             and may(request, "s3:GetObject", version.key, version)
         )

@@ -6,6 +6,7 @@ import csv
 import io
 import json
 import re
+from collections import Counter
 from collections.abc import Mapping
 from contextlib import closing
 from itertools import islice
@@ -35,7 +36,10 @@ class Table(NamedTuple):
 
 def from_csv(text: str, is_cut: bool) -> Table:
     """Parse the first rows of a CSV text without S3 Select, which is an optional package."""
-    reader = csv.reader(io.StringIO(text, newline=""), delimiter=csv_options(text)["FieldDelimiter"])
+    delimiter = csv_options(text)["FieldDelimiter"]
+    # S3 Select ignores one space before a quoted field, and all spaces after it.
+    text = re.sub(f'(?<![^{delimiter}\r\n]) ?("(?:[^"]|"")*+") *', r"\1", text)
+    reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter)
     try:
         columns, *rows = list(islice(filter(None, reader), ROWS_MAX + 2)) or [[]]
     except csv.Error as error:
@@ -50,6 +54,7 @@ def csv_options(text: str) -> dict[str, str]:
         "FileHeaderInfo": "USE",
         "FieldDelimiter": max(",;\t|", key=first.count),
         "AllowQuotedRecordDelimiter": "true",
+        "Comments": "",  # by default, lines that begin with "#" would be left out
     }
 
 
@@ -79,19 +84,27 @@ def from_records(result: bytes, is_cut: bool) -> Table:
     """Return the table for lines of JSON objects. Raises: Failure."""
     records = [_cells(line) for line in paced(result.split(b"\n", ROWS_MAX)[:-1])]
     columns = list(dict.fromkeys(name for each in records for name in each))[: COLUMNS_MAX + 1]
-    return _table(columns, [[each.get(name, "") for name in columns] for each in records], is_cut)
+    rows = [[each.get(column, "") for column in columns] for each in records]
+    return _table([name for name, _ in columns], rows, is_cut)
 
 
-def _cells(line: bytes) -> dict[str, str]:
-    """Return a record's values as text. A number keeps all of its digits."""
+def _cells(line: bytes) -> dict[tuple[str, int], str]:
+    """Return a record's values as text, by their name and its repetition. A number keeps all of its digits."""
     if sum(map(line.count, b",[{")) > RECORD_VALUES_MAX:
         raise Failure(_TOO_COMPLEX)
+    cells, seen, objects = {}, Counter[str](), list[list[tuple[str, object]]]()
+
+    def as_dict(members: list[tuple[str, object]]) -> dict[str, object]:
+        objects.append(members)  # the record itself comes last
+        return dict(members)
+
     try:
-        exact, parsed = json.loads(line, parse_float=str, parse_int=str), json.loads(line)
-        return {
-            name: value if isinstance(value, str) else json.dumps(parsed[name], ensure_ascii=False)
-            for name, value in paced(exact.items())
-        }
+        exact = json.loads(line, parse_float=str, parse_int=str, object_pairs_hook=list)
+        json.loads(line, object_pairs_hook=as_dict)
+        for (name, text), (_, value) in paced(zip(exact, objects[-1], strict=True)):
+            seen[name] += 1
+            cells[name, seen[name]] = text if isinstance(text, str) else json.dumps(value, ensure_ascii=False)
+        return cells
     except (RecursionError, ValueError):  # the latter for an integer with thousands of digits
         raise Failure(_TOO_COMPLEX) from None
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache
-from itertools import chain, repeat
 from typing import Protocol
 
 from bleepstore.domain import acl
@@ -24,6 +23,7 @@ from bleepstore.domain.errors import (
     S3NotImplemented,
     UnresolvableGrantByEmailAddress,
 )
+from bleepstore.domain.header_text import in_ascii
 from bleepstore.domain.types import Attributes, Restored, Version, Versioning
 from bleepstore.s3.request import WRITE_OFFSET, Headers, Query
 
@@ -299,7 +299,7 @@ def object_headers(
         ("Accept-Ranges", "bytes"),
         *(_replaced(attributes.headers, overrides) if overrides else attributes.headers),
     ]
-    headers += [("x-amz-meta-" + name, _in_ascii(value)) for name, value in attributes.user_metadata]
+    headers += [("x-amz-meta-" + name, in_ascii(value)) for name, value in attributes.user_metadata]
     if versioning is not Versioning.UNVERSIONED:
         headers.append(("x-amz-version-id", version.version_id))
     if attributes.storage_class != DEFAULT_STORAGE_CLASS:
@@ -319,25 +319,6 @@ def _restore_state(restored: Restored) -> str:
     if not restored.is_done:
         return 'ongoing-request="true"'
     return f'ongoing-request="false", expiry-date="{http_date(restored.until_ms)}"'
-
-
-def _in_ascii(value: str) -> str:
-    """Return a user metadata value as AWS sends it: RFC 2047-encoded if it is not ASCII.
-
-    For example, a value that the client sent as "café" is returned as "=?UTF-8?b?Y2Fmw6k=?=".
-    """
-    if value.isascii():
-        return value
-    from email.charset import Charset  # rarely needed
-
-    # `value` has one character for each byte that the client sent. Read the bytes as UTF-8, or failing that as latin-1.
-    try:
-        text = value.encode("latin-1").decode("utf-8")
-    except UnicodeDecodeError:
-        text = value
-    # `email.header.Header` has these line lengths, but takes U+0085, U+2028 and U+2029 for line breaks and drops them.
-    words = Charset("utf-8").header_encode_lines(text, chain([78], repeat(77)))
-    return " ".join(filter(None, words)).replace("=?utf-8?", "=?UTF-8?")  # upper case, as on AWS
 
 
 def _replaced(stored: Iterable[tuple[str, str]], overrides: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
