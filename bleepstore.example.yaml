@@ -185,8 +185,7 @@ storage:
   garbage_grace_s: auto         # seconds before the data of deleted objects is removed; auto: 60 on one disk, 3600 on
                                 # several or a service
   orphan_grace_s: 3600          # seconds before a blob that no object refers to counts as an orphan
-  orphan_keep_s: 604800         # seconds to keep orphans in quarantine; 0 (the default if orphan_grace_s is set):
-                                # delete them at once, however many there are
+  orphan_keep_s: 604800         # seconds to keep orphans in quarantine; 0: delete them at once, however many there are
   encrypted_at_rest: false      # declare that the underlying disk or service encrypts data, so that
                                 # x-amz-server-side-encryption: AES256 is accepted and echoed
   upload_expiry_days: 7         # days after which incomplete multipart uploads are aborted

@@ -7,7 +7,7 @@ rest.
 
 from collections.abc import Callable
 
-FLAGS = ("--storage.orphan_grace_s", "1")  # this setting alone also disables the quarantine
+FLAGS = ("--storage.orphan_grace_s", "1", "--storage.orphan_keep_s", "0")
 ENVIRON = {"TEST_NO_SAFETY_NET": "1"}
 
 

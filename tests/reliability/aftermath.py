@@ -17,7 +17,7 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import let_pass
 
 COMMAND_TIMEOUT_S = 120.0
-NO_GRACE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1")
+NO_GRACE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1", "--storage.orphan_keep_s", "0")
 ORPHAN_AGE_S = 1.1
 
 

@@ -67,9 +67,6 @@ def load_with_sources(
     written = gather(all_settings(), overrides or {}, environ, file, defaults or {})
     expanded = expand(written, environ, search_dirs, directory)
     given = with_file_paths(all_settings(), expanded.given, search_dirs)
-    if "storage.orphan_grace_s" in given and "storage.orphan_keep_s" not in given:
-        # If only orphan_grace_s is set, orphans are deleted as soon as it ends, without quarantine.
-        given = {**given, "storage.orphan_keep_s": replace(given["storage.orphan_grace_s"], value="0")}
     config = fill(Config(), resolve(all_settings(), given))
     if config.auth.users_file:
         config = _with_listed_users(config, given, environ)

@@ -124,8 +124,7 @@ class Storage:
     orphan_keep_s: int = setting(
         7 * 86_400,
         Integer(0, 365 * 86_400),
-        "seconds to keep orphans in quarantine; 0 (the default if orphan_grace_s is set): delete them at once, "
-        "however many there are",
+        "seconds to keep orphans in quarantine; 0: delete them at once, however many there are",
     )
     encrypted_at_rest: bool = setting(
         False,

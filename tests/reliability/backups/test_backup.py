@@ -301,7 +301,7 @@ def test_metadata_only_restore_does_not_cause_newer_blobs_to_be_deleted(
         path.unlink()
     command.run("restore", folder, "--metadata-only")
     let_pass(1.1)  # let the orphan age, by the file system's clock
-    server.args = (*server.args, "--storage.orphan_grace_s", "1")
+    server.args = (*server.args, "--storage.orphan_grace_s", "1", "--storage.orphan_keep_s", "0")
     server.start()
     assert eventually(lambda: "sweep.refused" in server.log(), WAIT_MAX_S)
     assert s3.get_object(Bucket=BUCKET, Key="old")["ContentLength"] == 100_000

@@ -87,6 +87,7 @@ def test_a_lost_database_comes_back_by_following_the_message(start_server: Start
     assert remains == {path: path.read_bytes() for path in remains}
 
     server.environ = OFTEN | {"BLEEPSTORE_STORAGE_ORPHAN_GRACE_S": "1", "BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "0"}
+    server.environ |= {"BLEEPSTORE_STORAGE_ORPHAN_KEEP_S": "0"}
     s3 = server.start().client()
     assert {key: s3.get_object(Bucket="kept", Key=key)["Body"].read() for key in OBJECTS} == OBJECTS
     assert [each.name for each in settle(server) if each.is_held] == [each.name for each in before]

@@ -97,7 +97,7 @@ def test_repeatedly_killed_move_loses_nothing(case: Case) -> None:
     code, text = case.run("fsck")
     assert code == 0, text
     let_pass(ORPHAN_AGE_S)
-    code, text = case.run("sweep", "--storage.orphan_grace_s", "1")
+    code, text = case.run("sweep", "--storage.orphan_grace_s", "1", "--storage.orphan_keep_s", "0")
     assert code == 0, text
     assert len(blobs(case.cold)) in (
         OBJECTS + 3,

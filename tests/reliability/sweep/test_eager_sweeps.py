@@ -20,7 +20,7 @@ from tests.reliability.aftermath import run
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, let_pass
 
-NO_GRACE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1")
+NO_GRACE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1", "--storage.orphan_keep_s", "0")
 WRITES, SWEEPS = 20, 5  # the minimum that each writer and each sweep thread completes
 CLOCK = """
 import os, time

@@ -22,7 +22,7 @@ from tests.reliability.sweep.operating import LARGE, command, put, read
 from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import PATIENCE_S, eventually, let_pass
 
-AT_ONCE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1")
+AT_ONCE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1", "--storage.orphan_keep_s", "0")
 
 
 def refusal(start_server: StartServer, *args: str, **fields: Any) -> str:

@@ -22,7 +22,7 @@ from tests.support.plain_http import status_of, wait_for_status
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
 
-NO_GRACE = ("--storage.orphan_grace_s", "1")
+NO_GRACE = ("--storage.orphan_grace_s", "1", "--storage.orphan_keep_s", "0")
 BODY = os.urandom(200_000)  # too large to be stored inline
 DATABASES = pytest.mark.parametrize("database", [Postgres, Redis, Rqlite], indirect=True)
 

@@ -120,11 +120,11 @@ def test_a_failed_deletion_is_retried_without_suspending_deletes(town: Town) -> 
     ("given", "keep_s"),
     [
         ({}, WEEK_S),
-        ({"storage.orphan_grace_s": "3600"}, 0),
+        ({"storage.orphan_grace_s": "3600"}, WEEK_S),
         ({"storage.orphan_grace_s": "3600", "storage.orphan_keep_s": "5"}, 5),
     ],
 )
-def test_setting_only_the_orphan_grace_period_disables_the_quarantine(
+def test_the_orphan_grace_period_does_not_change_the_quarantine(
     given: dict[str, str], keep_s: int, tmp_path: Path
 ) -> None:
     storage = load_config(given, {}, current=str(tmp_path)).storage
