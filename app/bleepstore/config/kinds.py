@@ -141,15 +141,19 @@ def fill(section: T, values: Mapping[str, object], prefix: str = "") -> T:
     return dataclasses.replace(section, **changes)  # type: ignore[type-var]
 
 
-def unknown(source: str, name: str, known: Iterable[str]) -> ConfigError:
-    """Return the error for an unknown name.
+def unknown(source: str, name: str, known: Iterable[str], paths: Mapping[str, str] | None = None) -> ConfigError:
+    """Return the error for an unknown name. It suggests the name that was meant, or else lists the related ones.
 
-    The message suggests the most similar known name. If none is similar, it lists all known names.
+    If the names are environment variables, `paths` maps them to the same names with dots between the sections.
     """
-    names = sorted(known)
-    near = nearest(name, names)
-    hint = f"did you mean {near}?" if near else f"the known names are {', '.join(names)}"
-    if near == "cluster.data_dir" and not name.startswith("cluster."):  # that setting does not move a single store
+    from bleepstore.config.spelling import related
+
+    names = {(paths or {}).get(each, each): each for each in sorted(known)}
+    if near := nearest(name, list(names)):
+        hint = f"did you mean {names[near]}?"
+    else:
+        hint = related(name, list(names.values()))
+    if name.rpartition(".")[2] == "data_dir" and "cluster.data_dir" in names:  # that one does not move a single store
         hint = "use --data-dir or BLEEPSTORE_DATA_DIR, or set metadata.sqlite.path and storage.local.root_dir"
     return ConfigError(f"{source}: {without_value(name)} is not a setting; {hint}")
 
@@ -163,11 +167,10 @@ def without_value(name: str) -> str:
 
 
 def nearest(name: str, known: Sequence[str]) -> str | None:
-    """Return the known name that is closest to a mistyped one, or None if none is similar."""
-    # Same name, other section.
-    moved = [each for each in known if each.partition(".")[2] == name.partition(".")[2] != ""]
-    near = _nearest(name, moved or known, 0.6) or _by_last_word(name, known)
-    return near[0] if near else None
+    """Return the known name that a mistyped one stands for, or None if that is not clear."""
+    from bleepstore.config.spelling import meant
+
+    return meant(name, known)
 
 
 def from_json(text: str, example: str) -> object:
@@ -356,24 +359,3 @@ def _whole_number(value: object) -> int | None:
     text = value.strip().replace("_", "") if isinstance(value, str) else ""
     is_number = text.isascii() and text.removeprefix("-").isdigit() and len(text) <= 20
     return int(text) if is_number else None
-
-
-def _by_last_word(name: str, names: Sequence[str]) -> list[str]:
-    """Suggest a known name for the unknown setting `name`, comparing only the part after the last dot.
-
-    This finds a setting that was put in the wrong section. Return a list with the best match, or an empty list if no
-    known name is similar.
-    """
-    last = name.rpartition(".")[2]
-    by_last = {known.rpartition(".")[2]: known for known in names}
-    return [by_last[near] for near in _nearest(last, by_last, 0.75)]
-
-
-def _nearest(name: str, known: Iterable[str], cutoff: float) -> list[str]:
-    """Return a list with the known name that is most similar to `name`, or an empty list if none is similar.
-
-    difflib is imported lazily, because most configurations have no typos.
-    """
-    import difflib
-
-    return difflib.get_close_matches(name, list(known), n=1, cutoff=cutoff)

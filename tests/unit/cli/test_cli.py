@@ -79,7 +79,7 @@ def test_the_error_for_a_mistyped_flag_suggests_the_closest_match(capsys: pytest
         ("--prot=1", "--port"),
         ("--verison", "`bleepstore --version`"),
         ("--hlep", "--help"),
-        ("--auth.tls.cert_file", "--server.tls.cert_file"),
+        ("--tls.cert_file", "--server.tls.cert_file"),
     ):
         with pytest.raises(SystemExit):
             main(["serve", given, "my-password"])

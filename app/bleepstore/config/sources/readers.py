@@ -187,7 +187,8 @@ def _from_environment(
         if variable not in by_variable:
             if variable in referred:
                 continue
-            raise unknown("environment", variable, [*by_variable, *OTHER_VARIABLES])
+            paths = {name: f"bleepstore.{setting.path}" for name, setting in by_variable.items()}
+            raise unknown("environment", variable, [*by_variable, *OTHER_VARIABLES], paths)
         setting = by_variable[variable]
         given[setting.path] = Given(_without_quotes(setting, value), variable, ENVIRONMENT)
     return given
