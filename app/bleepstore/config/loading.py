@@ -57,8 +57,8 @@ def load_with_sources(
     A command can supply its own default values in `defaults`. `implied` receives the settings before they are checked,
     and returns further ones that depend on them.
 
-    A relative data path is looked up in several directories. If more than one of them contains data at that path,
-    loading fails because the path is ambiguous. A command that does not read the data can pass `reads_data=False` to
+    A relative data path is looked up in several directories. If more than one of them contains data at that path, or
+    only the working directory does, loading fails. A command that does not read the data can pass `reads_data=False` to
     skip this check. With `takes_over`, a drive of MinIO gets a store in a folder of its own.
     """
     environ = minio.with_env_file(os.environ if environ is None else environ)

@@ -133,21 +133,20 @@ def test_startup_logs_the_address_and_data_locations_once(start: Start, conf: Pa
 
 
 @pytest.mark.full
-def test_legacy_data_in_the_working_directory_is_served_with_a_warning(
+def test_a_store_in_the_working_directory_is_served_only_once_the_file_names_it(
     start: Start, conf: Path, away: Path, tmp_path: Path
 ) -> None:
-    """Earlier releases kept data in the working directory. The warning gives the settings that fix its location."""
+    """Earlier releases kept data in the working directory. The refusal gives the settings that fix its location."""
     (tmp_path / "old").mkdir()
     old = start(tmp_path / "old", f'metadata: {{sqlite: {{path: "{tmp_path}/old/data/metadata.db"}}}}\n'
                                   f'storage: {{local: {{root_dir: "{tmp_path}/old/data/objects"}}}}')  # fmt: skip
     put(old)
     old.kill9()
-    today = start(tmp_path / "old")
-    assert read(today) == BODY
-    lines = [each["write_into_the_configuration"] for each in today.events("config.data_elsewhere")]
-    assert len(lines) == 2
-    today.kill9()
-    settled = start(away, "\n".join(lines))
+    (conf / "trial.yaml").write_text("{}")
+    command = [sys.executable, "-m", "bleepstore", "serve", "--config", str(conf / "trial.yaml")]
+    refused = subprocess.run(command, cwd=tmp_path / "old", capture_output=True, text=True, check=False)
+    assert refused.returncode == 2
+    settled = start(away, "\n".join(line.strip() for line in refused.stderr.splitlines()[2:4]))
     assert read(settled) == BODY
     assert settled.events("config.data_elsewhere") == []
     assert not (conf / "data").exists()
@@ -183,6 +182,7 @@ def test_gunicorn_finds_data_in_its_chdir_directory(start: Start, conf: Path, tm
     """Gunicorn reads its configuration before it changes directory, and loads the application afterwards."""
     (tmp_path / "old" / "data" / "objects" / "blobs").mkdir(parents=True)
     (tmp_path / "old" / "data" / "metadata.db").touch()
+    (conf / "bleepstore.yaml").symlink_to("target.yaml")  # only a linked file falls back to the working directory
     server = start(tmp_path / "old", kind=Gunicorn)
     put(server)
     (said,) = server.events("server.listening")

@@ -53,6 +53,10 @@ def test_an_embedded_store_in_the_working_directory_does_not_move_a_nodes_direct
     (tmp_path / "work/data/metadata.db").touch()
     file = tmp_path / "node.yaml"
     file.write_text("cluster: {data_dir: node}")
+    with pytest.raises(ConfigError, match="the working directory has a store"):  # `cluster init` would convert it
+        load_config(NODE, {}, str(file), current=str(tmp_path / "work"))
+    (tmp_path / "node").mkdir()
+    (tmp_path / "node" / "node.json").touch()
     assert load_config(NODE, {}, str(file), current=str(tmp_path / "work")).cluster.data_dir == f"{tmp_path}/node"
 
 

@@ -174,9 +174,40 @@ def test_existing_data_next_to_a_symlinks_target_is_found(conf: Path, away: Path
 # -- Data of earlier versions ------------------------------------------------------------------------------------
 
 
-def test_existing_data_in_the_working_directory_is_used_with_suggested_settings(conf: Path, away: Path) -> None:
+def linked(conf: Path) -> Path:
+    (conf / "link.yaml").symlink_to("b.yaml")
+    return conf / "link.yaml"
+
+
+def test_a_store_in_the_working_directory_is_neither_opened_nor_ignored(conf: Path, away: Path) -> None:
     leave_data(away)
-    config = loaded(conf / "b.yaml", "storage: {backends: {cold: {backend: local, local: {root_dir: cold}}}}")
+    with pytest.raises(ConfigError, match="the working directory has a store") as refused:
+        loaded(conf / "b.yaml", "{}")
+    assert load_with_sources({}, {}, str(conf / "b.yaml"), reads_data=False), "some commands need only the keys"
+    lines = str(refused.value).splitlines()
+    for folder, advice in ((away, lines[2:4]), (conf, lines[5:7])):
+        config = loaded(conf / "b.yaml", "\n".join(advice))
+        assert config.metadata.path == f"{folder}/data/metadata.db"
+        assert config.storage.local.root_dir == f"{folder}/data/objects"
+
+
+def test_a_link_above_the_file_does_not_select_the_working_directory(conf: Path, away: Path, tmp_path: Path) -> None:
+    leave_data(away)
+    (tmp_path / "alias").symlink_to(conf)
+    with pytest.raises(ConfigError, match="the working directory has a store"):
+        loaded(tmp_path / "alias" / "b.yaml", "{}")
+
+
+def test_the_working_directory_is_used_if_it_is_the_data_directory(conf: Path, away: Path) -> None:
+    """A container whose file is in a read-only directory must find the data of its first start."""
+    leave_data(away)
+    text = "metadata: {sqlite: {path: data/metadata.db}}"
+    assert loaded(conf / "b.yaml", text, BLEEPSTORE_DATA_DIR=str(away)).metadata.path == f"{away}/data/metadata.db"
+
+
+def test_a_linked_file_uses_data_in_the_working_directory_and_suggests_settings(conf: Path, away: Path) -> None:
+    leave_data(away)
+    config = loaded(linked(conf), "storage: {backends: {cold: {backend: local, local: {root_dir: cold}}}}")
     assert config.metadata.sqlite.path == f"{away}/data/metadata.db"
     assert config.storage.local.root_dir == f"{away}/data/objects"
     # A directory that does not exist yet is created next to the existing data.
@@ -195,7 +226,7 @@ def test_adding_the_suggested_settings_ends_the_warning(
     conf: Path, away: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     leave_data(away)
-    before = loaded(conf / "b.yaml", "{}")
+    before = loaded(linked(conf), "{}")
     lines = "\n".join(each.line for each in before.elsewhere)
     monkeypatch.chdir(conf.parent)
     after = loaded(conf / "b.yaml", lines)
@@ -212,7 +243,7 @@ def test_the_source_of_a_default_path_is_reported(conf: Path, away: Path) -> Non
     assert source(None) == "default, relative to the current directory"
     assert source(conf / "b.yaml") == f"default, relative to {conf}"
     leave_data(away)
-    assert source(conf / "b.yaml") == f"default, with data outside {conf}"
+    assert source(linked(conf)) == f"default, with data outside {conf}"
 
 
 def test_data_in_both_directories_is_rejected_and_both_are_named(conf: Path, away: Path) -> None:

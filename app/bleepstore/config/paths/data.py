@@ -1,11 +1,12 @@
 """Chooses the base directory for relative data paths, whether they are defaults or come from the configuration file.
 
 All data paths share one base directory, so that metadata and blobs stay together. The base is normally the directory of
-the configuration file, but earlier versions used the working directory. For compatibility:
+the configuration file, but earlier versions used the working directory. Therefore:
 
- * If only the working directory has data, that data is used. A warning shows the settings that the operator should add
-   to the configuration file.
- * If both directories have data, the server refuses to start.
+ * If only the working directory has data, loading fails, and the error shows the lines to add to the file. The file may
+   describe that store or a new one, and a wrong guess would either damage the store or seem to have lost it.
+ * That data is used, with a warning, if the file is piped, mounted or linked, or if it is in the data directory.
+ * If both directories have data, loading always fails.
 
 See specs/decisions/0041.
 """
@@ -28,6 +29,7 @@ from bleepstore.config.paths.relative import (
     is_relative,
     joined,
 )
+from bleepstore.config.sections.cluster import STATE_FILE
 from bleepstore.config.sources.readers import FILE
 from bleepstore.config.values.backends import Backend
 
@@ -42,7 +44,7 @@ def with_data_paths(
 
     `data_dir` is the directory given by --data-dir or BLEEPSTORE_DATA_DIR, or "" if there is none.
 
-    Raises: ConfigError if `reads_data` is true and data exists under more than one possible base directory.
+    Raises: ConfigError if `reads_data` is true and the base directory is in doubt.
     """
     if search_dirs is None:
         return config
@@ -54,6 +56,8 @@ def with_data_paths(
     values: dict[str, object] = {name: joined(directory, path) for name, path in ours.items()}
     if NODE_DIR in ours:  # no earlier version used it, so it must not follow their data to the working directory
         values[NODE_DIR] = joined(_base_directory([], search_dirs, data_dir, reads_data=False), ours[NODE_DIR])
+    if reads_data and _is_guessed(directory, search_dirs, data_dir) and not _is_node(fill(config, values)):
+        raise ConfigError(_working_directory_message(directory, paths, search_dirs))
     if backends:
         values[BACKENDS] = tuple(_with_paths(each, directory, search_dirs) for each in backends)
     elsewhere = () if directory == search_dirs.home else tuple(each.below(directory) for each in paths)
@@ -113,6 +117,17 @@ def _base_directory(paths: list[DataPath], search_dirs: SearchDirs, data_dir: st
     return os.path.abspath(data_dir) if data_dir and not os.access(search_dirs.home, os.W_OK) else search_dirs.home
 
 
+def _is_guessed(directory: str, search_dirs: SearchDirs, data_dir: str) -> bool:
+    """Return whether the base directory was chosen only because it is the working directory and has data."""
+    named = {os.path.realpath(each) for each in (search_dirs.home, data_dir) if each}
+    return search_dirs.is_ordinary and os.path.realpath(directory) not in named
+
+
+def _is_node(config: Config) -> bool:
+    """Return whether the configuration belongs to an existing node, which opens no embedded store."""
+    return config.is_cluster and os.path.exists(os.path.join(config.cluster.data_dir, STATE_FILE))
+
+
 def _ambiguity_message(filled: list[str], paths: list[DataPath], search_dirs: SearchDirs) -> str:
     """Return the error message for data found in several directories.
 
@@ -123,6 +138,14 @@ def _ambiguity_message(filled: list[str], paths: list[DataPath], search_dirs: Se
         why = "the base of relative paths" if directory == search_dirs.home else "the default of earlier versions"
         lines.append(f"to use the data in {directory}, {why}, set these values in the file:")
         lines += [f"  {each.below(directory).line}" for each in paths]
+    return "\n".join(lines)
+
+
+def _working_directory_message(directory: str, paths: list[DataPath], search_dirs: SearchDirs) -> str:
+    lines = [f"{search_dirs.file}: its relative paths lead to no data, but the working directory has a store"]
+    for choice, base in (("use the store", directory), ("create a new store", search_dirs.home)):
+        lines.append(f"to {choice} in {base}, set these values in the file:")
+        lines += [f"  {each.below(base).line}" for each in paths]
     return "\n".join(lines)
 
 

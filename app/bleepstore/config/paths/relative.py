@@ -50,11 +50,14 @@ class SearchDirs:
 
     A configuration file has no usable directory if it is a pipe, or if it is mounted into a container as a single file.
     In those cases, `home` is the data directory if one is set, and otherwise the working directory.
+
+    `is_ordinary` is false for such a file, and for a symbolic link.
     """
 
     file: str
     home: str
     others: tuple[str, ...]
+    is_ordinary: bool = False
 
     @classmethod
     def of(cls, file: str, data_dir: str = "", current: str | None = None) -> Self | None:
@@ -77,10 +80,11 @@ class SearchDirs:
         except OSError:
             directories += [] if directories else ["/"]  # the working directory was deleted
         # A pipe has no directory, and the directory around a mounted file disappears with the container.
-        if not is_regular or _is_mounted(file):
+        has_directory = is_regular and not _is_mounted(file)
+        if not has_directory:
             directories.insert(0, os.path.abspath(data_dir) if data_dir else directories[-1])
         home, *others = dict.fromkeys(directories)
-        return cls(file, home, tuple(others))
+        return cls(file, home, tuple(others), has_directory and not os.path.islink(file))
 
     def resolve_path(self, path: str) -> str:
         """Return the absolute path of a file that the configuration names, such as a key or a certificate.
