@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from itertools import islice
 
+from bleepstore.core import iterate
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.clock.store_clock import LAG_MAX_MS
 from bleepstore.core.feed.describe import op_id
 from bleepstore.core.gc.delete_guard import DeleteGuard
 from bleepstore.core.gc.garbage import BATCH_ROWS_MAX, has_parts_on, rows_older_than
 from bleepstore.core.gc.sweep_report import SweepReport
+from bleepstore.core.lifecycle.rules import upload_expiration
 from bleepstore.core.store import Store
-from bleepstore.domain.errors import NoSuchBucket, NoSuchUpload
+from bleepstore.domain.errors import InternalError, NoSuchBucket, NoSuchUpload
+from bleepstore.domain.types import Upload
 
 UPLOADS_MAX = 100  # in one batch
 BATCH_MAX_S = 0.020
@@ -37,40 +42,29 @@ class Expiry:
         self._guard = guard
         self._report = report
         self._monotonic = monotonic
-        self._kept: set[str] = set()  # stale uploads with parts on a backend where deletes are blocked
+        self._unvisited: Iterator[Upload | None] | None = None  # the rest of the current pass over all uploads
 
     def expire_uploads(self, now: Moment) -> bool:
         """Abort one batch of stale multipart uploads, and return whether more may remain.
 
         The parts of the aborted uploads are left for garbage collection.
         """
-        deadline_s = self._monotonic() + BATCH_MAX_S
-        limit = UPLOADS_MAX + len(self._kept)
-        stale = rows_older_than(self._store.metadata.stale_uploads, now, self._store.limits.upload_expiry_s, limit)
-        blocked = self._guard.blocked() if stale else set()
-        expired, kept = 0, len(self._kept)
-        for upload in stale:
-            if upload.upload_id in self._kept:
-                continue
-            if blocked and has_parts_on(self._store, upload.upload_id, blocked):
-                self._kept.add(upload.upload_id)
-                continue
-            # Cap the timestamp. If this machine's clock is ahead of the others, an uncapped timestamp would delay the
-            # deletion of the upload's parts.
-            now_ms = min(self._store.now_ms(), now.wall_ms + LAG_MAX_MS)
-            try:
-                operation = op_id(self._store, upload.bucket, upload_id=upload.upload_id)
-                self._store.metadata.abort_upload(upload.bucket, upload.key, upload.upload_id, operation, now_ms)
-            except (NoSuchUpload, NoSuchBucket):
-                continue  # completed, aborted or deleted since it was listed
-            expired += 1
-            self._report.uploads_expired += 1
+        deadline_s, expiry_s = self._monotonic() + BATCH_MAX_S, self._store.limits.upload_expiry_s
+        unvisited, self._unvisited = self._unvisited, None  # an error ends the pass
+        if unvisited is None:
+            if not rows_older_than(self._store.metadata.stale_uploads, now, expiry_s, 1):
+                return False
+            unvisited = self._uploads()  # not oldest first, because any number of the oldest may have to stay
+        before_ms, blocked, has_more = now.before(expiry_s), self._guard.blocked(), False
+        for upload in islice(unvisited, UPLOADS_MAX):
+            has_more = True
+            if upload is not None and (upload.created_ms < before_ms or now.is_past(upload.created_ms, expiry_s)):
+                with suppress(NoSuchUpload, NoSuchBucket):  # completed, aborted or deleted since it was listed
+                    self._expire(upload, now, blocked)
             if self._monotonic() > deadline_s:
                 break
-        if expired or len(self._kept) > kept:
-            return True
-        self._kept.clear()
-        return False
+        self._unvisited = unvisited if has_more else None
+        return has_more
 
     def expire_condemned(self, now: Moment) -> bool:
         """Remove one batch of expired blob tombstones, and return whether more may remain.
@@ -83,3 +77,29 @@ class Expiry:
         expired = self._store.metadata.expire_condemned(before_ms, BATCH_ROWS_MAX)
         self._report.condemned_expired += expired
         return expired == BATCH_ROWS_MAX
+
+    def _uploads(self) -> Iterator[Upload | None]:
+        """Yield every unfinished upload, and None after each bucket, so that a batch also ends among empty buckets."""
+        for name in iterate.bucket_names(self._store.metadata):
+            with suppress(NoSuchBucket):
+                yield from iterate.uploads_of(self._store.metadata, name)
+            yield None
+
+    def _expire(self, upload: Upload, now: Moment, blocked: set[str]) -> None:
+        """Abort a stale upload, unless a rule keeps it or it has parts on a backend where deletes are `blocked`."""
+        if self._is_kept_by_rule(upload, now) or (blocked and has_parts_on(self._store, upload.upload_id, blocked)):
+            return
+        # Cap the timestamp. If this machine's clock is ahead of the others, an uncapped timestamp would delay the
+        # deletion of the upload's parts.
+        now_ms = min(self._store.now_ms(), now.wall_ms + LAG_MAX_MS)
+        operation = op_id(self._store, upload.bucket, upload_id=upload.upload_id)
+        self._store.metadata.abort_upload(upload.bucket, upload.key, upload.upload_id, operation, now_ms)
+        self._report.uploads_expired += 1
+
+    def _is_kept_by_rule(self, upload: Upload, now: Moment) -> bool:
+        bucket = self._store.metadata.bucket(upload.bucket)
+        try:
+            verdict = upload_expiration(self._store, bucket, upload)
+        except InternalError:  # rules that cannot be read may promise more time
+            return True
+        return verdict is not None and verdict.due_ms > now.date_ms
