@@ -19,9 +19,12 @@ from bleepstore.auth.credentials import Scope
 from bleepstore.auth.presigned_parser import SIGNATURE_CHARS, presigned_version, split_signature
 from bleepstore.auth.signature_parser import check_scope, read_authorization
 from bleepstore.domain.errors import AccessDenied, S3Error
+from bleepstore.util.sized_cache import Shared, sized_cache
 
 TOKEN = "x-amz-security-token"
 NAMES_MAX = 256  # header names cached per SignedHeaders instance
+NAMES_MAX_CHARS = 4_096  # their total length
+SIGNERS_MAX_BYTES = 32 << 20  # enough for a signer for each user
 
 
 def unsigned_headers(names: Iterable[str], signed: Sequence[str]) -> list[str]:
@@ -65,7 +68,7 @@ class SignedHeaders:
         if unsigned_headers(headers, self._signed):
             return False
         names = self._names | headers.keys()
-        if len(names) <= NAMES_MAX:
+        if len(names) <= NAMES_MAX and sum(map(len, names)) <= NAMES_MAX_CHARS:
             self._names = names
         return True
 
@@ -73,11 +76,11 @@ class SignedHeaders:
 class KnownSigner:
     """Precomputed data for verifying requests that share a signing date, an access key and a list of signed headers."""
 
-    __slots__ = ("_headers", "_text", "scope")
+    __slots__ = ("_text", "headers", "scope")
 
     def __init__(self, scope: Scope, headers: SignedHeaders) -> None:
         self.scope = scope
-        self._headers = headers
+        self.headers = headers
         self._text = f"{ALGORITHM}\n%s\n{scope.text.replace('%', '%%')}\n%s"
 
     def string_to_sign(
@@ -90,7 +93,7 @@ class KnownSigner:
 
         `path` and `query` must already be in canonical form.
         """
-        signed = self._headers
+        signed = self.headers
         if not signed.covers(headers):
             return None
         try:
@@ -110,14 +113,22 @@ def known_signer(authorization: str, region: str) -> tuple[KnownSigner | None, s
     the header is invalid, has a layout that the cache does not handle, or names a region other than `region`.
     """
     before, signature = split_signature(authorization, "Signature=")
-    return (_cached_signer(before, region), signature) if signature else (None, "")
+    return (_cached_signer((before, region)), signature) if signature else (None, "")
 
 
 _CACHED_MAX_CHARS = 512  # longer queries are not cached
+_SIGNER_BYTES = 1_200  # without the text of the header
+_HEADERS_MAX_BYTES = 48 << 10
 
 
-@lru_cache(maxsize=16_384)  # one entry of about 1,000 bytes for each user that a process can cache
-def _cached_signer(before: str, region: str) -> KnownSigner | None:
+def _shared_by(signer: KnownSigner | None) -> Shared:
+    """Count each list of signed headers at the size that it can reach."""
+    return () if signer is None else [(signer.headers, lambda _: _HEADERS_MAX_BYTES)]
+
+
+@sized_cache(SIGNERS_MAX_BYTES, lambda key: _SIGNER_BYTES + 2 * len(key[0]), _shared_by)
+def _cached_signer(key: tuple[str, str]) -> KnownSigner | None:
+    before, region = key
     try:
         scope, signed, _ = read_authorization(f"{before}Signature={'0' * SIGNATURE_CHARS}")
         check_scope(scope, scope.date, region, AccessDenied, "")
@@ -126,7 +137,7 @@ def _cached_signer(before: str, region: str) -> KnownSigner | None:
     return KnownSigner(scope, _signed_headers(signed)) if len(signed) > 1 else None
 
 
-_signed_headers = lru_cache(maxsize=1_024)(SignedHeaders)  # about 1,000 bytes each
+_signed_headers = lru_cache(maxsize=256)(SignedHeaders)  # usually about 1,000 bytes each
 
 
 def query_signed_in_header(raw_query: str) -> str | None:

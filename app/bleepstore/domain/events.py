@@ -9,8 +9,8 @@ from typing import Final, NamedTuple
 
 from bleepstore.domain.config.names import LIFECYCLE, WITHOUT_EVENTS
 from bleepstore.domain.policy.globs import Glob
+from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, sized_cache
 
-DOCUMENTS_CACHED_MAX: Final = 256
 FILTERS_CACHED_MAX: Final = 1_024
 WILDCARDS_MAX: Final = 8  # in a prefix and a suffix together
 PATTERN_MAX_CHARS: Final = 128  # likewise, if they have a wildcard; every write pays for the matching
@@ -103,7 +103,7 @@ class Event(NamedTuple):
         return "ObjectTagging:Delete" if self.operation == "DeleteObjectTagging" else _UPDATED.get(self.subject, "")
 
 
-@lru_cache(DOCUMENTS_CACHED_MAX)
+@sized_cache(DOCUMENTS_MAX_BYTES)
 def load_rules(document: str) -> tuple[EventRule, ...]:
     """Parse the bucket document NOTIFICATION, which is a JSON array with an array for each rule."""
     return tuple(EventRule.of(fields) for fields in json.loads(document))

@@ -6,7 +6,9 @@ last part differs in size, so 10,000 parts need only two runs. Part numbers asce
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from functools import lru_cache
+from itertools import starmap
 
 from bleepstore.domain.types import PartRun, Upload
 from bleepstore.util.frozen import frozen_dataclass
@@ -46,6 +48,14 @@ def runs_of(parts: Iterable[tuple[int, int]]) -> tuple[PartRun, ...]:
     if count:
         runs.append(PartRun(first, count, size))
     return tuple(runs)
+
+
+def load_runs(stored: Iterable[Sequence[int]]) -> tuple[PartRun, ...]:
+    """Build runs from their stored fields. The versions of an appended object share these objects, which saves memory."""
+    return tuple(starmap(_shared_run, stored))
+
+
+_shared_run = lru_cache(PART_NUMBER_MAX + 2_000)(PartRun)  # about 300 bytes each
 
 
 def total_size_bytes(runs: Iterable[PartRun]) -> int:

@@ -5,13 +5,12 @@ from __future__ import annotations
 import re
 import zlib
 from contextlib import closing, suppress
-from functools import lru_cache
 from typing import Final
 
 from bleepstore.core.objects.read import Chunks
 from bleepstore.origins.sources.base import Entry, ObjectChanged, Source, Unreadable
+from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, parsed_bytes, sized_cache
 
-CACHED_MAX: Final = 256
 EXPORT_START: Final = b'{"kind":"metadata","format":'
 START_BYTES: Final = 1_024  # enough for a gzip header, a table of codes, and EXPORT_START
 
@@ -49,9 +48,13 @@ class Exclusions:
         return self.matched(key) or self.own(key)
 
 
-@lru_cache(CACHED_MAX)
 def exclusions(patterns: tuple[str, ...], own_names: tuple[str, ...] = ()) -> Exclusions:
-    return Exclusions(patterns, own_names)
+    return _compiled((patterns, own_names))
+
+
+@sized_cache(DOCUMENTS_MAX_BYTES, lambda both: parsed_bytes("".join(both[0] + both[1])))
+def _compiled(both: tuple[tuple[str, ...], tuple[str, ...]]) -> Exclusions:
+    return Exclusions(*both)
 
 
 def repository_names(key: str) -> list[str]:

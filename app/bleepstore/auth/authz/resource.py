@@ -15,7 +15,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from functools import lru_cache
 from typing import TYPE_CHECKING, Protocol
 
 from bleepstore.auth.authz.requirements import (
@@ -34,6 +33,7 @@ from bleepstore.domain.principals import Principal
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.util.lazy_import import LazyModule
+from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, sized_cache
 
 if TYPE_CHECKING:
     from bleepstore.domain.policy import abac, model, parser, patterns
@@ -449,6 +449,6 @@ def applied_acl(bucket: Bucket, found: Acl) -> Acl:
     return found
 
 
-@lru_cache(maxsize=1024)
+@sized_cache(DOCUMENTS_MAX_BYTES)
 def _load(text: str) -> Acl:
     return acl.load(text)

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
-
 from bleepstore.core.store import Store
 from bleepstore.domain.config import website
 from bleepstore.domain.config.website import DOCUMENT, Configuration
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
-
-CACHED_MAX = 256  # parsed configurations; every website request needs one
+from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, sized_cache
 
 
 def configuration(bucket: Bucket) -> Configuration | None:
@@ -25,7 +22,7 @@ def configuration(bucket: Bucket) -> Configuration | None:
         raise InternalError("The bucket's website configuration cannot be read.") from error
 
 
-_load = lru_cache(maxsize=CACHED_MAX)(website.load)
+_load = sized_cache(DOCUMENTS_MAX_BYTES)(website.load)
 
 
 def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:

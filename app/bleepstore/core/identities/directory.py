@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property
+from sys import getsizeof
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from bleepstore.auth.authz.identity import IamIdentity
@@ -46,6 +47,7 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.observe.identity_log import IdentityLog, log_identity
 from bleepstore.runtime import paced
 from bleepstore.util.lazy_import import LazyModule
+from bleepstore.util.sized_cache import PARSED_BYTES_PER_CHAR, Shared, SizedCache
 
 if TYPE_CHECKING:
     from bleepstore.core.identities import stamps
@@ -53,8 +55,10 @@ if TYPE_CHECKING:
 else:
     stamps = LazyModule("bleepstore.core.identities.stamps")
 
-CACHED_MAX: Final = 16_384  # access keys and session tokens cached per process
+CACHED_MAX_BYTES: Final = 128 << 20  # the cached credentials of a process, with their policies
+CREDENTIAL_BYTES: Final = 4_096  # one of them, without its session token and its policies
 REFUSED_MAX: Final = 1_024  # unusable access keys cached per process
+REFUSED_MAX_CHARS: Final = 256  # a longer one is not cached, because any client can send one
 READS_MAX: Final = 5  # attempts to read an identity whose records keep changing
 _NOT_DECRYPTED: Final = "set this key's secret again, or start once with the lost value in auth.former_identity_key"
 _TAG: Final = "aws:principaltag/"
@@ -84,7 +88,7 @@ class Identities(Records):
         super().__init__(metadata, key, root, fixed, configured, openid)
         self.log = log  # called for every change, including rejected ones
         self._generation = -1
-        self._known: dict[tuple[str, str], tuple[Credential, float]] = {}
+        self._known: SizedCache[tuple[str, str], tuple[Credential, float]] = SizedCache(CACHED_MAX_BYTES)
         self._refused: set[str] = set()
 
     def over(self, copy: MetadataStore, log: IdentityLog) -> Identities:
@@ -212,7 +216,7 @@ class Identities(Records):
     def _cached(self, access_key: str, token: str) -> tuple[Credential, float] | None:
         generation = self.metadata.identities_generation()
         if generation != self._generation:
-            self._known, self._refused = {}, set()
+            self._known, self._refused = SizedCache(CACHED_MAX_BYTES), set()
             self._generation = generation
         return self._known.get((access_key, token))
 
@@ -229,11 +233,11 @@ class Identities(Records):
         if found is None:
             if len(self._refused) >= REFUSED_MAX:
                 self._refused.pop()
-            self._refused.add(access_key)
+            if len(access_key) <= REFUSED_MAX_CHARS:
+                self._refused.add(access_key)
             return
-        if len(self._known) >= CACHED_MAX:
-            del self._known[next(iter(self._known))]
-        self._known[access_key, token] = found
+        size_bytes = CREDENTIAL_BYTES + 4 * len(token)  # the token, and the values that are decoded from it
+        self._known.put((access_key, token), found, size_bytes, _shared_by(found[0].principal))
 
     def _user(
         self,
@@ -429,3 +433,21 @@ def _federated(principal: Principal, name: str) -> Principal:
     }
     arn = f"{SESSION_ARN_PREFIX}federated-user/{name}"
     return replace(principal, name=name, is_root=False, member=replace(identity, arn=arn, user="", values=own))
+
+
+def _shared_by(principal: Principal) -> Shared:
+    """Return what a cached principal keeps alive, and others may use too: its policies, and lists such as its groups."""
+    if not isinstance(member := principal.member, IamIdentity):
+        return ()
+    return [
+        *((each, _policy_bytes) for each in member.own_policies.all_policies()),
+        *((each, _texts_bytes) for each in member.values.values() if each and len(each) > 1),
+    ]
+
+
+def _policy_bytes(policy: Policy) -> int:
+    return PARSED_BYTES_PER_CHAR * policy.size_chars
+
+
+def _texts_bytes(texts: tuple[str, ...]) -> int:
+    return sum(map(getsizeof, texts), getsizeof(texts))

@@ -8,12 +8,12 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Sequence
-from functools import lru_cache
 from typing import Final, NamedTuple
 
 from bleepstore.domain.config.names import CORS
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest
 from bleepstore.domain.policy.globs import Glob
+from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, sized_cache
 
 DOCUMENT: Final = CORS  # key in `Bucket.documents`; the value is written by `dump`
 METHODS: Final = ("GET", "PUT", "HEAD", "POST", "DELETE")
@@ -109,7 +109,7 @@ def dump(rules: Sequence[Rule]) -> str:
     return json.dumps(rules, separators=(",", ":"))
 
 
-@lru_cache(maxsize=64)
+@sized_cache(DOCUMENTS_MAX_BYTES)
 def load(text: str) -> tuple[Rule, ...]:
     """Parse the output of `dump`. Raises: ValueError or TypeError for any other input."""
     return tuple(

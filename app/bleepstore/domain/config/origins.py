@@ -6,14 +6,13 @@ import enum
 import json
 import secrets
 import time
-from functools import lru_cache
 from typing import Final, NamedTuple
 
 from bleepstore.domain.config.names import ORIGIN, ORIGIN_FINDINGS
 from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import ORIGIN_MARK, BlobRef, Bucket
+from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, sized_cache
 
-DOCUMENTS_CACHED_MAX: Final = 256
 SCAN_EVERY_MAX_S: Final = 30 * 86_400
 
 
@@ -94,13 +93,13 @@ def origin_and_token(ref: BlobRef) -> tuple[str, str]:
     return origin, rest.partition(".")[2]
 
 
-@lru_cache(DOCUMENTS_CACHED_MAX)
+@sized_cache(DOCUMENTS_MAX_BYTES)
 def _load(text: str) -> Attachment:
     attachment: Attachment = from_plain(Attachment, json.loads(text))
     return attachment
 
 
-@lru_cache(DOCUMENTS_CACHED_MAX)
+@sized_cache(DOCUMENTS_MAX_BYTES)
 def _load_findings(text: str) -> Findings:
     findings: Findings = from_plain(Findings, json.loads(text))
     return findings

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import dataclass
-from functools import cached_property, lru_cache
+from functools import cached_property
 from itertools import pairwise
 from typing import Final
 
@@ -18,6 +18,7 @@ from bleepstore.domain.errors import InvalidArgument, InvalidRequest
 from bleepstore.domain.replication_state import COMPLETED, PENDING, Copy, State
 from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import Bucket, Tags, Version
+from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, RULES_MAX_BYTES, parsed_bytes, sized_cache
 
 DOCUMENT: Final = names.REPLICATION  # key in `Bucket.documents`; the value is written by `dump`
 TARGETS_DOCUMENT: Final = names.REMOTE_TARGETS  # written by replication/targets.py
@@ -162,17 +163,19 @@ def is_waiting(bucket: Bucket, version: Version) -> bool:
 def initial_state(document: str, key: str, tags: Tags, encryption: Encryption | None) -> str:
     """Return the replication state to store with a new version, or "" if no rule of `document` selects it."""
     rules = load(document)
-    return _pending(*[each for each in rules.enabled if rules.rule_for(each, key, tags, encryption)])
+    return _pending(tuple([each for each in rules.enabled if rules.rule_for(each, key, tags, encryption)]))
 
 
 def initial_marker_state(document: str, key: str) -> str:
     """Return the replication state to store with a delete marker that a request adds."""
     rules = load(document)
-    return _pending(*[each for each in rules.enabled if (rule := rules.rule_for(each, key)) and rule.sends_markers])
+    return _pending(
+        tuple([each for each in rules.enabled if (rule := rules.rule_for(each, key)) and rule.sends_markers])
+    )
 
 
-@lru_cache(maxsize=256)
-def _pending(*destination_ids: str) -> str:
+@sized_cache(DOCUMENTS_MAX_BYTES, lambda ids: parsed_bytes("".join(ids)))
+def _pending(destination_ids: tuple[str, ...]) -> str:
     return State(dict.fromkeys(destination_ids, Copy(PENDING))).dump()
 
 
@@ -224,7 +227,7 @@ def dump(configuration: Configuration) -> str:
     return json.dumps(to_plain(configuration), separators=(",", ":"), ensure_ascii=False)
 
 
-@lru_cache(maxsize=256)
+@sized_cache(RULES_MAX_BYTES)
 def load(text: str) -> Configuration:
     """Parse the output of `dump`. Raises: ValueError, TypeError or KeyError for any other input."""
     found: Configuration = from_plain(Configuration, json.loads(text))

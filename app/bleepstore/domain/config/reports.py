@@ -10,12 +10,12 @@ import enum
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Final
 
 from bleepstore.domain.config import names
 from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import Tags
+from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, sized_cache
 
 CONFIGURATIONS_MAX: Final = 1_000  # of one kind in one bucket, as at AWS
 DOCUMENT_MAX_BYTES: Final = 64 << 10  # a bucket's documents are loaded by many requests
@@ -109,7 +109,7 @@ def dump(configurations: Iterable[Configuration]) -> str:
     return json.dumps(to_plain(ordered), separators=(",", ":"), ensure_ascii=False)
 
 
-@lru_cache(maxsize=256)
+@sized_cache(DOCUMENTS_MAX_BYTES)
 def load(text: str) -> tuple[Configuration, ...]:
     """Parse the output of `dump`. Raises: ValueError, TypeError or KeyError for any other input."""
     return tuple(from_plain(Configuration, each) for each in json.loads(text))

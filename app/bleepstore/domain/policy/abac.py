@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from functools import lru_cache
 from typing import Final
 
 from bleepstore.domain.policy.condition_keys import BUCKET_TAGS
+from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, sized_cache
 
 DOCUMENT: Final = "abac"  # key in `Bucket.documents`, present only while ABAC is enabled
 DISABLED: Final = "Disabled"
@@ -29,6 +29,6 @@ def bucket_tag(documents: Mapping[str, str], name: str) -> tuple[str, ...] | Non
     return None if value is None else (value,)
 
 
-@lru_cache(maxsize=256)
+@sized_cache(DOCUMENTS_MAX_BYTES)
 def _tags(text: str) -> Mapping[str, str]:
     return dict(json.loads(text))

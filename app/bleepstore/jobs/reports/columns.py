@@ -7,7 +7,7 @@ import enum
 import json
 import re
 from collections.abc import Callable, Sequence
-from functools import lru_cache, partial
+from functools import partial
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
@@ -21,6 +21,7 @@ from bleepstore.domain.config.lifecycle import DOCUMENT as LIFECYCLE_DOCUMENT
 from bleepstore.domain.config.reports import OPTIONAL_FIELDS, Configuration
 from bleepstore.domain.encryption import BUCKET_KEY, SSE_C, SSE_KMS, SSE_S3
 from bleepstore.domain.types import NULL_VERSION, Bucket, Version
+from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, parsed_bytes, sized_cache
 
 _ENCRYPTION: Final = {SSE_S3: "SSE-S3", SSE_KMS: "SSE-KMS", SSE_C: "SSE-C"}
 _VERSION_FIELDS: Final = ("VersionId", "IsLatest", "IsDeleteMarker")
@@ -73,7 +74,7 @@ def _readers(store: Store, bucket: Bucket) -> dict[str, tuple[Type, Callable[[Ve
     has_acls, has_rules, pace = not is_enforced(bucket), LIFECYCLE_DOCUMENT in bucket.documents, runtime.Yielder()
 
     def acl(version: Version) -> str:
-        return _encoded_acl(version.owner_id, version.acl) if has_acls else _encoded_acl(bucket.owner_id, None)
+        return _encoded_acl((version.owner_id, version.acl) if has_acls else (bucket.owner_id, None))
 
     def expires_ms(version: Version) -> int | None:
         if not (has_rules and version.is_current):
@@ -124,9 +125,10 @@ def _bucket_key_status(version: Version) -> str:
     return "ENABLED" if version.encryption and (BUCKET_KEY, "true") in version.attributes.headers else "DISABLED"
 
 
-@lru_cache(maxsize=256)
-def _encoded_acl(owner: str, acl: Acl | None) -> str:
-    """Return an ACL as JSON in base64. Source: "Working with the Object ACL field", AWS S3 user guide."""
+@sized_cache(DOCUMENTS_MAX_BYTES, lambda owned: parsed_bytes(repr(owned)))
+def _encoded_acl(owned: tuple[str, Acl | None]) -> str:
+    """Return an owner's ACL as JSON in base64. Source: "Working with the Object ACL field", AWS S3 user guide."""
+    owner, acl = owned
     grants = [
         {
             "uri" if grant.type is GranteeType.GROUP else "canonicalId": grant.grantee,

@@ -38,9 +38,11 @@ from bleepstore.metadata.sql.mutation import Outcome, Params
 from bleepstore.metadata.sql.operations import NEWEST, OLDEST_NOTE, TOO_OLD, Done, Invalid, Refused, Statement
 from bleepstore.metadata.sql.properties import KEEP_NOTE
 from bleepstore.metadata.sql.remote import BATCHED, SCHEMA, RemoteSqlStore
+from bleepstore.metadata.sql.rows import BUCKETS_MAX_BYTES, bucket_bytes
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.threads import in_threads
 from bleepstore.util import voter_flags
+from bleepstore.util.sized_cache import SizedCache
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -50,7 +52,6 @@ if TYPE_CHECKING:
 INLINE_MAX_BYTES: Final = 16_384  # every node stores inline bytes in its log, its database and its snapshots
 VERSION_NOTE: Final = "schema_version"
 FULL_CHECK_EVERY_S: Final = 0.1
-SEEN_BUCKETS_MAX: Final = 1_024
 PAGES_MAX: Final = 16  # pages of parts in one request; each has up to 1,000 rows
 
 # Maps values of `cluster.read_consistency` to rqlite's read levels. These values read from the leader. With any other
@@ -104,7 +105,7 @@ class RqliteStore(RemoteSqlStore):
         self._above_floor = self._machine if consistency == "linearizable" else None
         self._cache: CachedReads | None = self._recent or self._above_floor
         self._reader.batcher.lingers = self._above_floor is None  # a batch is dear only if it asks a quorum
-        self._seen_buckets: dict[str, Bucket] = {}
+        self._seen_buckets: SizedCache[str, Bucket] = SizedCache(BUCKETS_MAX_BYTES)
         self._may_be_stale = consistency not in _CURRENT_LEVELS
         self._current: Batcher[Wanted, Lookup] = Batcher(
             "metadata-current-reader", partial(look_up_all, self.query), lingers=True, cooperates=True
@@ -243,11 +244,10 @@ class RqliteStore(RemoteSqlStore):
         try:
             found = read(Wanted(name)).bucket
         except NoSuchBucket:
-            self._seen_buckets.pop(name, None)
+            self._seen_buckets.discard(name)
             raise
-        if len(self._seen_buckets) >= SEEN_BUCKETS_MAX:
-            self._seen_buckets.clear()
-        self._seen_buckets[name] = found
+        if self._seen_buckets.get(name) is not found:
+            self._seen_buckets.put(name, found, bucket_bytes(found))
         return found
 
     def last_seen_bucket(self, name: str) -> Bucket | None:

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from bleepstore.domain import acl
 from bleepstore.domain.encryption import Encryption, Seal
+from bleepstore.domain.multipart import load_runs
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import (
     Attributes,
@@ -176,7 +177,7 @@ def _load_completed(done: list[Any] | None) -> CompletedUpload | None:
     if done is None:
         return None
     etag, version_id, versioning, runs, checksum = done
-    return CompletedUpload(etag, version_id, Versioning(versioning), _load_runs(runs), _load_checksum(checksum))
+    return CompletedUpload(etag, version_id, Versioning(versioning), load_runs(runs), _load_checksum(checksum))
 
 
 def dump_part(part: Part) -> bytes:
@@ -321,13 +322,9 @@ def _dump_runs(runs: tuple[PartRun, ...]) -> list[list[int]]:
     return [[run.first_number, run.count, run.size_bytes] for run in runs]
 
 
-def _load_runs(value: list[list[int]]) -> tuple[PartRun, ...]:
-    return tuple(PartRun(*run) for run in value)
-
-
 def _dump_manifest(manifest: Manifest | None) -> list[Any] | None:
     return [manifest.upload_id, _dump_runs(manifest.runs)] if manifest else None
 
 
 def _load_manifest(value: list[Any] | None) -> Manifest | None:
-    return Manifest(value[0], _load_runs(value[1])) if value else None
+    return Manifest(value[0], load_runs(value[1])) if value else None

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
-from functools import lru_cache
 from itertools import product
+from sys import getsizeof
 from typing import Any, Final, NamedTuple
 
 from bleepstore.domain.errors import NoSuchBucket, S3Error
@@ -13,8 +13,7 @@ from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata.sql import rows
 from bleepstore.metadata.sql.mutation import Params
 from bleepstore.metadata.sql.rows import BUCKET_COLUMNS, VERSION_COLUMNS, newest_of
-
-BUCKETS_DECODED_MAX: Final = 32
+from bleepstore.util.sized_cache import ENTRY_BYTES, sized_cache
 
 
 class Wanted(NamedTuple):
@@ -53,7 +52,7 @@ def with_number(sql: str, query: str) -> str:
     return f"{sql} UNION ALL SELECT coalesce(({query}), 0), NULL, NULL, NULL"
 
 
-@lru_cache(BUCKETS_DECODED_MAX)
+@sized_cache(rows.BUCKETS_MAX_BYTES, lambda text: 3 * ENTRY_BYTES + 2 * getsizeof(text))
 def _bucket(text: str) -> Bucket:
     *columns, documents = json.loads(text)
     return rows.bucket(columns, documents)

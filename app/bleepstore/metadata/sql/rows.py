@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from functools import lru_cache
+from sys import getsizeof
 from typing import Any
 
 from bleepstore.domain import acl as acls, encryption as encryptions, object_lock
 from bleepstore.domain.acl import Acl
+from bleepstore.domain.multipart import load_runs
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import (
     Attributes,
@@ -30,8 +31,11 @@ from bleepstore.domain.types import (
 from bleepstore.metadata.sql.mutation import Value
 from bleepstore.metadata.sql.schema import HIDDEN, LISTED
 from bleepstore.util.frozen import new_tuple
+from bleepstore.util.sized_cache import ENTRY_BYTES, sized_cache
 
-DECODED_MAX = 512  # entries in each cache of encoded or decoded values
+DECODED_MAX_BYTES = 2 << 20  # for each cache of encoded or decoded values
+PAIR_BYTES = 180  # a tuple of two strings, without their characters
+BUCKETS_MAX_BYTES = 16 << 20  # for each cache of buckets
 REPLICATION_HEADER = "x-bleepstore-replication"
 
 BUCKET_COLUMNS = (
@@ -74,6 +78,11 @@ def bucket(row: Row, documents: Mapping[str, str] | None = None) -> Bucket:
     """Build a Bucket from a row of BUCKET_COLUMNS."""
     id_, name, owner_id, region, created_ms, versioning, generation = row
     return Bucket(id_, name, owner_id, region, created_ms, Versioning(versioning), generation, documents or {})
+
+
+def bucket_bytes(found: Bucket) -> int:
+    """Estimate the memory of a bucket."""
+    return sum(map(getsizeof, found.documents.values()), 2 * ENTRY_BYTES)
 
 
 def version(bucket_name: str, key: str, row: Row, inline: bytes | None = None) -> Version:
@@ -129,7 +138,15 @@ def part(row: Row) -> Part:
     return Part(number, size_bytes, etag, modified_ms, BlobRef(blob), checksum, encryptions.load_seal(seal))
 
 
-@lru_cache(DECODED_MAX)
+def attributes_bytes(attributes: Attributes) -> int:
+    """Estimate the memory of attributes, and of one serialised copy of them."""
+    size_bytes = 2 * (len(attributes.website_redirect or "") + len(attributes.replication))
+    for name, value in attributes.headers + attributes.user_metadata:
+        size_bytes += PAIR_BYTES + 2 * (len(name) + len(value))
+    return size_bytes
+
+
+@sized_cache(DECODED_MAX_BYTES, lambda attributes: ENTRY_BYTES + attributes_bytes(attributes))
 def dump_attributes(attributes: Attributes) -> str | None:
     """Return [headers, user metadata, storage class, website redirect] as JSON, or None if all have their defaults.
 
@@ -197,7 +214,7 @@ _NO_CONTENT = Content()
 _dump = json.JSONEncoder(separators=(",", ":")).encode
 
 
-@lru_cache(DECODED_MAX)
+@sized_cache(DECODED_MAX_BYTES)
 def _load_attributes(text: str) -> Attributes:
     headers, user_metadata, storage_class, website_redirect, *more = json.loads(text)
     restored = Restored(*more[0]) if more else None
@@ -206,24 +223,24 @@ def _load_attributes(text: str) -> Attributes:
     return Attributes(own, _pairs(user_metadata), storage_class, website_redirect, restored, replication)
 
 
-@lru_cache(DECODED_MAX)
+@sized_cache(DECODED_MAX_BYTES)
 def _load_pairs(text: str) -> Tags:
     return _pairs(json.loads(text))
 
 
-@lru_cache(DECODED_MAX)
+@sized_cache(DECODED_MAX_BYTES)
 def _load_acl(text: str) -> Acl:
     return acls.load(text)
 
 
-@lru_cache(DECODED_MAX)
+@sized_cache(DECODED_MAX_BYTES)
 def _load_lock(text: str) -> Lock | None:
     return object_lock.load(text)
 
 
-@lru_cache(DECODED_MAX)
+@sized_cache(DECODED_MAX_BYTES)
 def _load_runs(text: str) -> tuple[PartRun, ...]:
-    return tuple(PartRun(*run) for run in json.loads(text))
+    return load_runs(json.loads(text))
 
 
 def _load_completed(text: str, runs: str) -> CompletedUpload:

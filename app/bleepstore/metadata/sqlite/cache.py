@@ -1,6 +1,7 @@
 """A per-process cache of buckets and of current versions, including the bytes of small objects.
 
-The version cache is limited in bytes and evicts the least recently used entry.
+The version cache is limited in bytes and evicts the least recently used entry. Its size includes the buckets that its
+entries refer to.
 
 Entries are invalidated through counters in shared memory (metadata/sql/generations.py). A process that changes a key or
 a bucket advances the corresponding counter. Each cache entry records the values of its key's and bucket's counters from
@@ -12,11 +13,14 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import Final, Protocol
 
-from bleepstore.domain.types import Bucket, Lookup
+from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.metadata.sql.generations import counter_of_bucket, counter_of_key
+from bleepstore.metadata.sql.rows import PAIR_BYTES, attributes_bytes, bucket_bytes
+from bleepstore.util.sized_cache import SharedObjects, SizedCache
 
-ENTRY_BYTES: Final = 2_048  # approximate size of an entry without the object's bytes
-BUCKETS_MAX: Final = 1_024
+ENTRY_BYTES: Final = 2_048  # approximate size of an entry without the object's bytes and metadata
+ITEM_BYTES: Final = 200  # of a grant, or of a run of parts
+BUCKETS_SHARE: Final = 4  # buckets that are looked up alone may take a quarter as much again
 SHARE_MAX: Final = 16  # an entry may take at most a sixteenth of the cache
 
 
@@ -39,7 +43,8 @@ class PointCache:
         self._values = generations.values
         self._max_bytes = max_bytes
         self._entries: OrderedDict[tuple[str, str], _Entry] = OrderedDict()
-        self._buckets: OrderedDict[str, tuple[Bucket, int, int]] = OrderedDict()
+        self._buckets: SizedCache[str, tuple[Bucket, int, int]] = SizedCache(max_bytes // BUCKETS_SHARE)
+        self._shared = SharedObjects()
         self.size_bytes = 0
 
     def get(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
@@ -75,16 +80,15 @@ class PointCache:
         _, key_generation, _, bucket_generation = stamp
         if lookup.version is None or (key_generation | bucket_generation) & 1:
             return
-        content = lookup.version.content
-        size_bytes = ENTRY_BYTES + len(content.inline or b"")
+        content, size_bytes = lookup.version.content, _version_bytes(lookup.version)
         if size_bytes * SHARE_MAX > self._max_bytes:
             return
         self._drop(bucket, key)
         self._entries[bucket, key] = size_bytes, lookup, inline or not content.is_inline, stamp
-        self.size_bytes += size_bytes
+        self.size_bytes += size_bytes + self._shared.hold(lookup.bucket, bucket_bytes)
         while self.size_bytes > self._max_bytes:
             _, oldest = self._entries.popitem(last=False)
-            self.size_bytes -= oldest[0]
+            self.size_bytes -= oldest[0] + self._shared.release(oldest[1].bucket)
 
     def get_bucket(self, name: str) -> Bucket | None:
         found = self._buckets.get(name)
@@ -93,7 +97,7 @@ class PointCache:
         bucket, counter, generation = found
         if self._values[counter] == generation:
             return bucket
-        del self._buckets[name]
+        self._buckets.discard(name)
         return None
 
     def stamp_bucket(self, name: str) -> tuple[int, int]:
@@ -104,11 +108,24 @@ class PointCache:
         counter, generation = stamp
         if generation & 1:
             return
-        self._buckets[bucket.name] = (bucket, counter, generation)
-        if len(self._buckets) > BUCKETS_MAX:
-            self._buckets.popitem(last=False)
+        self._buckets.put(bucket.name, (bucket, counter, generation), bucket_bytes(bucket))
 
     def _drop(self, bucket: str, key: str) -> None:
         dropped = self._entries.pop((bucket, key), None)
         if dropped is not None:
-            self.size_bytes -= dropped[0]
+            self.size_bytes -= dropped[0] + self._shared.release(dropped[1].bucket)
+
+
+def _version_bytes(version: Version) -> int:
+    """Estimate the memory of a cached version, including the response headers that the server keeps with it."""
+    content = version.content
+    size_bytes = ENTRY_BYTES + len(version.key) + len(content.inline or b"") + attributes_bytes(version.attributes)
+    for name, value in version.tags:
+        size_bytes += PAIR_BYTES + 2 * (len(name) + len(value))
+    if version.acl is not None:
+        size_bytes += ITEM_BYTES * len(version.acl.grants)
+    if content.manifest is not None:
+        size_bytes += ITEM_BYTES * len(content.manifest.runs)
+    if version.encryption is not None:
+        size_bytes += len(version.encryption.wrapped_key) + 2 * len(version.encryption.context)
+    return size_bytes

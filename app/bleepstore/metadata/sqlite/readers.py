@@ -24,11 +24,10 @@ from bleepstore.metadata.sql.rows import VERSION_COLUMNS, VERSION_WIDTH, newest_
 from bleepstore.metadata.sqlite.cache import PointCache
 from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, POINT_CACHE_KIB, Readers, retry_while_busy
 from bleepstore.metadata.sqlite.short_scans import ShortScans
+from bleepstore.util.sized_cache import SizedCache
 from bleepstore.util.sqlite_files import file_size, is_marked_damaged, mark_damaged, unmark_damaged
 
 R = TypeVar("R")
-
-BUCKETS_KEPT_MAX: Final = 1_024
 
 _CURRENT: Final = newest_of("bucket.id", "?2")
 _NAMED: Final = f"""
@@ -73,7 +72,7 @@ class Reader:
         self.points = Readers(path, POINT_CACHE_KIB)
         self.scans = Readers(path, OTHER_CACHE_KIB)
         self._short_scans = ShortScans(self.points)
-        self._buckets: dict[tuple[int, int], Bucket] = {}
+        self._buckets: SizedCache[tuple[int, int], Bucket] = SizedCache(rows.BUCKETS_MAX_BYTES)
         self._cache: PointCache | None = None
 
     def open(self, cache: PointCache | None = None) -> None:
@@ -147,10 +146,7 @@ class Reader:
         return self._buckets.get((id_, generation))
 
     def keep(self, bucket: Bucket) -> None:
-        kept = self._buckets
-        if len(kept) >= BUCKETS_KEPT_MAX:
-            kept.pop(next(iter(kept)), None)
-        kept[bucket.id, bucket.generation] = bucket
+        self._buckets.put((bucket.id, bucket.generation), bucket, rows.bucket_bytes(bucket))
 
     def _point(self, function: Callable[..., R], *args: Any) -> R:
         try:

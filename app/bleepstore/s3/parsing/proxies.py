@@ -11,6 +11,7 @@ from bleepstore.s3.request import Headers
 HEADER = "x-forwarded-for"
 PROTOCOL_HEADER = "x-forwarded-proto"
 CACHED_MAX = 1_024  # cached (header, peer) pairs
+CACHED_MAX_CHARS = 256  # a longer header is not cached, because any client can send one
 
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
@@ -29,7 +30,9 @@ class TrustedProxies:
         header from right to left, and return the first address that is not a trusted proxy.
         """
         forwarded = headers.get(HEADER)
-        return peer if forwarded is None else self._find_cached(forwarded, peer)
+        if forwarded is None:
+            return peer
+        return (self._find_cached if len(forwarded) <= CACHED_MAX_CHARS else self._find)(forwarded, peer)
 
     def is_secure(self, headers: Headers, peer: str, *, is_secure: bool) -> bool:
         """Return whether the client uses TLS, taking X-Forwarded-Proto into account if `peer` is a trusted proxy.

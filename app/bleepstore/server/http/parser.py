@@ -10,12 +10,12 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from functools import lru_cache
 
 from bleepstore.domain.errors import BadRequest, InvalidURI, MethodNotAllowed, S3NotImplemented
 from bleepstore.s3.request import HeaderNames, Headers
 from bleepstore.server.http.header_parser import bare_line_end, parse_section, section_too_large
 from bleepstore.server.http.limits import WireLimits
+from bleepstore.util.sized_cache import parsed_bytes, sized_cache
 
 METHODS = frozenset({"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "PATCH"})
 CONTENT_LENGTH_MAX_DIGITS = 18
@@ -95,7 +95,8 @@ class HeadReader:
 
 # Unauthenticated clients can fill this cache, so long lists of names are not cached.
 _KNOWN_NAMES_MAX = 24
-_known_names = lru_cache(maxsize=256)(HeaderNames.of)
+_KNOWN_MAX_BYTES = 1 << 20
+_known_names = sized_cache(_KNOWN_MAX_BYTES, lambda names: parsed_bytes(": ".join(names)))(HeaderNames.of)
 
 
 def parse_head(block: bytes, limits: WireLimits) -> RequestHead:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from bleepstore.core.identities import minio_users, stamps, users
+import pytest
+
+from bleepstore.core.identities import directory, minio_users, policies, stamps, users
+from bleepstore.core.identities.attachments import attach_policy
 from bleepstore.core.identities.directory import REFUSED_MAX, Identities
 from bleepstore.core.identities.sealing_key import IdentityKey
-from bleepstore.domain.identities import Actor, Kind
+from bleepstore.domain.identities import Actor, Kind, User
 from bleepstore.domain.principals import Principal
 from bleepstore.metadata.engines.memory import MemoryStore
+from tests.support.iam_users import long_policy
 
 BY = Actor("root")
 
@@ -65,3 +69,21 @@ def test_a_stamp_survives_repeated_provisioning_but_never_returns() -> None:
         users.create_key(identities, BY, "ann", 1)
     minio_users.put_account(identities, BY, "ann", "first-secret", 1, is_enabled=False)
     assert len({*seen, stamp_with("first-secret")}) == 5
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_policies_count_towards_the_size_of_the_cache_but_only_once(
+    monkeypatch: pytest.MonkeyPatch, is_shared: bool
+) -> None:
+    monkeypatch.setattr(directory, "CACHED_MAX_BYTES", 256 << 10)
+    metadata, names = Counting(), [f"user{number}" for number in range(10)]
+    identities = Identities(metadata, IdentityKey(metadata, "text"), Principal("r" * 64, "root", "root-key"), {}, {})
+    for name in names:
+        users.create_user(identities, BY, name, 1)
+        users.create_key(identities, BY, name, 1, key_id=f"{name}-key", secret="a-secret-key")
+        policies.put_policy(identities, BY, name, long_policy(name), 1)
+        attach_policy(identities, BY, User, name, names[0] if is_shared else name)
+    assert all(identities.credential(f"{name}-key", 1.0) for name in names)
+    before = metadata.reads
+    assert identities.credential("user0-key", 1.0)
+    assert (metadata.reads == before) == is_shared

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 from pathlib import Path
 from types import ModuleType
+from typing import Any
 
 import apsw
 import pytest
@@ -12,11 +14,14 @@ import pytest
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.domain.types import (
+    Attributes,
     Bucket,
     Condition,
     Content,
     Lookup,
+    Manifest,
     NewBucket,
+    PartRun,
     Removal,
     Version,
     VersionChange,
@@ -39,6 +44,7 @@ from tests.unit.metadata.sqlite.faults import FaultyDisk
 from tests.unit.metadata.sqlite.scenarios import BUCKET, OWNER, made_store, new_version, put, running_writer
 
 OF_UPLOADS = {"create_upload", "put_part", "abort_upload"}  # incomplete uploads are not cached
+SHARED = Bucket(1, BUCKET, OWNER, "", 1)
 
 
 @pytest.fixture
@@ -46,11 +52,12 @@ def generations(tmp_path: Path) -> GenerationCounters:
     return GenerationCounters(str(tmp_path / "db"))
 
 
-def found(key: str, body: bytes | None = b"", bucket: str = BUCKET) -> Lookup:
+def found(
+    key: str,
+    body: bytes | None = b"",
+) -> Lookup:
     content = Content(is_inline=True, inline=body)
-    return Lookup(
-        Bucket(1, bucket, OWNER, "", 1), Version(bucket, key, "null", 1, True, False, OWNER, 1, content=content)
-    )
+    return Lookup(SHARED, Version(BUCKET, key, "null", 1, True, False, OWNER, 1, content=content))
 
 
 def keep(cache: PointCache, key: str, body: bytes = b"") -> None:
@@ -103,15 +110,48 @@ def test_the_next_change_repairs_a_generation_counter_left_by_a_crashed_writer(g
 
 
 def test_the_cache_stays_within_its_size_limit_by_evicting_unused_entries(generations: GenerationCounters) -> None:
-    cache = PointCache(generations, 20 * (ENTRY_BYTES + 100))
+    cache = PointCache(generations, 21 * (ENTRY_BYTES + 100))  # the bucket takes less room than one entry
     for number in range(30):
         keep(cache, f"k{number}", bytes(100))
         cache.get(BUCKET, "k0", inline=True)
-    assert cache.size_bytes == 20 * (ENTRY_BYTES + 100)
+    assert 20 * (ENTRY_BYTES + 100) < cache.size_bytes <= 21 * (ENTRY_BYTES + 100)
     kept = [number for number in range(30) if cache.get(BUCKET, f"k{number}", inline=True)]
     assert kept == [0, *range(11, 30)]
     keep(cache, "large", bytes(10_000))
     assert cache.get(BUCKET, "large", inline=True) is None
+
+
+@pytest.mark.parametrize(
+    "large",
+    [
+        {"attributes": Attributes(user_metadata=(("name", "v" * 8_000),))},
+        {"tags": tuple((f"name{number}", "v" * 250) for number in range(30))},
+        {"content": Content(manifest=Manifest("upload", tuple(PartRun(number, 1, number) for number in range(1, 150))))},
+    ],
+    ids=["metadata", "tags", "parts"],
+)  # fmt: skip
+def test_an_objects_metadata_counts_towards_the_limit(generations: GenerationCounters, large: dict[str, Any]) -> None:
+    cache, keys = PointCache(generations, 1 << 20), [f"k{number}" for number in range(300)]
+    for key in keys:
+        version = Version(BUCKET, key, "null", 1, True, False, OWNER, 1)._replace(**large)
+        cache.keep(BUCKET, key, Lookup(SHARED, version), cache.stamp(BUCKET, key), inline=False)
+    assert 0 < sum(cache.get(BUCKET, key, inline=False) is not None for key in keys) <= (1 << 20) // 8_000
+
+
+@pytest.mark.parametrize(("copies", "objects_kept"), [(1, 100), (100, 10)])
+def test_each_copy_of_a_bucket_counts_once(generations: GenerationCounters, copies: int, objects_kept: int) -> None:
+    cache, keys = PointCache(generations, 1 << 20), [f"k{number}" for number in range(100)]
+    buckets = [Bucket(1, BUCKET, OWNER, "", 1, documents={"policy": "p" * 100_000}) for _ in range(copies)]
+    for key, bucket in zip(keys, itertools.cycle(buckets), strict=False):
+        cache.keep(BUCKET, key, Lookup(bucket, found(key).version), cache.stamp(BUCKET, key), inline=True)
+    assert sum(cache.get(BUCKET, key, inline=True) is not None for key in keys) == objects_kept
+
+
+def test_large_buckets_evict_each_other(generations: GenerationCounters) -> None:
+    cache, names = PointCache(generations, 1 << 20), [f"bucket{number}" for number in range(20)]
+    for name in names:
+        cache.keep_bucket(Bucket(1, name, OWNER, "", 1, documents={"policy": "p" * 100_000}), cache.stamp_bucket(name))
+    assert [name for name in names if cache.get_bucket(name)] == names[-2:]
 
 
 def test_an_entry_without_its_inline_body_serves_only_metadata_lookups(generations: GenerationCounters) -> None:
