@@ -270,6 +270,8 @@ encryption:
   kms_token_file: ""            # file with the Vault token, which may be rotated; empty: use VAULT_TOKEN
   former_kms: ""                # previous key management service (aws or vault), used only to decrypt older objects
   former_kms_endpoint_url: ""   # URL of former_kms; kms_region and kms_token_file apply to both services
+  lost_keys: []                 # names of master keys that are lost; the server starts although their objects cannot be
+                                # read
 
 # The pace of lifecycle rules. See docs/tasks/lifecycle.md.
 lifecycle:

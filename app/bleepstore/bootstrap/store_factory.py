@@ -123,15 +123,30 @@ def check_tiered(config: Config, store: Store) -> None:
         )
 
 
-def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True, records: bool = True) -> None:
+def check_master_keys(
+    config: Config, store: Store, *, may_read_all: bool = True, records: bool = True, requires_all: bool = True
+) -> None:
     """Check that no master key in `encryption.keys` differs from the key that the store has used under the same name.
 
-    The store's metadata must be open. Raises: S3Error.
-    """
-    if config.encryption.keys:
-        from bleepstore.core.encryption import key_checks
+    With `requires_all`, also check that no object needs a key that has been removed. The store's metadata must be open.
 
-        key_checks.check(store.metadata, key_ring(config.encryption), may_read_all=may_read_all, records=records)
+    Raises: S3Error.
+    """
+    import socket
+
+    from bleepstore import runtime
+    from bleepstore.core.encryption import key_checks, removed_keys
+
+    settings, metadata = config.encryption, store.metadata
+    ring = key_ring(settings) if settings.keys else None
+    if ring is not None:
+        key_checks.check(metadata, ring, may_read_all=may_read_all, records=records)
+    if requires_all:
+        services = [removed_keys.SERVICE + each for each in (settings.kms, settings.former_kms) if each]
+        host = socket.gethostname() if metadata.is_remote and not config.manages_rqlite else ""
+        server = config.cluster.node_id if config.is_cluster else host
+        keys = removed_keys.Configured(ring, services, settings.lost_keys, server)
+        removed_keys.check(metadata, keys, runtime.now_ms(), is_reload=not may_read_all, records=records)
 
 
 def ensure_default_buckets(config: Config, store: Store) -> None:

@@ -19,6 +19,7 @@ from bleepstore.config.kinds import (
     Setting,
     Size,
     Text,
+    TextList,
     host_and_port,
     secret_setting,
     setting,
@@ -221,6 +222,9 @@ class Encryption:
     )
     former_kms_endpoint_url: str = setting(
         "", Text(endpoint), "URL of former_kms; kms_region and kms_token_file apply to both services"
+    )
+    lost_keys: tuple[str, ...] = setting(
+        (), TextList(), "names of master keys that are lost; the server starts although their objects cannot be read"
     )
 
 

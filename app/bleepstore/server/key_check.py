@@ -29,7 +29,7 @@ def check_in_child(config: Config, *, has_new_keys: bool) -> None:
     The check runs in a forked child process. Gunicorn's master must not open the database itself, because the workers
     would inherit the connection.
 
-    `has_new_keys` is True if the configuration being reloaded changes the master keys. If the metadata store is
+    `has_new_keys` is True if the configuration being reloaded changes `encryption`. If the metadata store is
     unreachable, the check fails when `has_new_keys` is True and passes otherwise.
     """
     reading, writing = os.pipe()

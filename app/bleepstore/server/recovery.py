@@ -100,7 +100,7 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
         unavailable = store.delete_gate.start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
         for text in backend_warnings(unavailable):
             _print(text)
-        check_master_keys(config, store)
+        check_master_keys(config, store, requires_all=master_pid is not None)  # a restore needs no master keys
         prepare_identity_key(config, store, _print)
         if store.metadata.identities("policy", "", 1):
             _warn_of_replaced_policies(store)

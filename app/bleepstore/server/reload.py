@@ -78,7 +78,7 @@ def reload(
         if config.server.tls.client_ca_file and grpc is not None and not grpc.is_secure:
             raise ConfigError("server.tls.client_ca_file: gRPC was started without TLS, so this needs a restart")
         application = create_front(config)
-        check_in_child(config, has_new_keys=config.encryption.keys != (in_force or at_startup).encryption.keys)
+        check_in_child(config, has_new_keys=config.encryption != (in_force or at_startup).encryption)
     except (ConfigError, OSError) as error:
         _log_rejected(str(error))
         return

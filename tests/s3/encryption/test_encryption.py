@@ -271,7 +271,11 @@ def test_objects_stay_readable_after_key_rotation_until_their_master_key_is_remo
     s3.put_object(Bucket="b-ucket", Key="new", Body=PLAIN)
     assert s3.get_object(Bucket="b-ucket", Key="old")["Body"].read() == PLAIN
     own.terminate()
-    own.environ = {**own.environ, "BLEEPSTORE_ENCRYPTION_KEYS": ring("second")}
+    own.environ = {
+        **own.environ,
+        "BLEEPSTORE_ENCRYPTION_KEYS": ring("second"),
+        "BLEEPSTORE_ENCRYPTION_LOST_KEYS": "first",
+    }
     own.start()
     assert s3.get_object(Bucket="b-ucket", Key="new")["Body"].read() == PLAIN
     with pytest.raises(ClientError, match="no master key first"):

@@ -103,6 +103,7 @@ def test_objects_stay_readable_when_moving_from_key_ring_to_aws_to_vault_and_bac
         for name, settings, readable in stages:
             server.kill9()
             given = {"KEYS": ring("main"), "KMS_REGION": "eu-west-1", **settings}
+            given["LOST_KEYS"] = "" if "aws" in readable or name == "ring" else "kms:aws"
             named = {f"BLEEPSTORE_ENCRYPTION_{each}": value for each, value in given.items()}
             server.environ = {**IDENTITY, "VAULT_TOKEN": new_token(ask), **named}
             server.start()

@@ -50,6 +50,26 @@ def test_server_refuses_to_start_with_a_different_key_under_a_known_name(server:
     assert read(server.start()) == b"bytes"
 
 
+@pytest.mark.ci
+@pytest.mark.needs_sqlite
+def test_a_key_that_objects_need_cannot_be_removed_unless_it_is_declared_lost(
+    server: Configured, tmp_path: Path
+) -> None:
+    needed = "the master key first is not configured, but objects still need it"
+    write(server.start())
+    give(server, SECOND)
+    assert needed in server.refuse_reload()
+    server.kill9()
+    assert needed in refusal_at_start(server)
+    checked = command(server, "config", "check")
+    assert (checked.returncode, needed in checked.stderr) == (1, True)
+    for store, verb in ((server, "backup"), (RunningServer(tmp_path / "other"), "restore")):
+        done = command(store, verb, str(tmp_path / "copy"))
+        assert done.returncode == 0, done.stderr
+    server.file.write_text(json.dumps({"encryption": {"lost_keys": ["first"]}}))
+    assert server.start().client().list_objects_v2(Bucket="b-ucket")["KeyCount"] == 1
+
+
 @pytest.mark.full
 @pytest.mark.needs_sqlite
 def test_reload_records_new_keys_and_rejects_wrong_ones(server: Configured) -> None:

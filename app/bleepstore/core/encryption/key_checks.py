@@ -26,6 +26,7 @@ from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 
 if TYPE_CHECKING:
+    from bleepstore.domain.types import Version
     from bleepstore.keys.ring import KeyRing
 
 NAMES_MAX: Final = 1_000  # the most recently recorded names are kept
@@ -83,7 +84,7 @@ def count_missing(metadata: MetadataStore, ring: KeyRing) -> Counter[str]:
     This reads all rows, but only if the store has used a name that is not in `ring`.
     """
     missing = Counter[str]()
-    used = _load(properties.KEY_CHECKS.text(metadata)) if metadata.keeps_notes else {}
+    used = read(metadata) if metadata.keeps_notes else {}
     if names := used.keys() - set(ring.names):
         for encryption in _encryptions(metadata):
             if encryption is not None and encryption.kind != SSE_C and encryption.key_id in names:
@@ -99,6 +100,13 @@ def import_check_values(metadata: MetadataStore, exported: str) -> None:
     Call this when importing the exported objects. An imported value replaces an existing value for the same key name.
     """
     _update(metadata, lambda checks: checks | _load(exported))
+    if metadata.keeps_notes:  # the imported objects may need a key that was found to be unused
+        properties.REMOVED_KEYS.as_json().update(metadata, lambda old: old and old | {"unused": {}})
+
+
+def read(metadata: MetadataStore) -> dict[str, str]:
+    """Return the check values by the names of their keys."""
+    return _load(properties.KEY_CHECKS.text(metadata))
 
 
 def _update(metadata: MetadataStore, edit: Callable[[dict[str, str]], dict[str, str]]) -> None:
@@ -128,7 +136,7 @@ def _check_against_objects(
         if count >= SAMPLE_ROWS and (contradicted <= proven or not may_read_all):
             break
         if count == SAMPLE_ROWS:
-            _warn(f"the master key {', '.join(sorted(contradicted - proven))} seems wrong; searching for its objects")
+            warn(f"the master key {', '.join(sorted(contradicted - proven))} seems wrong; searching for its objects")
         if encryption is None or encryption.kind == SSE_C or encryption.key_id not in names:
             continue
         wrapped = Wrapped(encryption.wrapped_key, encryption.key_id)
@@ -141,7 +149,7 @@ def _check_against_objects(
     if contradicted - proven:
         raise WrongMasterKey(contradicted - proven)
     for name in sorted(lacking):
-        _warn(
+        warn(
             f"two master keys were used under the name {name}. One of them is not configured, so its objects cannot be "
             "read. Add that key to encryption.keys under a new name."
         )
@@ -153,13 +161,17 @@ def _encryptions(metadata: MetadataStore) -> Iterator[Encryption | None]:
     Unfinished multipart uploads come first (the oldest ones, up to a limit of `PAGE`). All object versions follow.
     """
     yield from (upload.encryption for upload in metadata.stale_uploads(_ANY_TIME_MS, PAGE))
+    yield from (version.encryption for version in all_versions(metadata))
+
+
+def all_versions(metadata: MetadataStore) -> Iterator[Version]:
     after = 0
     while versions := metadata.scan_versions(after, PAGE):
-        yield from (version.encryption for version in versions)
+        yield from versions
         after = versions[-1].sequence
 
 
-def _warn(text: str) -> None:
+def warn(text: str) -> None:
     """Write a warning directly to stderr.
 
     The logger cannot be used, because the master key check, like start-up recovery, runs before logging is configured.
