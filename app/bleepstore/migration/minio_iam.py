@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import zipfile
+import zlib
 from typing import Any, Final
 
 from bleepstore.config import ConfigError
@@ -16,6 +17,8 @@ from bleepstore.migration.minio_policies import translated
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service
 from bleepstore.migration.volume.client import VolumeClient
+from bleepstore.migration.volume.documents import parsed_bytes
+from bleepstore.migration.volume.identities import PARSED_MAX_BYTES
 from bleepstore.s3_client.errors import Rejected
 from bleepstore.util.text_files import TEXT_MAX_BYTES, read_bytes
 
@@ -25,7 +28,9 @@ _DIAGNOSED: Final = "BandwidthMonitor ConsoleLog OBDInfo Profiling Prometheus Se
 _DIAGNOSTICS: Final = {"Statement": [{"Effect": "Allow", "Action": [f"admin:{each}" for each in _DIAGNOSED.split()]}]}
 _UNSTORED: Final = ("consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly")  # unless they were edited
 _DISABLED: Final = ("off", "disabled")
-_UNREADABLE: Final = (zipfile.BadZipFile, ValueError, LookupError, TypeError, AttributeError)
+_UNREADABLE: Final = (
+    zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, ValueError, LookupError, TypeError, AttributeError,
+)  # fmt: skip
 
 
 def read(source: Service, path: str | None, report: Report) -> State:
@@ -61,7 +66,18 @@ def _unpacked(export: bytes) -> dict[str, Entry]:
     with zipfile.ZipFile(io.BytesIO(export)) as archive:
         if sum(each.file_size for each in archive.infolist()) > TEXT_MAX_BYTES:
             raise ValueError(f"it has more than {TEXT_MAX_BYTES >> 20} MiB")
-        return {name: json.loads(archive.read(f"iam-assets/{name}.json")) or {} for name in _FILES}
+        texts = {name: _member(archive, archive.getinfo(f"iam-assets/{name}.json")) for name in _FILES}
+    if sum(map(parsed_bytes, texts.values())) > PARSED_MAX_BYTES:
+        raise ValueError(f"its values would take more than {PARSED_MAX_BYTES >> 20} MiB of memory")
+    return {name: json.loads(text) or {} for name, text in texts.items()}
+
+
+def _member(archive: zipfile.ZipFile, entry: zipfile.ZipInfo) -> bytes:
+    """Unpack no more than the declared size. `ZipFile.read` and the other compressions would ignore it."""
+    if entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
+        raise ValueError(f"{entry.filename} has a compression that MinIO does not use")
+    with archive.open(entry) as file:
+        return file.read(entry.file_size + 1)
 
 
 def _translated(files: dict[str, Entry], own_key: str, report: Report) -> State:

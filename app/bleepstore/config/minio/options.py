@@ -61,6 +61,7 @@ NODE_RECORD = f"{NODE_DIRECTORY}/server.json"
 VOLUMES, ARGUMENTS = "MINIO_VOLUMES", "the server's arguments"  # the sources of the URLs
 
 _RANGE = re.compile(r"\{\d+\.\.\.\d+\}")
+ENV_FILE_MAX_BYTES = 1 << 20
 _ASSIGNMENT = re.compile(r"(?:export\s+)?([\w.-]+)\s*=\s*(.*)")
 _BETWEEN_BUCKETS = re.compile(r"[;\s]+")  # Bitnami's image accepts these separators as well as commas
 
@@ -80,7 +81,7 @@ def with_env_file(environ: Mapping[str, str]) -> Mapping[str, str]:
     if not os.path.exists(path):
         return environ
     try:
-        lines = [line.strip() for line in read_text(path).split("\n")]
+        lines = [line.strip() for line in read_text(path, ENV_FILE_MAX_BYTES).split("\n")]
     except ValueError as error:
         raise ConfigError(f"{ENV_FILE}: {error}") from None
     found = dict(environ)

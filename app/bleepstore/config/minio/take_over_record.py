@@ -14,6 +14,7 @@ from bleepstore.util import durable_files
 from bleepstore.util.file_modes import nearest_existing, owner_advice
 from bleepstore.util.text_files import read_bytes
 
+RECORD_MAX_BYTES: Final = 16 << 20  # enough for 200,000 buckets
 COPYING: Final = "copying"
 DONE: Final = "done"
 CHANGES: Final = "changes-"  # in `server.minio_skip`, followed by the start of a digest that replaces the record's
@@ -33,14 +34,14 @@ def read(store: str) -> Record | None:
     """Return the record in the store's directory, if it has one. Raises: ConfigError."""
     path = os.path.join(store, TAKE_OVER_RECORD)
     try:
-        fields = json.loads(read_bytes(path))
+        fields = json.loads(read_bytes(path, RECORD_MAX_BYTES))
         record = Record(*(fields[name] for name in Record._fields))
     except (FileNotFoundError, NotADirectoryError):
         return None
     except PermissionError as error:
         closed = nearest_existing(path)
         raise ConfigError(f"{closed}: {error.strerror} for user {os.geteuid()}{owner_advice(closed)}") from None
-    except (OSError, ValueError, LookupError, TypeError) as error:
+    except (OSError, ValueError, LookupError, TypeError, RecursionError) as error:
         raise ConfigError(f"{path} cannot be read, so the store beside it may be incomplete: {error}") from None
     if record.state not in (COPYING, DONE):
         raise ConfigError(f"{path} has the unknown state {record.state!r}")

@@ -7,8 +7,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-import msgpack
-
+from bleepstore.migration.volume.documents import from_msgpack
 from bleepstore.migration.volume.obstacles import Obstacle, parsing
 
 QUOTA: Final = "quota"
@@ -46,7 +45,7 @@ def parse(stored: bytes) -> Bucket:
     if not stored.startswith(_FORMAT):
         raise Obstacle("its settings have an unknown format")
     with parsing("the file with its settings"):
-        fields = msgpack.unpackb(stored[len(_FORMAT) :])
+        fields = from_msgpack(stored[len(_FORMAT) :])
         given = {name: value for name, value in fields.items() if isinstance(value, bytes) and value}
         if unknown := [name for name in given if name not in _SUBRESOURCES and not name.startswith(_TARGETS)]:
             raise Obstacle(f"it has the unknown setting {unknown[0]}")

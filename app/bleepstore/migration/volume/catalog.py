@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
-from functools import lru_cache
-from typing import Final
+from typing import Final, Generic, TypeVar
 
 from bleepstore import runtime
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
@@ -21,10 +20,13 @@ from bleepstore.migration.volume.drives import Drives, Stored
 from bleepstore.migration.volume.objects import Object, key_of, path_of
 from bleepstore.migration.volume.obstacles import BUCKET_NAMES, DAMAGED, OBJECT_TAGS, Obstacle
 
-CACHED_KEYS_MAX: Final = 128  # without a cache, each of a key's versions would parse all the others
+CACHE_MAX_BYTES: Final = 128 << 20  # without a cache, each of a key's versions would parse all the others
+ENTRY_MIN_BYTES: Final = 1 << 20  # what a small entry counts as; only the keys in transfer are read again
 DOCUMENT_MAX_BYTES: Final = 16 << 20
 
 _MISMATCH: Final = "its bytes do not match its ETag"
+
+T = TypeVar("T")
 
 
 class Catalog:
@@ -32,8 +34,10 @@ class Catalog:
 
     def __init__(self, drives: Drives, masters: Sequence[MasterKey], skipped: Collection[str], report: Report) -> None:
         self.drives, self.skipped, self.report, self._masters = drives, skipped, report, masters
-        self._cached = lru_cache(CACHED_KEYS_MAX)(self._by_id)
-        self._settings: dict[str, Bucket] = {}
+        self._versions = _Cache[dict[str, Stored]](
+            lambda found: sum(each.version.memory_bytes for each in found.values())
+        )
+        self._settings = _Cache[Bucket](lambda found: sum(map(len, found.documents.values())))
 
     def buckets(self) -> list[str]:
         return [each for each in self.drives.folders() if not _why_no_bucket(each)]
@@ -48,10 +52,12 @@ class Catalog:
 
     def settings(self, bucket: str) -> Bucket:
         """A bucket that was made with `mkdir` may have none."""
-        if bucket not in self._settings:
+
+        def read() -> Bucket:
             stored = self.system_object(key_of_settings(bucket))
-            self._settings[bucket] = Bucket(0, {}) if stored is None else parse(stored)
-        return self._settings[bucket]
+            return Bucket(0, {}) if stored is None else parse(stored)
+
+        return self._settings.get(bucket, read)
 
     def walk(self, bucket: str, *, verifies: bool = False) -> Iterator[Listed]:
         """Yield the versions that can be copied, each key's newest first, and report the others.
@@ -86,7 +92,7 @@ class Catalog:
 
     def history(self, bucket: str, key: str) -> Iterator[Listed]:
         """Yield all versions of a key, including those that cannot be read, so that their copies are not deleted."""
-        self._cached.cache_clear()
+        self._versions.clear()
         for index, stored in enumerate(self._by_id(bucket, key).values()):
             listed = _as_marker(key, stored, is_latest=not index)
             if not stored.version.is_marker:
@@ -97,7 +103,7 @@ class Catalog:
 
     def stored(self, bucket: str, key: str, version_id: str = "") -> Stored | None:
         """Return a version, by default the current one."""
-        versions = self._cached(bucket, key)
+        versions = self._versions.get(f"{bucket}/{key}", lambda: self._by_id(bucket, key))
         return versions.get(version_id) if version_id else next(iter(versions.values()), None)
 
     def object(self, bucket: str, key: str, stored: Stored) -> Object:
@@ -158,6 +164,28 @@ class Catalog:
     def _may_have_objects(self, folder: str) -> bool:
         obstacles: list[Obstacle] = []
         return any(self.drives.walk(folder, lambda _, obstacle: obstacles.append(obstacle))) or bool(obstacles)
+
+
+class _Cache(Generic[T]):
+    """Keeps the most recently used values within CACHE_MAX_BYTES, and always the last one."""
+
+    def __init__(self, size_of: Callable[[T], int]) -> None:
+        self._size_of, self._size_bytes = size_of, 0
+        self._entries: dict[str, tuple[T, int]] = {}
+
+    def get(self, name: str, read: Callable[[], T]) -> T:
+        if name not in self._entries:
+            value = read()  # another greenlet may add the entry meanwhile
+            if name not in self._entries:
+                self._entries[name] = value, max(self._size_of(value), ENTRY_MIN_BYTES)
+                self._size_bytes += self._entries[name][1]
+        entry = self._entries[name] = self._entries.pop(name)
+        while self._size_bytes > CACHE_MAX_BYTES and len(self._entries) > 1:
+            self._size_bytes -= self._entries.pop(next(iter(self._entries)))[1]
+        return entry[0]
+
+    def clear(self) -> None:
+        self._entries, self._size_bytes = {}, 0
 
 
 def _as_marker(key: str, stored: Stored, *, is_latest: bool) -> Listed:

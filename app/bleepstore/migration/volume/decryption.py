@@ -21,6 +21,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from bleepstore.config.values.keys import MasterKey
+from bleepstore.migration.volume.documents import from_json
 from bleepstore.migration.volume.obstacles import DAMAGED, SSE_C, UNDECRYPTABLE, Obstacle, parsing
 from bleepstore.migration.volume.streams import Reader
 from bleepstore.util import sealed_chunks
@@ -51,7 +52,7 @@ def object_key(system: Mapping[str, bytes], bucket: str, key: str, masters: Sequ
         return base64.b64decode(system[PREFIX + name])
 
     with parsing("its key"):
-        context = {bucket: path} | (json.loads(field("context")) if PREFIX + "context" in system else {})
+        context = {bucket: path} | (from_json(field("context")) if PREFIX + "context" in system else {})
         name = system[PREFIX + "s3-kms-key-id"].decode(errors="replace")
         data_key = _data_key(field("s3-kms-sealed-key"), context, name, masters)
         sealing_key = derived(
@@ -98,7 +99,7 @@ def system_document(stored: bytes, bucket: str, key: str, masters: Sequence[Mast
         return stored
     with parsing("it"):
         end = 5 + int.from_bytes(stored[1:5], "little")
-        head = json.loads(stored[5:end])
+        head = from_json(stored[5:end])
         if head["algorithm"] != "AES-256-GCM":
             raise Obstacle(_CHACHA, UNDECRYPTABLE)
         data_key = _data_key(base64.b64decode(head["kmskey"]), {bucket: f"{bucket}/{key}"}, head["keyid"], masters)
@@ -108,7 +109,7 @@ def system_document(stored: bytes, bucket: str, key: str, masters: Sequence[Mast
 def _data_key(sealed: bytes, context: Mapping[str, str], name: str, masters: Sequence[MasterKey]) -> bytes:
     ciphertext, iv, nonce = sealed[:-28], sealed[-28:-12], sealed[-12:]
     with suppress(ValueError, LookupError, TypeError):  # earlier releases wrote JSON
-        fields = json.loads(sealed)
+        fields = from_json(sealed)
         if "ChaCha" in fields["aead"]:
             raise Obstacle(_CHACHA, UNDECRYPTABLE)
         ciphertext, iv, nonce = (base64.b64decode(fields[each]) for each in ("bytes", "iv", "nonce"))

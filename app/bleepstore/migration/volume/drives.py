@@ -6,7 +6,6 @@ Files are opened read-only, and no symbolic link is followed. A *path* is relati
 from __future__ import annotations
 
 import errno
-import json
 import os
 import stat
 from collections import Counter
@@ -18,6 +17,7 @@ from typing import IO, Final, NamedTuple, TypeVar
 from bleepstore.config import ConfigError
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
 from bleepstore.migration.volume import xl_meta
+from bleepstore.migration.volume.documents import from_json
 from bleepstore.migration.volume.obstacles import DAMAGED, Obstacle, parsing
 from bleepstore.migration.volume.shards import Shard, shard_bytes
 from bleepstore.migration.volume.xl_meta import Meta, Part, Span, Version
@@ -58,7 +58,9 @@ class Stored(NamedTuple):
 def parse_format(text: bytes) -> Format:
     """Raises: Obstacle."""
     with parsing("format.json"):
-        fields = json.loads(text)
+        if len(text) > FORMAT_MAX_BYTES:
+            raise ValueError(f"it is larger than {FORMAT_MAX_BYTES >> 20} MiB")
+        fields = from_json(text)
         if fields["format"] not in ("xl", SINGLE):
             raise Obstacle(f"format.json has the unknown format {fields['format']!r}")
         xl = fields["xl"]
@@ -154,6 +156,8 @@ class Drives:
                     raise Obstacle("it was written for another number of drives", DAMAGED)
                 known = candidates.setdefault(version.id, [])
                 if (same := next((each for each in known if _agree(each.version, version)), None)) is None:
+                    if len(known) > 2 * self._width:  # each further one would be compared with all of them
+                        raise Obstacle("many of its versions have the same id", DAMAGED)
                     known.append(same := Stored(version, []))
                 same.holders.append((drive, meta.inline.get(version.id)))
         needed = self._width // 2 + 1 - (self._width - len(metas))
@@ -202,7 +206,7 @@ def _link(path: str) -> Obstacle:
 
 def _format_of(directory: str) -> Format:
     try:
-        return parse_format(_read(os.path.join(directory, MINIO_DIRECTORY, "format.json"), 0, FORMAT_MAX_BYTES))
+        return parse_format(_read(os.path.join(directory, MINIO_DIRECTORY, "format.json"), 0, FORMAT_MAX_BYTES + 1))
     except Obstacle as error:
         raise ConfigError(f"{directory} is not a drive of MinIO that BleepStore can read: {error}") from None
 

@@ -20,12 +20,13 @@ from bleepstore.migration.versions import METADATA, Listed, Properties, encoded_
 from bleepstore.migration.volume import decryption, s2, shards
 from bleepstore.migration.volume.decryption import OVERHEAD_BYTES, PACKAGE_BYTES, PLAIN_BYTES, PREFIX, derived
 from bleepstore.migration.volume.drives import Drives, Stored
-from bleepstore.migration.volume.obstacles import TIERED, Obstacle, parsing
+from bleepstore.migration.volume.obstacles import DAMAGED, TIERED, Obstacle, parsing
 from bleepstore.migration.volume.streams import sliced, varint
 from bleepstore.migration.volume.xl_meta import Part
 from bleepstore.replication.headers import ENCRYPTION
 
 FOLDER_SUFFIX: Final = "__XLDIR__"  # stands for a key's final slash
+TAGS_MAX_BYTES: Final = 64 << 10  # ten of the longest, percent-encoded, take 46 kB
 
 _S2: Final = b"klauspost/compress/s2"
 _SEALED_ETAG_DIGITS: Final = 96
@@ -72,6 +73,8 @@ class Object:
             self.part_sizes = [self._plain_bytes(each) for each in self._version.parts]
             self.size_bytes, self.etag = sum(self.part_sizes), self._etag()
         text = self._version.user.get("x-amz-tagging", "").encode("latin-1").decode(errors="replace")
+        if len(text) > TAGS_MAX_BYTES:
+            raise Obstacle(f"its tags are larger than {TAGS_MAX_BYTES >> 10} KiB", DAMAGED)
         given = parse_qsl(text, keep_blank_values=True) if text else []
         self.refused_tags = [name for name, value in given if not _is_tag((name, value))]
         tags = encoded_tags([each for each in given if each[0] not in self.refused_tags]) if given else ""
@@ -112,13 +115,13 @@ class Object:
 
     def matches_etag(self) -> bool:
         """Read all bytes, and return whether they are the original ones. Encryption proves that by itself."""
-        hashes, start = [], 0
-        for size_bytes in self.part_sizes:
+        hashes = []
+        for part, size_bytes in zip(self._version.parts, self.part_sizes, strict=True):
             hashed = md5(usedforsecurity=False)
-            for chunk in runtime.paced(self.read(start, size_bytes)):
-                hashed.update(chunk)
+            with parsing("its data"):
+                for chunk in runtime.paced(self._read_part(part, 0, size_bytes) if size_bytes else ()):
+                    hashed.update(chunk)
             hashes.append(hashed.hexdigest())
-            start += size_bytes
         return bool(self.scheme) or [self.etag] == hashes or self.etag == digests.multipart_etag(hashes)
 
     def _read_part(self, part: Part, start: int, size_bytes: int) -> Iterator[bytes]:

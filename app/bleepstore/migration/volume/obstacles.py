@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from msgpack import UnpackException
+from msgpack import BufferFull, OutOfData, UnpackException
 
 from bleepstore.s3_client.errors import Rejected
 
@@ -25,6 +25,11 @@ _OF_PARSERS: Final = (
     RecursionError,
     UnpackException,
 )
+_DETAILS: Final[dict[type, str]] = {
+    BufferFull: "an item is too large",
+    OutOfData: "it ends too early",
+    RecursionError: "it has too many levels",
+}
 
 
 class Obstacle(Rejected):
@@ -51,4 +56,4 @@ class parsing:  # noqa: N801 - used as `suppress` is; a generator would cost as 
     def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
         if isinstance(error, _OF_PARSERS):
             detail = f"{error} is missing" if isinstance(error, KeyError) else str(error) or type(error).__name__
-            raise Obstacle(f"{self._what} is damaged: {detail}", DAMAGED) from None
+            raise Obstacle(f"{self._what} is damaged: {_DETAILS.get(type(error), detail)}", DAMAGED) from None

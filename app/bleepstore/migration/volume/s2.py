@@ -19,6 +19,7 @@ from bleepstore.migration.volume.obstacles import parsing
 from bleepstore.migration.volume.streams import Reader, varint
 
 BLOCK_MAX_BYTES: Final = 4 << 20
+CHUNK_MAX_BYTES: Final = BLOCK_MAX_BYTES + 16  # a block that does not shrink is stored as it is
 
 _COMPRESSED, _PLAIN, _FIRST_SKIPPABLE = 0x00, 0x01, 0x80
 _CRC_MASK: Final = 0xA282EAD8
@@ -31,7 +32,10 @@ def decompressed(chunks: Iterable[bytes]) -> Iterator[bytes]:
     with parsing("its compressed data"):
         while not stream.is_at_end:
             head = stream.take(4)
-            body = stream.take(int.from_bytes(head[1:], "little"))
+            size_bytes = int.from_bytes(head[1:], "little")
+            if head[0] < _FIRST_SKIPPABLE and size_bytes > CHUNK_MAX_BYTES:
+                raise ValueError("a chunk is too large")
+            body = stream.take(size_bytes)
             if head[0] >= _FIRST_SKIPPABLE:  # the stream's name, its index, or padding
                 continue
             if head[0] not in (_COMPRESSED, _PLAIN):
@@ -55,6 +59,8 @@ def block(packed: bytes) -> bytes:
         if kind == 0:
             if length > 60:
                 length, at = int.from_bytes(packed[at : at + length - 60], "little") + 1, at + length - 60
+            if len(plain) + length > size_bytes:
+                raise ValueError("a literal reaches outside its block")
             plain += packed[at : at + length]
             at += length
             continue

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
-import msgpack
-
 from bleepstore.migration.volume.catalog import Catalog
+from bleepstore.migration.volume.documents import from_json, from_msgpack
 from bleepstore.migration.volume.obstacles import parsing
 
 CONFIG: Final = "config/config.json"
@@ -56,7 +54,7 @@ def parse(document: bytes) -> list[Unsupported]:
     """The document maps each subsystem to its targets, and those to lists of keys and values. Raises: Obstacle."""
     found = []
     with parsing("it"):
-        for subsystem, targets in json.loads(document).items():
+        for subsystem, targets in from_json(document).items():
             for target, pairs in (targets or {}).items():
                 values = {each["key"]: each["value"] for each in pairs or () if each["value"]}
                 name = subsystem if target == "_" else f"{subsystem}:{target}"
@@ -88,7 +86,7 @@ def has_several_pools(catalog: Catalog) -> bool:
     """Raises: Obstacle."""
     stored = catalog.system_object(POOLS)
     with parsing("it"):
-        return stored is not None and len(msgpack.unpackb(stored[4:])["pls"] or ()) > 1
+        return stored is not None and len(from_msgpack(stored[4:])["pls"] or ()) > 1
 
 
 def _kind(subsystem: str) -> str:

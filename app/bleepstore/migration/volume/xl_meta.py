@@ -16,10 +16,14 @@ import msgpack
 from awscrt.checksums import XXHash
 
 from bleepstore.domain.types import NULL_VERSION
+from bleepstore.migration.volume.documents import VALUE_BYTES, from_msgpack
 from bleepstore.migration.volume.obstacles import Obstacle, parsing
 
 NAME: Final = "xl.meta"
 ITEM_MAX_BYTES: Final = 64 << 20  # the description of all versions, or the inline data of one
+VERSIONS_MAX: Final = 250_000  # more of MinIO's do not fit into ITEM_MAX_BYTES
+VERSIONS_MAX_BYTES: Final = 512 << 20  # their memory, once they are parsed
+BLOCK_MIN_BYTES: Final = 64 << 10  # MinIO's blocks have 1 or 10 MiB
 BLOCK_MAX_BYTES: Final = 16 << 20
 READ_BYTES: Final = 64 << 10
 
@@ -54,6 +58,12 @@ class Version(NamedTuple):
     distribution: tuple[int, ...] = ()  # the shard of each drive of the set, from 1
 
     @property
+    def memory_bytes(self) -> int:
+        """An estimate."""
+        texts = [*self.user, *self.user.values(), *self.system, *self.system.values()]
+        return VALUE_BYTES * (8 + len(texts) + len(self.parts)) + sum(map(len, texts))
+
+    @property
     def is_deleted(self) -> bool:
         """Whether MinIO keeps the version only until a replica or a tier has deleted it too."""
         return "free-version" in self.system or bool(self.system.get("purgestatus"))
@@ -69,10 +79,12 @@ def parse(file: IO[bytes]) -> Meta:
     with parsing(NAME):
         items = _items_of(file)
         versions, inline = _versions(_checked(items)), {}
-        for _ in range(items.read_map_header() if items.read_bytes(1) else 0):
-            version_id, start = items.unpack().decode(), items.tell()
-            items.skip()
-            inline[version_id] = len(_MAGIC + _FILE_FORMAT) + start, items.tell() - start
+        ids = {each.id for each in versions}
+        for _ in range(_count(items.read_map_header()) if items.read_bytes(1) else 0):
+            version_id, start = _bytes(items.unpack()).decode(), items.tell()
+            items.unpack()  # `skip` would follow a container through a file of any size
+            if version_id in ids:
+                inline[version_id] = len(_MAGIC + _FILE_FORMAT) + start, items.tell() - start
         return Meta(versions, inline)
 
 
@@ -84,7 +96,7 @@ def description(file: IO[bytes]) -> bytes:
 
 def inline_data(item: bytes) -> bytes:
     with parsing(NAME):
-        return _bytes(msgpack.unpackb(item) or b"")
+        return _bytes(from_msgpack(item) or b"")
 
 
 def _items_of(file: IO[bytes]) -> msgpack.Unpacker:
@@ -114,11 +126,20 @@ def _versions(described: bytes) -> list[Version]:
     items.feed(described)
     if any(each not in _FORMATS for each in (items.unpack(), items.unpack())):
         raise Obstacle(f"{NAME} describes its versions in an unknown format")
-    versions = []
-    for _ in range(items.unpack()):
-        items.skip()
-        versions.append(_version(msgpack.unpackb(items.unpack(), raw=True)))
+    versions, memory_bytes = [], 0
+    for _ in range(_count(items.unpack())):
+        items.unpack()
+        versions.append(_version(from_msgpack(_bytes(items.unpack()), raw=True)))
+        memory_bytes += versions[-1].memory_bytes
+        if memory_bytes > VERSIONS_MAX_BYTES:
+            raise ValueError(f"its versions would take more than {VERSIONS_MAX_BYTES >> 20} MiB of memory")
     return versions
+
+
+def _count(declared: object) -> int:
+    if _number(declared) > VERSIONS_MAX:
+        raise ValueError(f"it declares more than {VERSIONS_MAX:,} versions")
+    return _number(declared)
 
 
 def _version(entry: dict[bytes, Any]) -> Version:
@@ -145,7 +166,7 @@ def _version(entry: dict[bytes, Any]) -> Version:
         directory=_uuid(fields[b"DDir"]),
         parts=tuple([Part(_number(n, 0, 1 << 31), _number(stored), _number(plain, -1)) for n, stored, plain in sizes]),
         data_shards=_number(fields[b"EcM"], 1, len(distribution)),
-        block_bytes=_number(fields[b"EcBSize"], 1, BLOCK_MAX_BYTES),
+        block_bytes=_number(fields[b"EcBSize"], BLOCK_MIN_BYTES, BLOCK_MAX_BYTES),
         distribution=distribution,
     )
 
