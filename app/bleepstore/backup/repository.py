@@ -37,7 +37,8 @@ class Entry(NamedTuple):
 class Repository(ABC):
     """A backup repository. All methods can block, are thread-safe, and raise RepositoryError on failure."""
 
-    location: str  # the repository's path or URL, as the operator gave it
+    location: str  # for messages: the repository's path, or its URL and the endpoint of its service
+    url: str = ""  # s3://bucket/prefix, if the repository is in a bucket
 
     @abstractmethod
     def put(self, name: str, chunks: Iterable[bytes], size_bytes: int) -> None:

@@ -84,13 +84,13 @@ class SnapshotReader:
         if not skips_damaged:
             self._raise_if_damaged("Nothing can be served yet: this backup is damaged")
 
-    def restore_metadata(self, load: Load, edit_notes: EditNotes) -> None:
+    def restore_metadata(self, load: Load, edit_notes: EditNotes, step: str = "restoring the metadata") -> None:
         """Pass the snapshot's metadata to `load`.
 
         The callback `edit_notes` receives the snapshot's system properties, and returns the properties that the
         restored store should have. Raises: BackupError, S3Error.
         """
-        self.report.begin("restoring the metadata")
+        self.report.begin(step)
         load(self._chunks(), edit_notes)
 
     def _chunks(self) -> Iterator[bytes]:
@@ -166,9 +166,20 @@ class Restore:
         self.report = self._reader.report
         self.is_unaccepted_salvage = False
 
-    def run(self, *, has_objects: bool = True, skips_damaged: bool = False, load: Load | None = None) -> None:
-        """Restore the blobs (if `has_objects`) and then the metadata. Raises: BackupError, S3Error."""
+    def run(
+        self,
+        *,
+        has_objects: bool = True,
+        skips_damaged: bool = False,
+        load: Load | None = None,
+        inspect: Callable[[SnapshotReader], object] = lambda _: None,
+    ) -> None:
+        """Restore the blobs (if `has_objects`) and then the metadata. Raises: BackupError, S3Error.
+
+        `inspect` may read the snapshot, and refuse it, before anything is written.
+        """
         self._check(has_objects=has_objects)
+        inspect(self._reader)
         if has_objects:
             storage = self._storage
             storage.open()

@@ -213,6 +213,11 @@ def _add_backup(commands: Commands) -> None:
         dest="skips_damaged",
         help="restore the undamaged objects of a damaged backup",
     )
+    parser.add_argument(
+        "--without-identity-key",
+        action="store_true",
+        help="restore even if the configuration lacks the secret that encrypted the users' keys",
+    )
 
 
 def _add_safety_copies(commands: Commands) -> None:
@@ -257,7 +262,9 @@ def _add_export(commands: Commands) -> None:
 
 def _add_repository_options(parser: ArgumentParser) -> None:
     parser.add_argument("repository", metavar="PLACE", help="the backup repository: a directory, or s3://bucket/prefix")
-    add_endpoint_url(parser, "URL of an S3-compatible service other than AWS")
+    add_endpoint_url(
+        parser, "URL of an S3-compatible service; default: backup.endpoint_url for backup.repository, else AWS"
+    )
     parser.add_argument(
         "--metadata-only", action="store_true", help="skip object data, which must be protected by other means"
     )

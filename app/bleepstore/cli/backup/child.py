@@ -72,14 +72,12 @@ def _mounted_repository(config: Config, *, has_succeeded: bool) -> Iterator[Repo
     elif is_directory and os.stat(nearest_existing(location)).st_dev == os.stat("/").st_dev:
         doubt = "has no backups yet, and is on the root file system"
     question = "Is its disk mounted, on every server?" if is_directory else "Is it the right bucket?"
-    refusal = BackupError(
-        f"{location} {doubt}. {question} To start a new repository there, run `bleepstore backup {location}` once."
-    )
+    refusal = f"{doubt}. {question} To start a new repository there, run `bleepstore backup {location}` once."
     if doubt and is_directory and not os.path.isdir(location):
-        raise refusal
+        raise BackupError(f"{location} {refusal}")
     with open_repository(location, config.backup.endpoint_url, config.client, makes=not doubt) as target:
         if doubt and not (backup_format.owner_of(target) or backup_format.newest_manifest(target)):
-            raise refusal
+            raise BackupError(f"{target.location} {refusal}")
         yield target
 
 

@@ -5,11 +5,14 @@ from __future__ import annotations
 import argparse
 import logging
 import os
+import shutil
 import sys
 import tempfile
 from collections.abc import Callable
-from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
+from contextlib import AbstractContextManager, ExitStack, closing, nullcontext, suppress
 from dataclasses import replace
+from functools import partial
+from pathlib import Path
 
 from bleepstore import registry
 from bleepstore.backup import format as backup_format, schedule
@@ -19,6 +22,7 @@ from bleepstore.backup.prune import prune
 from bleepstore.backup.repository import BackupError, Repository, RepositoryError
 from bleepstore.backup.restore import Restore, SnapshotReader, find
 from bleepstore.backup.workers import BackupReport
+from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.cli.backup import engines
 from bleepstore.cli.backup.output import BackupOutput, ListOutput, described
 from bleepstore.cli.backup.repo_factory import (
@@ -38,14 +42,17 @@ from bleepstore.cli.progress import Display
 from bleepstore.cli.store import opened
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
+from bleepstore.core.identities.sealing_key import IdentityKeyUnknown
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.server.locks import DataLocked
 from bleepstore.server.recovery import run_recovery
+from bleepstore.util import file_modes
 from bleepstore.util.safety_copies import is_copy
 
 NICE = 10  # lowers the CPU priority, so that a server on this machine takes precedence
+TRIAL_PREFIX = "restore-trial-"
 RESTORE_STATE_FILE = "restore.json"  # see backup/restore_marker.py
 
 
@@ -54,7 +61,7 @@ def backup(invocation: Invocation) -> int:
 
     With --list, return 0 if there are snapshots and 1 if there are none.
     """
-    options, config = invocation.options, invocation.config
+    options, config = _with_endpoint(invocation), invocation.config
     return _run_and_report(lambda: _list(options, config) if options.lists else back_up(options, config))
 
 
@@ -63,7 +70,7 @@ def restore(invocation: Invocation) -> int:
 
     With --verify, the backup is only checked and nothing is restored. The result is then 0 if the backup is complete.
     """
-    options, config = invocation.options, invocation.config
+    options, config = _with_endpoint(invocation), invocation.config
     if is_copy(options.repository):
         from bleepstore.cli.backup import safety_copies
 
@@ -108,7 +115,7 @@ def back_up(
                 is_scheduled=is_scheduled,
             )
             display.end()
-            output.made(manifest, run.report, target.location)
+            output.made(manifest, run.report, target.url or target.location)
             _warn_of_origins("backup", manifest)
             _warn_of_salvage("backup", bool(store.why_root_only()))
             if warning := shared_disk_warning(options.repository, config):
@@ -143,9 +150,8 @@ def back_up(
 def _is_as_scheduled(options: argparse.Namespace, config: Config) -> bool:
     """Return whether this backup is what the server's schedule would make, and so takes the place of its next one."""
     wanted = config.backup
-    is_same_place = options.repository.rstrip("/") == wanted.repository.rstrip("/")
     is_same_kind = (options.endpoint_url, options.metadata_only) == (wanted.endpoint_url, wanted.metadata_only)
-    return config.makes_backups and is_same_place and is_same_kind
+    return config.makes_backups and _is_configured(options.repository, config) and is_same_kind
 
 
 def _list(options: argparse.Namespace, config: Config) -> int:
@@ -159,7 +165,7 @@ def _list(options: argparse.Namespace, config: Config) -> int:
                 output.unreadable(snapshot, error)
     output.end()
     if not snapshots:
-        print(f"there is no complete backup in {options.repository}", file=sys.stderr)
+        print(f"there is no complete backup in {target.location}", file=sys.stderr)
     return 0 if snapshots else 1
 
 
@@ -173,11 +179,9 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
         manifest = find(target, options.snapshot)
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="bleepstore-", dir=options.scratch))
         require_room(os.path.dirname(directory), manifest.metadata_bytes)
-        sqlite = replace(config.metadata.sqlite, path=os.path.join(directory, "metadata.db"))
-        trial = replace(config, metadata=replace(config.metadata, engine=manifest.engine, sqlite=sqlite))
         reader = SnapshotReader(target, manifest, _progress_callback(display, renew))
         try:
-            reader.check(registry.metadata_store(manifest.engine, trial))
+            reader.check(_trial_metadata(config, manifest, directory))
         finally:
             display.end()
             _show(reader.report.problems)
@@ -228,11 +232,13 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
             os.path.join(directory, RESTORE_STATE_FILE),
             _progress_callback(display, renew),
         )
+        inspect = partial(_require_identity_key, options, config, manifest, parent)
         try:
-            run.run(has_objects=not options.metadata_only, skips_damaged=options.skips_damaged, load=load)
+            run.run(
+                has_objects=not options.metadata_only, skips_damaged=options.skips_damaged, load=load, inspect=inspect
+            )
             if not options.metadata_only:
-                # This records the new storage locations in the metadata, as at server startup.
-                run_recovery(config, checks_cold_tier=not adopts)
+                _record_storage(config, checks_cold_tier=not adopts)
             if adopts:
                 _adopt_cold_tier(config)
         finally:
@@ -247,6 +253,18 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
 
 
 # -- Helpers -----------------------------------------------------------------------------------------------------
+
+
+def _with_endpoint(invocation: Invocation) -> argparse.Namespace:
+    """Return the options. For `backup.repository`, the endpoint defaults to `backup.endpoint_url`."""
+    options, config = invocation.options, invocation.config
+    if options.endpoint_url or not _is_configured(options.repository, config):
+        return options
+    return argparse.Namespace(**vars(options) | {"endpoint_url": config.backup.endpoint_url})
+
+
+def _is_configured(repository: str, config: Config) -> bool:
+    return repository.rstrip("/") == config.backup.repository.rstrip("/")
 
 
 def _run_and_report(work: Callable[[], int]) -> int:
@@ -278,6 +296,47 @@ def _require_no_metadata(config: Config) -> None:
             f"{path} exists already. Move it away, or restore to another --data-dir. Paths that the configuration "
             "names take precedence over --data-dir."
         )
+
+
+def _trial_metadata(config: Config, manifest: Manifest, directory: str) -> MetadataStore:
+    """Return an engine that can restore the snapshot's metadata into a temporary directory."""
+    sqlite = replace(config.metadata.sqlite, path=os.path.join(directory, "metadata.db"))
+    trial = replace(config, metadata=replace(config.metadata, engine=manifest.engine, sqlite=sqlite))
+    return registry.metadata_store(manifest.engine, trial)
+
+
+def _require_identity_key(
+    options: argparse.Namespace, config: Config, manifest: Manifest, parent: str, reader: SnapshotReader
+) -> None:
+    """Check, on a temporary copy of the metadata, that a server could decrypt the users' keys. Raises: BackupError."""
+    if options.without_identity_key or manifest.engine != "sqlite":  # a plug-in's engine has no temporary form
+        return
+    if parent == config.data_dir:  # it is locked, so these are the copies of killed restores
+        for leftover in Path(parent).glob(f"{TRIAL_PREFIX}*"):
+            shutil.rmtree(leftover)
+    file_modes.make_directories(parent)
+    require_room(parent, manifest.metadata_bytes)
+    with (
+        tempfile.TemporaryDirectory(prefix=TRIAL_PREFIX, dir=parent) as directory,
+        closing(_trial_metadata(config, manifest, directory)) as trial,
+    ):
+        reader.restore_metadata(trial.restore, dict, "reading the identity key")
+        trial.open()
+        if build_store(config).identities().key.over(trial).is_lost():
+            raise BackupError(
+                f"Nothing was restored, because the users' secret keys in the snapshot {manifest.id} were encrypted "
+                "with a different auth.identity_key (or auth.secret_key, if no identity key was set). Configure that "
+                "value, or put it into auth.former_identity_key. If it is lost, restore with --without-identity-key, "
+                "and then run `bleepstore reset-identity-key`."
+            )
+
+
+def _record_storage(config: Config, *, checks_cold_tier: bool) -> None:
+    """Record the new storage locations in the metadata, as at server startup."""
+    try:
+        run_recovery(config, checks_cold_tier=checks_cold_tier)
+    except IdentityKeyUnknown as error:  # after --without-identity-key; the locations are recorded by then
+        print(f"restore: warning: the server cannot start yet. {error.message}", file=sys.stderr)
 
 
 def _require_own_cold_tier(config: Config, metadata: MetadataStore, manifest: Manifest, *, writes: bool) -> bool:

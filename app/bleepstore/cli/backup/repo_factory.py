@@ -113,10 +113,10 @@ def reject_own_bucket(target: Repository, metadata: MetadataStore) -> None:
 
     A file that is written to such a repository appears in the store's metadata.
     """
-    if not target.location.startswith("s3://"):
+    if not target.url:
         return
     name = f"running/{secrets.token_hex(8)}"  # if this process is killed, the file expires like a lock
-    bucket, _, key = f"{target.location.removeprefix('s3://')}/{name}".partition("/")
+    bucket, _, key = f"{target.url.removeprefix('s3://')}/{name}".partition("/")
     with suppress(NoSuchBucket):
         metadata.bucket(bucket)
         target.put(name, [], 0)

@@ -9,6 +9,7 @@ from typing import Final, NoReturn
 from bleepstore.backup import format as backup_format
 from bleepstore.backup.repository import Entry, FileMissing, Repository, RepositoryError
 from bleepstore.backup.workers import AT_ONCE
+from bleepstore.config.kinds import ConfigError
 from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.sections.storage import Aws
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
@@ -19,6 +20,7 @@ from bleepstore.storage.remote.download import RemoteBody
 from bleepstore.storage.remote.part_memory import CAPACITY_BYTES, PartMemory
 from bleepstore.storage.remote.retry import Calls, Kind, Trouble
 from bleepstore.storage.remote.writer import RemoteWriter
+from bleepstore.util.logins import masked
 
 PAGES_MAX: Final = 1_000_000
 ABANDONED_AFTER_S: Final = 86_400
@@ -35,11 +37,16 @@ class S3Repository(Repository):
         certificate: ClientCertificate = NO_CERTIFICATE,
     ) -> None:
         """Create the client, with credentials from boto3's default chain. Raises: ConfigError."""
-        self.location = f"s3://{bucket}/{prefix}".rstrip("/")
+        self.url = f"s3://{bucket}/{prefix}".rstrip("/")
         self._prefix = f"{prefix.rstrip('/')}/" if prefix else ""
         self._bucket = bucket
         settings = Aws(bucket=bucket, endpoint_url=endpoint_url, region=region, use_path_style=bool(endpoint_url))
-        self._upstream = S3Upstream(settings, certificate)
+        try:
+            self._upstream = S3Upstream(settings, certificate)
+        except ConfigError as error:
+            reason = str(error).removeprefix("storage.aws: ")
+            raise ConfigError(f"{self.url} at {masked(endpoint_url) or 'AWS'}: {reason}") from None
+        self.location = f"{self.url} at {masked(self._upstream.client.meta.endpoint_url)}"
         self._calls = _Calls("backup", self._upstream.classify)
         # Allow each writer one part to fill plus `flights_max` parts in flight. Writers then never wait for each
         # other's memory, however slow the service is.
