@@ -1473,6 +1473,7 @@ components:
         background: {type: [object, 'null'], description: "The state of each background task (sweep, lifecycle). Null if metrics are disabled.", additionalProperties: {$ref: '#/components/schemas/Task'}}
         failing_origins: {type: [integer, 'null'], minimum: 0, description: 'Attached buckets with a scan error, a copy error or unreadable objects.'}
         tier_problems: {type: [array, 'null'], items: {type: string}, description: 'The kinds of problems that `bleepstore tier status` reports. Null without the tiered backend, or if the metadata cannot be read.'}
+        is_restore_unconfirmed: {type: [boolean, 'null'], description: 'Whether replication, events and scheduled backups wait for `bleepstore confirm-restore`. Null if the metadata cannot be read.'}
         backup:
           type: [object, 'null']
           description: The scheduled backups. Null if this server makes none, or if the metadata cannot be read.

@@ -35,6 +35,7 @@ GUIDES = {
     "move-bucket": "operate/storage.md",
     "backup": "tasks/backups.md",
     "restore": "tasks/backups.md",
+    "confirm-restore": "tasks/backups.md",
     "safety-copies": "tasks/backups.md",
     "export": "operate/metadata.md",
     "import": "operate/metadata.md",

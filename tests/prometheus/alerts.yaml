@@ -309,6 +309,18 @@ tests:
       - {series: 'bleepstore_backup_failing{job="bleepstore", instance="s3:9000"}', values: '1x30 0x60'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreBackupFails", alertstate="firing"})', eval_time: 80m, exp_samples: []}
+  - name: BleepStoreRestoreIsUnconfirmed fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_restore_unconfirmed{job="bleepstore", instance="s3:9000"}', values: '1x30'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreRestoreIsUnconfirmed", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="BleepStoreRestoreIsUnconfirmed", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreRestoreIsUnconfirmed is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_restore_unconfirmed{job="bleepstore", instance="s3:9000"}', values: '1x10 0x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreRestoreIsUnconfirmed", alertstate="firing"})', eval_time: 20m, exp_samples: []}
   - name: BleepStoreDatabaseIsDamaged fires
     interval: 1m
     input_series:

@@ -10,6 +10,7 @@ import flask
 
 from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.errors import NotFound
+from bleepstore.core import restore_hold
 from bleepstore.core.feed import descriptions, status, subscriptions
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identity_errors import ValidationError
@@ -108,6 +109,7 @@ def resend_dead_letter(position: str) -> tuple[str, int]:
     from bleepstore.events.targets.base import TargetError
 
     consumer, letter = _letter(position)
+    restore_hold.require_confirmed(call().store.metadata)
     try:
         with closing(Broker(_target_of(consumer))) as broker:
             if consumer == CONSUMER:

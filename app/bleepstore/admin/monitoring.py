@@ -19,6 +19,7 @@ from bleepstore.admin.errors import NotFound
 from bleepstore.backup import schedule
 from bleepstore.config.display import shown
 from bleepstore.config.paths.description import describe_locations
+from bleepstore.core import restore_hold
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.integrity import damage
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
@@ -55,6 +56,7 @@ def get_status() -> dict[str, Any]:
         "integrity": _integrity() if has_metadata else None,
         "failing_origins": sum(each.is_failing for each in origins.attached()) if has_metadata else None,
         "tier_problems": _tier_problems() if has_metadata else None,
+        "is_restore_unconfirmed": _is_restore_unconfirmed() if has_metadata else None,
         "backup": _backup() if has_metadata and config.makes_backups else None,
         "safety_copies": _safety_copies() if has_metadata and config.makes_safety_copies else None,
     }
@@ -138,6 +140,12 @@ def _integrity() -> dict[str, Any] | None:
         "last_scrub": None if record.finished_ms is None else date(record.finished_ms),
         "is_scrubbing": record.cursor is not None,
     }
+
+
+def _is_restore_unconfirmed() -> bool | None:
+    with suppress(S3Error):
+        return restore_hold.is_on(call().store.metadata)
+    return None
 
 
 def _backup() -> dict[str, Any] | None:

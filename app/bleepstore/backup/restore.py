@@ -23,6 +23,7 @@ from bleepstore.backup.format import Manifest, RequiredBlob
 from bleepstore.backup.repository import BackupError, Repository, RepositoryError
 from bleepstore.backup.restore_marker import RestoreMarker
 from bleepstore.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Workers
+from bleepstore.core import restore_hold
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import EditNotes, MetadataStore
@@ -173,10 +174,12 @@ class Restore:
         skips_damaged: bool = False,
         load: Load | None = None,
         inspect: Callable[[SnapshotReader], object] = lambda _: None,
+        is_held: bool = True,
     ) -> None:
         """Restore the blobs (if `has_objects`) and then the metadata. Raises: BackupError, S3Error.
 
-        `inspect` may read the snapshot, and refuse it, before anything is written.
+        `inspect` may read the snapshot, and refuse it, before anything is written. If the store `is_held`, it waits
+        for `confirm-restore`.
         """
         self._check(has_objects=has_objects)
         inspect(self._reader)
@@ -195,11 +198,11 @@ class Restore:
             self._marker.require_absent()
         self._reader.restore_metadata(
             load or self._metadata.restore,
-            partial(self._notes, Transfer.FULL_RESTORE if has_objects else Transfer.METADATA_RESTORE),
+            partial(self._notes, Transfer.FULL_RESTORE if has_objects else Transfer.METADATA_RESTORE, is_held),
         )
         self._marker.remove()
 
-    def _notes(self, transfer: Transfer, notes: Mapping[str, str]) -> dict[str, str]:
+    def _notes(self, transfer: Transfer, is_held: bool, notes: Mapping[str, str]) -> dict[str, str]:
         self.is_unaccepted_salvage = bool(notes.get(properties.SALVAGE.name))
         if self.is_unaccepted_salvage and self._metadata.name != "sqlite":
             raise BackupError(
@@ -207,7 +210,7 @@ class Restore:
                 "delete markers. Restore it with the engine sqlite, which serves only root until you accept it, and back "
                 "that store up again. Or choose another snapshot with --snapshot."
             )
-        return restored_notes(transfer, notes)
+        return restored_notes(transfer, notes, is_held=is_held)
 
     def _check(self, *, has_objects: bool) -> None:
         manifest, backends = self._manifest, self._storage.members()
@@ -243,16 +246,18 @@ class Restore:
                 )
 
 
-def restored_notes(transfer: Transfer, notes: Mapping[str, str]) -> dict[str, str]:
+def restored_notes(transfer: Transfer, notes: Mapping[str, str], *, is_held: bool | None = None) -> dict[str, str]:
     """Return the system properties for a store that goes back to an earlier state.
 
     Storage that stays in use may hold newer blobs, to which the restored metadata does not refer. To protect them, each
     ownership record forgets who last used its location. At its next start, the server assumes that an unknown server
     has used it, and suspends deletes there until the operator decides how to proceed, however recent the backup is.
+
+    `is_held` starts or ends the hold of a restored store. By default, that stays as it was in the earlier state.
     """
     return {
         name: _without_session(text) if properties.OWNERSHIP.covers(name) else text
-        for name, text in properties.kept(notes, transfer).items()
+        for name, text in restore_hold.in_properties(properties.kept(notes, transfer), is_held).items()
     } | {properties.RESTORED_MS.name: str(runtime.now_ms())}
 
 

@@ -11,6 +11,7 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.backup.schedule import Record, Schedule
+from bleepstore.core import restore_hold
 from bleepstore.core.background import Background, Step
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.leases import ERROR_MAX_CHARS, ExpiringLease
@@ -44,11 +45,15 @@ class ScheduleRunner(Background):
         super().__init__(schedule.name, store, ExpiringLease(store, f"{schedule.name}.schedule", holder), _NoCounters())
         self._settings = settings
         self._schedule = schedule
+        self._is_on_hold = False
         self.steps = [Step("run", self._run_if_due, min(CHECK_EVERY_S, schedule.every_s / 4))]
 
     def _run_if_due(self, now: Moment) -> bool:
         schedule, store = self._schedule, self._store
-        if schedule.is_due(schedule.read(store), now.steady_ms):
+        was_on_hold, self._is_on_hold = self._is_on_hold, schedule.is_on_hold(store)
+        if self._is_on_hold and not was_on_hold:
+            self._log.warning(f"{self._name}.held", extra={"reason": restore_hold.REASON})
+        if not self._is_on_hold and schedule.is_due(schedule.read(store), now.steady_ms):
             record = schedule.begin(store)
             try:
                 result = self._run(record)

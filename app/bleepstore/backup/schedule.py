@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from bleepstore.core import restore_hold
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.store import Store
 from bleepstore.metadata import properties
@@ -40,6 +41,10 @@ class Schedule(NamedTuple):
     stored: Property[Record]
     every_s: int
     repository: str = ""
+
+    def is_on_hold(self, store: Store) -> bool:
+        """Return whether runs wait for `confirm-restore`. Safety copies stay on this machine, and never do."""
+        return bool(self.repository) and restore_hold.is_on(store.metadata)
 
     def read(self, store: Store) -> Record:
         return self._own(self.stored.read(store.metadata))

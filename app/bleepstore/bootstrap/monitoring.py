@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 def register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
     """Register the metrics that are computed at each Prometheus scrape: those about the store and the processes."""
+    from bleepstore.core import restore_hold
     from bleepstore.core.clock.store_clock import StoreClock
     from bleepstore.core.gc.garbage import backlog
     from bleepstore.core.gc.quarantine import quarantines
@@ -38,6 +39,7 @@ def register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
         garbage=lambda: scraped.backlog_gauges(*garbage()),
         orphans=lambda: scraped.orphan_gauges(quarantines(store)),
         deletes=lambda: scraped.suspension_gauges(store.delete_gate.why_suspended, store.storage.members()),
+        restore=lambda: scraped.restore_gauges(restore_hold.is_on(metadata)),
         damage=lambda: scraped.damage_gauges(damage.read(metadata)),
         databases=partial(scraped.database_gauges, scraped.databases_of(config)),
         clock=lambda: scraped.clock_gauges(StoreClock(store).difference_s()),

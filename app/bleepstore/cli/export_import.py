@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import tempfile
+from argparse import Namespace
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 
@@ -14,21 +15,23 @@ from bleepstore.backup.export.file_reader import ImportRefused, open_checked
 from bleepstore.backup.export.import_checks import blobs_in
 from bleepstore.backup.export.importer import Importer, Report, abandon, bucket_being_filled
 from bleepstore.backup.workers import BackupReport
-from bleepstore.cli import export_target
+from bleepstore.cli import confirm_restore, export_target
 from bleepstore.cli.exclusive import exclusive_use
 from bleepstore.cli.export_blobs import BlobFinder, report_missing
 from bleepstore.cli.failures import print_error
-from bleepstore.cli.invocation import Invocation
+from bleepstore.cli.invocation import PROBLEMS, Invocation
 from bleepstore.cli.origin_guard import require_outside
 from bleepstore.cli.progress import Display
 from bleepstore.cli.store import opened
 from bleepstore.config.kinds import ConfigError
+from bleepstore.core import restore_hold
 from bleepstore.core.feed import status
 from bleepstore.core.import_state import require_finished
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.events.queue import dead_letters
 from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
 from bleepstore.server.locks import DataLocked
 
 ABANDONED = (
@@ -107,6 +110,7 @@ def _undelivered(store: Store) -> list[str]:
 
 
 def import_(invocation: Invocation) -> int:
+    """Return 1 if the import has failed, has skipped a bucket or the users, or refers to blobs that are gone."""
     options, config = invocation.options, invocation.config
     if config.metadata.engine == "memory":
         raise ConfigError("metadata.engine: memory keeps no data after the command, so nothing can be imported into it")
@@ -125,25 +129,37 @@ def import_(invocation: Invocation) -> int:
                 print(ABANDONED if abandon(metadata) else "import: there is no unfinished import")
                 if bucket:
                     print(f"The bucket {bucket} may be incomplete. A later import fills it only with --replace.")
+                _confirm_or_announce(metadata, options)
                 return 0
             display = stack.enter_context(Display())
             show = _progress_callback(display, "writing the metadata")
             blobs = stack.enter_context(closing(BlobFinder(config)))
             report = Importer(metadata, file, replaces=options.replace, has_blob=blobs.has, tell=show).run()
+            display.end()
+            _print(report)
+            _confirm_or_announce(metadata, options)
             exclusive.close()  # servers can start while the blobs are checked
         except (DataLocked, ImportRefused, OSError, S3Error) as error:
             return print_error(error)
-        display.end()
-        _print(report)
-        return report_missing(blobs, blobs_in(file, file.buckets.keys() - report.kept))
+        status = report_missing(blobs, blobs_in(file, file.buckets.keys() - report.kept))
+        return PROBLEMS if report.kept or report.identities_skipped else status
+
+
+def _confirm_or_announce(metadata: MetadataStore, options: Namespace) -> None:
+    if options.confirms:
+        restore_hold.confirm(metadata)
+    elif restore_hold.is_on(metadata):
+        confirm_restore.announce("import", options)
 
 
 def _print(report: Report) -> None:
     for name in report.kept:
-        print(f"the bucket {name} was there already, and was left as it is", file=sys.stderr)
+        print(
+            f"the bucket {name} was there already, and was left as it is. Use --replace to replace it", file=sys.stderr
+        )
     if report.identities_skipped:
         print(
-            f"{report.identities_skipped} users, keys and policies of the file were left out, because this store has "
+            f"{report.identities_skipped} users, keys, policies or targets of the file were left out, because this store has "
             "its own. Use --replace to replace them",
             file=sys.stderr,
         )

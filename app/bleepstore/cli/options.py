@@ -12,13 +12,14 @@ from typing import TYPE_CHECKING
 from bleepstore.cli import cluster_options, disk_options, tier_options
 from bleepstore.cli.invocation import Commands
 from bleepstore.cli.migration import options as migration_options
-from bleepstore.cli.spellings import add_dry_run, add_endpoint_url, whole_seconds
+from bleepstore.cli.spellings import add_confirm, add_dry_run, add_endpoint_url, whole_seconds
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.cli import (
         clock,
         cluster,
+        confirm_restore,
         disk,
         export_import,
         health,
@@ -36,6 +37,7 @@ else:
     backup = LazyModule("bleepstore.cli.backup.command")
     clock = LazyModule("bleepstore.cli.clock")
     cluster = LazyModule("bleepstore.cli.cluster")
+    confirm_restore = LazyModule("bleepstore.cli.confirm_restore")
     disk = LazyModule("bleepstore.cli.disk")
     export_import = LazyModule("bleepstore.cli.export_import")
     health = LazyModule("bleepstore.cli.health")
@@ -218,6 +220,9 @@ def _add_backup(commands: Commands) -> None:
         action="store_true",
         help="restore even if the configuration lacks the secret that encrypted the users' keys",
     )
+    add_confirm(parser)
+    text = "Let a restored, imported or rebuilt store start replication, events and scheduled backups."
+    commands.add("confirm-restore", lambda call: confirm_restore.run(call), text).set_defaults(is_anonymous=True)
 
 
 def _add_safety_copies(commands: Commands) -> None:
@@ -257,6 +262,7 @@ def _add_export(commands: Commands) -> None:
         action="store_true",
         help="replace existing buckets and users with those in the file instead of skipping them",
     )
+    add_confirm(parser)
     parser.set_defaults(is_anonymous=True)
 
 

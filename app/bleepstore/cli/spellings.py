@@ -18,6 +18,11 @@ def add_dry_run(parser: ArgumentParser, text: str) -> None:
     parser.add_argument(DRY_RUN, action="store_true", help=text)
 
 
+def add_confirm(parser: ArgumentParser) -> None:
+    text = "this store replaces the original, so let replication, events and scheduled backups start without waiting"
+    parser.add_argument("--confirm", action="store_true", dest="confirms", help=text)
+
+
 def add_endpoint_url(parser: ArgumentParser, text: str) -> None:
     """Add the flag with its alias. `options.endpoint_flag` is the spelling that the user chose."""
     parser.add_argument(ENDPOINT_URL, default="", metavar="URL", help=text)

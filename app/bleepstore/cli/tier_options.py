@@ -6,7 +6,7 @@ import argparse
 from datetime import datetime
 
 from bleepstore.cli.invocation import Command, Commands
-from bleepstore.cli.spellings import seconds
+from bleepstore.cli.spellings import add_confirm, seconds
 
 
 def add_commands(group: Commands, run: Command) -> None:
@@ -31,6 +31,7 @@ def add_commands(group: Commands, run: Command) -> None:
     parser.add_argument(
         "--read-only", action="store_true", help="make a copy that leaves the cold tier to the server that uses it"
     )
+    add_confirm(parser)
     parser = group.add("detach", run, "Copy all data to the hot tier, and stop using the cold one.")
     parser.add_argument("--skip-damaged", action="store_true", help="accept the loss of blobs that the cold tier lacks")
 

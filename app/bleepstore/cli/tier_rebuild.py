@@ -9,6 +9,7 @@ from contextlib import closing, contextmanager
 from functools import partial
 
 from bleepstore import registry
+from bleepstore.cli import confirm_restore
 from bleepstore.cli.backup import engines
 from bleepstore.cli.backup.repo_factory import scratch
 from bleepstore.cli.exclusive import exclusive_use
@@ -37,8 +38,12 @@ def run(invocation: Invocation) -> int:
     config, options = invocation.config, invocation.options
     backend = TieredStorage.from_config(config)
     cold, into = backend.cold, _into_cluster if config.is_cluster else _into_directory
-    create = partial(rebuild, cold, time_ms=options.time, report=report, is_read_only=options.read_only)
+    create = partial(
+        rebuild, cold, time_ms=options.time, report=report, is_read_only=options.read_only, is_held=not options.confirms
+    )
     with into(config, backend, create, is_read_only=options.read_only) as path, closing(SqliteStore(path)) as metadata:
+        if not (options.confirms or options.read_only):  # a read-only copy never sends anything
+            confirm_restore.announce("tier rebuild", options)
         report("checking that the cold tier has every blob; the server can start meanwhile")
         metadata.open()
         if missing := count_missing(CommitLog(metadata), cold):

@@ -50,6 +50,7 @@ FORMER_CLOCK = _declare("clock", _DATABASE, "the clock that earlier releases wri
 
 # Restores, rebuilds and imports set this, so that replication does not send outdated changes over newer ones.
 RESTORED_MS = _declare("restored", Transfer.CONVERSION, "the time of the last restore")
+RESTORE_HOLD = _declare("restore_hold", _DATABASE, "the hold of a restored store")  # see core/restore_hold.py
 SALVAGE = _declare("salvage", _DATABASE, "the report of a salvage that the operator has not accepted")
 # No S3 server starts while one of these three shows unfinished work.
 RESTORING = _declare("restoring", _NEVER, "the id of the snapshot whose blobs are being restored")

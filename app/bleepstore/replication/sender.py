@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final, TypeVar
 
 from bleepstore import runtime
-from bleepstore.core import lookup, replication_progress as progress
+from bleepstore.core import lookup, replication_progress as progress, restore_hold
 from bleepstore.core.lifecycle.rules import versions_of
 from bleepstore.core.replication_progress import Counts, Pause, Witness
 from bleepstore.core.store import Store
@@ -388,11 +388,12 @@ def is_eligible(bucket: Bucket, version: Version) -> bool:
 def replicate_version(store: Store, bucket: Bucket, version: Version) -> None:
     """Make sure now that each destination whose rules select a version has it. Versions may come in any order.
 
-    Raises: InvalidRequest (no rule selects it, or it is refused), NoSuchVersion, or an error with the status 5xx if
-    another attempt may succeed.
+    Raises: InvalidRequest (no rule selects it, it is refused, or the store is on hold), NoSuchVersion, or an error
+    with the status 5xx if another attempt may succeed.
     """
     if not is_eligible(bucket, version):
         raise InvalidRequest("No enabled replication rule selects this version.")
+    restore_hold.require_confirmed(store.metadata)
     failure = ""
     for destination_id in rules_of(bucket).enabled:
         with closing(Sender(store, bucket, destination_id)) as sender:

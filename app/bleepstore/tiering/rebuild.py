@@ -46,12 +46,18 @@ class _Unusable(Exception):
 
 
 def rebuild(
-    cold: ColdTier, path: str, time_ms: int | None, report: Callable[[str], object], *, is_read_only: bool = False
+    cold: ColdTier,
+    path: str,
+    time_ms: int | None,
+    report: Callable[[str], object],
+    *,
+    is_read_only: bool = False,
+    is_held: bool | None = None,
 ) -> Point:
     """Create the database `path` with the state at `time_ms`, or with the newest state. Raises: S3Error.
 
     The database appears only when it is complete. Unless `is_read_only`, its first server takes over the cold tier,
-    provided that nothing has been shipped there in the meantime.
+    provided that nothing has been shipped there in the meantime. `is_held` is as for `restored_notes`.
     """
     marker = read_marker(cold)
     files = cold.files()
@@ -65,7 +71,7 @@ def rebuild(
         report(f"reading the checkpoint of {exact_time(checkpoint.last_ms)} and {len(replays)} segments")
         try:
             with _blaming(checkpoint):
-                return rereading(partial(_restore, cold, path, checkpoint, replays, timeline, token))
+                return rereading(partial(_restore, cold, path, checkpoint, replays, timeline, token, is_held))
         except _Unusable as error:
             report(f"{error.file.name} is damaged or gone")
             unusable.append(error.file)
@@ -105,7 +111,13 @@ def _target(cold: ColdTier, files: Sequence[LogFile], time_ms: int | None) -> tu
 
 
 def _restore(
-    cold: ColdTier, path: str, checkpoint: LogFile, replays: Sequence[Replay], timeline: str, token: str
+    cold: ColdTier,
+    path: str,
+    checkpoint: LogFile,
+    replays: Sequence[Replay],
+    timeline: str,
+    token: str,
+    is_held: bool | None,
 ) -> Point:
     point = Point(timeline, checkpoint.last, checkpoint.last_ms)
 
@@ -120,7 +132,7 @@ def _restore(
                 point = Point(timeline, commits[-1].position, commits[-1].committed_ms)
             connection.execute(_RESET, {**point._asdict(), "token": token, "fence": "" if token else READ_ONLY})
 
-    snapshot.restore(path, cold.read(checkpoint), partial(restored_notes, Transfer.REBUILD), replay)
+    snapshot.restore(path, cold.read(checkpoint), partial(restored_notes, Transfer.REBUILD, is_held=is_held), replay)
     return point
 
 

@@ -215,6 +215,14 @@ groups:
           summary: BleepStore at {{ $labels.instance }} cannot make its scheduled backup
           description: Every attempt has failed for an hour. The console and the log event backup.failed give the reason.
           runbook: specs/alerts.md#bleepstorebackupfails
+      - alert: BleepStoreRestoreIsUnconfirmed
+        expr: bleepstore_restore_unconfirmed == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} was restored, and waits for your confirmation
+          description: Replication, events and scheduled backups wait. If this store replaces the original, run bleepstore confirm-restore.
+          runbook: specs/alerts.md#bleepstorerestoreisunconfirmed
       - alert: BleepStoreDatabaseIsDamaged
         expr: bleepstore_database_damaged == 1
         labels: {severity: critical}

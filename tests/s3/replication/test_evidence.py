@@ -226,7 +226,7 @@ def test_a_restored_store_adds_what_is_missing_and_undoes_nothing(
     server.kill9()
     pair.far.delete_object(Bucket=pair.replica, Key="lost", VersionId=latest["lost"][0]["VersionId"])
     server.data_dir = tmp_path / "restored"
-    run(server, load, saved)
+    run(server, load, saved, "--confirm")
     server.start()
     wait_until(lambda: (pair.status()["scan"] or {}).get("kind") == "compare", "the comparison")
     here.settle(pair.source)

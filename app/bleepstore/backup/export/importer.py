@@ -39,7 +39,7 @@ from bleepstore.backup.export.file_reader import (
     bucket_of,
     parse,
 )
-from bleepstore.core import tasks
+from bleepstore.core import restore_hold, tasks
 from bleepstore.core.buckets.crud import make_ordinary
 from bleepstore.core.encryption import key_checks
 from bleepstore.core.feed import subscriptions
@@ -88,7 +88,7 @@ class Report:
     * `aborted` counts multipart uploads in the file that could not be restored. Replacing a bucket aborts its open
       uploads, and an aborted upload cannot be restored even if the file lists it.
     * `identities_skipped` counts the users, keys and policies that were skipped because the store has its own
-      identities.
+      identities. The stored notification targets are skipped with them, and count as one.
     """
 
     buckets: int = 0
@@ -197,6 +197,8 @@ class Importer:
             deleted = {name for name in self._file.buckets if not self._has_bucket(name)}
             import_checks.require_blobs(self._metadata, self._file, deleted, self._has_blob)
         self._save(replaces=replaces)
+        if replaces or self._state.is_new or not all(map(self._has_bucket, self._file.buckets)):
+            restore_hold.start(self._metadata)  # before the first rule or target, because the import may be abandoned
         tasks.drop_history_jobs(self._metadata)  # their buckets and callers may be replaced
         if replaces and not self._done:
             self._remove_identities()
@@ -285,6 +287,8 @@ class Importer:
         wanted = properties.kept_by(Transfer.EXPORT) if self._state.is_new else []
         if not self._state.keeps_identities:
             wanted += properties.kept_by(Transfer.SECRET_EXPORT)
+        elif name == properties.TARGETS.name and text:
+            self.report.identities_skipped += 1
         for each in wanted:
             if each.name == name:
                 each.offer(self._metadata, text)

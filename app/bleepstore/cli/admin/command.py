@@ -119,6 +119,8 @@ def _status(client: AdminClient, options: Options) -> None:
         general["damaged"] = f"{integrity['damaged']}{advice}"
     if damaged := [name for name, part in found["parts"].items() if DAMAGED in (part.get("detail") or "")]:
         general["database"] = f"damaged ({', '.join(damaged)}; see docs/operate/integrity.md)"
+    if found.get("is_restore_unconfirmed"):
+        general["restore"] = "unconfirmed (replication, events and backups wait for `bleepstore confirm-restore`)"
     if backup := found.get("backup"):
         problem = backup["error"] or ("overdue" if backup["is_overdue"] else "")
         general["backup"] = f"{backup['last_success'] or 'never'}{problem and f' ({problem})'}"

@@ -23,6 +23,7 @@ from bleepstore.backup.repository import BackupError, Repository, RepositoryErro
 from bleepstore.backup.restore import Restore, SnapshotReader, find
 from bleepstore.backup.workers import BackupReport
 from bleepstore.bootstrap.store_factory import build_store
+from bleepstore.cli import confirm_restore
 from bleepstore.cli.backup import engines
 from bleepstore.cli.backup.output import BackupOutput, ListOutput, described
 from bleepstore.cli.backup.repo_factory import (
@@ -235,7 +236,11 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         inspect = partial(_require_identity_key, options, config, manifest, parent)
         try:
             run.run(
-                has_objects=not options.metadata_only, skips_damaged=options.skips_damaged, load=load, inspect=inspect
+                has_objects=not options.metadata_only,
+                skips_damaged=options.skips_damaged,
+                load=load,
+                inspect=inspect,
+                is_held=not options.confirms,
             )
             if not options.metadata_only:
                 _record_storage(config, checks_cold_tier=not adopts)
@@ -247,6 +252,8 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
     where = "in the database" if metadata.is_remote else f"in {directory}"
     where = "in the cluster" if config.is_cluster else "on the disks" if config.manages_rqlite else where
     print(f"restore: {described(manifest)} is {where}")
+    if not options.confirms:
+        confirm_restore.announce("restore", options)
     _warn_of_origins("restore", manifest)
     _warn_of_salvage("restore", run.is_unaccepted_salvage)
     return 1 if run.report.problems or manifest.damaged else 0

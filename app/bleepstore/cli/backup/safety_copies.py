@@ -6,17 +6,20 @@ import os
 import sys
 import tempfile
 from argparse import Namespace
+from collections.abc import Mapping
 from functools import partial
 
 from bleepstore.backup.format import CHUNK_BYTES
 from bleepstore.backup.repository import BackupError
 from bleepstore.backup.restore import restored_notes
+from bleepstore.cli import confirm_restore
 from bleepstore.cli.backup.repo_factory import require_room
 from bleepstore.cli.exclusive import exclusive_use
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.config import Config, ConfigError
 from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata import properties
 from bleepstore.metadata.sqlite import snapshot
 from bleepstore.metadata.system_property import Transfer
 from bleepstore.util import safety_copies
@@ -69,23 +72,33 @@ def restore(options: Namespace, config: Config) -> int:
         return OK
     database = _database(config)
     with exclusive_use(config):
-        _load(copy, database)
+        is_held = _load(copy, database, confirms=options.confirms)
     print(
         f"restore: {copy} is now {database}. The blobs of newer objects are kept, and the server's log says how to "
         "recover them. `bleepstore fsck --quick` names the objects whose blobs were deleted after the copy was made."
     )
+    if is_held:
+        confirm_restore.announce("restore", options)
     return OK
 
 
-def _load(copy: str, database: str) -> None:
+def _load(copy: str, database: str, *, confirms: bool = False) -> bool:
+    """Return whether the store waits for `confirm-restore`, as it did when the copy was made."""
+    edited: dict[str, str] = {}
+
+    def edit(notes: Mapping[str, str]) -> dict[str, str]:
+        edited.update(restored_notes(Transfer.METADATA_RESTORE, notes, is_held=False if confirms else None))
+        return edited
+
     with open(copy, "rb") as file:
         if not os.fstat(file.fileno()).st_size:  # SQLite would take it for a new database
             raise BackupError(f"{copy} is empty.")
         chunks = iter(partial(file.read, CHUNK_BYTES), b"")
         try:
-            snapshot.restore(database, chunks, partial(restored_notes, Transfer.METADATA_RESTORE))
+            snapshot.restore(database, chunks, edit)
         except ServiceUnavailable as error:
             raise BackupError(f"{copy}: {error.message}") from error
+    return bool(edited.get(properties.RESTORE_HOLD.name))
 
 
 def _database(config: Config) -> str:

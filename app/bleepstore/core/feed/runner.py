@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.core import restore_hold
 from bleepstore.core.feed import descriptions
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed, FeedObserver, NotConfigured
 from bleepstore.core.feed.subscriptions import HISTORY, dropped_up_to, last_subscription
@@ -48,6 +49,7 @@ class Runner:
         self._poll_s = POLL_MIN_S
         self._has_other_work = False
         self._is_behind = True
+        self._is_on_hold = False
 
     def start(self) -> None:
         self.is_running = True
@@ -61,7 +63,7 @@ class Runner:
             return self._failed(error)
         if self._failures:
             _log.info("feed.recovered", extra={"consumer": self._name, "failures": self._failures})
-        self._failures, self.lease.error = 0, ""
+        self._failures, self.lease.error = 0, restore_hold.REASON if self._is_on_hold else ""
         return wait_s
 
     def stop(self) -> None:
@@ -87,6 +89,7 @@ class Runner:
         self._position = self._acknowledged = position
         self._subscription, self._subscribed_s = last_subscription(self._store, self._name), self._store.monotonic()
         self._is_behind = True
+        self._notice_hold()
         self._consumer = self._build()
         return self._consumer
 
@@ -98,7 +101,10 @@ class Runner:
             self._checked_s = now_s
             if self._is_behind:
                 self._limit_backlog(consumer)
+            self._notice_hold()
         self._is_behind = True
+        if self._is_on_hold:
+            return CHECK_EVERY_S
         events = self._tail.read(self._position, consumer.batch_max, self._poll_s / 2)
         done = consumer.deliver(events) if events and self.lease.is_held else 0
         self._is_behind = done < len(events) or done == consumer.batch_max
@@ -117,6 +123,15 @@ class Runner:
         poll_max_s = consumer.poll_max_s if self._store.metadata.is_remote else EMBEDDED_POLL_MAX_S
         self._poll_s = POLL_MIN_S if done else min(self._poll_s * POLL_GROWTH, poll_max_s, consumer.poll_max_s)
         return max(self._poll_s, consumer.linger_s)
+
+    def _notice_hold(self) -> None:
+        """Learn whether deliveries must wait for `confirm-restore`. The backlog's limit applies meanwhile."""
+        was_on_hold, self._is_on_hold = (
+            self._is_on_hold,
+            self._name != HISTORY and restore_hold.is_on(self._store.metadata),
+        )
+        if self._is_on_hold and not was_on_hold:
+            _log.warning("feed.held", extra={"consumer": self._name, "reason": restore_hold.REASON})
 
     def _acknowledge(self) -> None:
         position = self._position

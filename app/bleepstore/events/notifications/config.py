@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
+from bleepstore.core import restore_hold
 from bleepstore.core.feed import subscriptions
 from bleepstore.core.store import Store
 from bleepstore.domain.config import notifications
@@ -59,7 +60,8 @@ def put_configuration(store: Store, bucket: Bucket, rules: Sequence[Rule], reque
     if validates:
         test_event = records.test_event(bucket.name, request_id, store.now_ms())
         for rule, target in unchecked.values():
-            _THREADS.offload(_validate, rule, target, test_event if _gets_test_event(rule) else None)
+            sends = _gets_test_event(rule) and not restore_hold.is_on(store.metadata)
+            _THREADS.offload(_validate, rule, target, test_event if sends else None)
     for target_id in dict.fromkeys(rule.target for rule in stored):
         subscriptions.subscribe(store, consumer_name(target_id))
     store.metadata.put_document(bucket.name, NOTIFICATION, notifications.dump(stored) if stored else None, new_op_id())
@@ -68,6 +70,7 @@ def put_configuration(store: Store, bucket: Bucket, rules: Sequence[Rule], reque
 def send_test(store: Store, bucket: Bucket, rule_id: str, request_id: str) -> None:
     """Send a test event to the target of one of the bucket's rules. Raises: InvalidArgument, SlowDown."""
     store.require_writable()
+    restore_hold.require_confirmed(store.metadata)
     rule = next((each for each in configuration(bucket) if each.id == rule_id), None)
     if rule is None:
         raise InvalidArgument("The bucket no longer has this notification rule.")

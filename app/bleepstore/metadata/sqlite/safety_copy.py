@@ -151,9 +151,15 @@ def _state_of_copy(path: str) -> _State | None:
 
 
 def _state(connection: apsw.Connection) -> _State:
-    store, restored, identity_key, targets = (
+    store, restored, *settings = (
         connection.execute(_NOTE, (each.name,)).get
-        for each in (properties.STORE_ID, properties.RESTORED_MS, properties.IDENTITY_KEY, properties.TARGETS)
+        for each in (
+            properties.STORE_ID,
+            properties.RESTORED_MS,
+            properties.IDENTITY_KEY,
+            properties.TARGETS,
+            properties.RESTORE_HOLD,
+        )
     )
     sequence = connection.execute("SELECT sequence FROM plan").get
-    return _State((store, restored), sequence, (identity_key, targets, connection.execute(_USER_QUOTAS).fetchall()))
+    return _State((store, restored), sequence, (*settings, connection.execute(_USER_QUOTAS).fetchall()))

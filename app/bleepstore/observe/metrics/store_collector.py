@@ -162,6 +162,10 @@ def suspension_gauges(why_suspended: Callable[[str], str], backends: Iterable[st
     return [gauge("deletes_suspended", "1 while all deletes of blobs wait for the operator", suspended, "backend")]
 
 
+def restore_gauges(is_on_hold: bool) -> list[Metric]:
+    return [gauge("restore_unconfirmed", "1 while a restored store waits for confirm-restore", {(): is_on_hold})]
+
+
 class Damage(Protocol):
     @property
     def damaged(self) -> int: ...

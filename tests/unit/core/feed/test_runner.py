@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from bleepstore.core import leases
+from bleepstore.core import leases, restore_hold
 from bleepstore.core.feed import descriptions, runner, tail
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed, FeedObserver, NotConfigured
 from bleepstore.core.feed.history import History
@@ -70,6 +70,21 @@ def test_events_arrive_in_order_whatever_part_of_a_batch_is_accepted(world):
     assert consumer.keys == list("abcde")
     head, positions = world.metadata.feed_positions()
     assert positions[NAME] == head
+
+
+def test_a_restored_store_keeps_its_backlog_within_the_limit_until_it_is_confirmed(world):
+    consumer = Recorder()
+    restore_hold.start(world.metadata)
+    running = runner_of(world, consumer)
+    put(world, "a")
+    drop_backlog(world.store, NAME)
+    put(world, "b")
+    run(world, running, 2 * int(runner.RETIRE_AFTER_S))
+    assert (consumer.keys, len(consumer.gaps)) == ([], 1)
+    assert leases.last_error(world.store, NAME) == restore_hold.REASON
+    assert restore_hold.confirm(world.metadata)
+    run(world, running, 5)
+    assert (consumer.keys, leases.last_error(world.store, NAME)) == (["b"], "")
 
 
 def test_a_failure_is_published_and_retried_with_growing_pauses(world):

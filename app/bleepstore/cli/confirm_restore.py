@@ -1,0 +1,55 @@
+"""`bleepstore confirm-restore`, and the notice with which `restore`, `import` and `tier rebuild` name it."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from argparse import Namespace
+from contextlib import ExitStack
+
+from bleepstore.bootstrap.lost_database import require_database
+from bleepstore.bootstrap.store_factory import build_store, check_tiered
+from bleepstore.cli.exclusive import exclusive_use, require_servers_settings
+from bleepstore.cli.failures import print_error, reason_in
+from bleepstore.cli.invocation import OK, Invocation
+from bleepstore.config import ConfigError
+from bleepstore.core import restore_hold
+from bleepstore.domain.errors import S3Error
+from bleepstore.server.locks import DataLocked
+
+
+def run(invocation: Invocation) -> int:
+    """Open only the metadata, because the storage of an imported or rebuilt store is unusable until its first start."""
+    config = invocation.config
+    if config.metadata.engine == "memory":
+        raise ConfigError("metadata.engine: memory cannot hold a restored store; use the server's configuration")
+    require_servers_settings(config)
+    require_database(config)
+    if config.metadata.path and not os.path.exists(config.metadata.path):
+        raise ConfigError(f"{config.metadata.path} does not exist; specify the data directory with --data-dir")
+    store = build_store(config, is_command=True)
+    try:
+        with ExitStack() as stack:
+            if not store.metadata.shared:
+                stack.enter_context(exclusive_use(config))
+            store.metadata.open()
+            stack.callback(store.metadata.close)
+            check_tiered(config, store)
+            was_held = restore_hold.confirm(store.metadata)
+    except S3Error as error:
+        raise ConfigError(reason_in(config, error)) from error
+    except (DataLocked, OSError) as error:
+        return print_error(error)
+    done = "replication, events and scheduled backups are released"
+    print(f"confirm-restore: {done if was_held else 'nothing was changed, because this store needs no confirmation'}")
+    return OK
+
+
+def announce(name: str, options: Namespace) -> None:
+    """Tell the user of the command `name` how to end the hold on the store that its `options` select."""
+    flags = {"--config": options.config, "--data-dir": options.data_dir}
+    where = "".join(f" {flag} {shlex.quote(value)}" for flag, value in flags.items() if value)
+    print(
+        f"{name}: replication, events and scheduled backups wait, in case the original store still runs. If this store "
+        f"replaces it, run `{restore_hold.COMMAND}{where}` with the same settings."
+    )
