@@ -85,13 +85,18 @@ class SnapshotReader:
         if not skips_damaged:
             self._raise_if_damaged("Nothing can be served yet: this backup is damaged")
 
-    def restore_metadata(self, load: Load, edit_notes: EditNotes, step: str = "restoring the metadata") -> None:
+    def preview_metadata(self, trial: MetadataStore) -> None:
+        """Restore the metadata unchanged into the empty, temporary store `trial`. Raises: BackupError, S3Error."""
+        self.report.begin("reading the metadata")
+        trial.restore(self._chunks(), dict)
+
+    def restore_metadata(self, load: Load, edit_notes: EditNotes) -> None:
         """Pass the snapshot's metadata to `load`.
 
         The callback `edit_notes` receives the snapshot's system properties, and returns the properties that the
         restored store should have. Raises: BackupError, S3Error.
         """
-        self.report.begin(step)
+        self.report.begin("restoring the metadata")
         load(self._chunks(), edit_notes)
 
     def _chunks(self) -> Iterator[bytes]:

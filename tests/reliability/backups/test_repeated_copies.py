@@ -79,8 +79,8 @@ def test_an_import_succeeds_only_while_the_storage_has_the_exported_objects(live
     command(live, "export", file)
     assert "was not checked" in command(RunningServer(tmp_path / "elsewhere"), "import", file)
     lose_metadata()
-    for _ in range(2):
-        assert "warning" not in command(live, "import", file)
+    for code in (0, 1):  # the second run skips the bucket
+        assert "warning" not in command(live, "import", file, code=code)
     assert_holds(live.start().client(), BUCKET, before)
     command(live, "backup", place)
     lose_metadata()

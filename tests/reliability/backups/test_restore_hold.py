@@ -14,6 +14,7 @@ from tests.s3 import notified
 from tests.support import engines
 from tests.support.backups import snapshots
 from tests.support.commands import admin_request, administered, command
+from tests.support.jobs import Jobs, generated, outcome
 from tests.support.replication import Site, keys, settings, status_of, wait_for_status
 from tests.support.servers import RunningServer, with_own_place
 from tests.support.waiting import wait_until
@@ -58,6 +59,10 @@ def test_replicas_events_and_backups_wait_for_the_confirmation(
         wait_until(lambda: "confirm-restore" in command(drill, "admin", "feed", "status")[0], "the reason")
         assert is_held(drill)
         assert "confirm-restore" in command(drill, "admin", "status")[0]
+        job = Jobs(drill).run(
+            {"S3ReplicateObject": {}}, ManifestGenerator=generated(source, EligibleForReplication=True)
+        )
+        assert outcome(job) == ("Complete", 0, 1)
         assert status_of(s3, source, "k") == "PENDING"
         assert (keys(far.s3, replica), receiver.requests, snapshots(repository)) == ([], [], made)
 

@@ -283,7 +283,7 @@ def test_a_target_survives_a_new_root_key_and_an_export(there: Site, start_serve
     assert '\\"sealed\\":\\"\\"' in run(server, "export", "-")
     run(server, "export", "--with-secrets", str(tmp_path / "export"))
     server.data_dir = tmp_path / "imported"
-    run(server, "import", str(tmp_path / "export"))
+    run(server, "import", "--confirm", str(tmp_path / "export"))
     server.secret_key = "a-new-secret-key-0123456789"
     with pytest.raises(ServerDied, match="former_identity_key"):
         server.start()

@@ -146,7 +146,7 @@ def test_an_imported_store_sends_what_waits_without_a_write(
     said = completed(server, "export", "--with-secrets", str(tmp_path / "export")).stderr
     assert f"omits the events that wait for replicate:{source}:" in said
     server.data_dir = tmp_path / "imported"
-    run(server, "import", str(tmp_path / "export"))
+    run(server, "import", "--confirm", str(tmp_path / "export"))
     with_null_versions(there.s3, replica)
     s3 = server.start().client()
     wait_for_status(s3, source, "k", "COMPLETED")

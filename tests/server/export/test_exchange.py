@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
-from tests.reliability.aftermath import completed, run
+from tests.reliability.aftermath import run
+from tests.support.commands import command
 from tests.support.databases import Database, Postgres, Rqlite
 from tests.support.iam_users import iam_of
 from tests.support.servers import RunningServer, boto_client
@@ -133,8 +134,8 @@ def test_import_reports_skipped_users(start_server: StartServer, tmp_path: Path)
     iam_of(target).create_user(UserName="bob")
     target.kill9()
     run(source, "export", str(tmp_path / "file"))
-    said = completed(target, "import", str(tmp_path / "file")).stderr
-    assert "1 users, keys and policies of the file were left out" in said
+    said = command(target, "import", tmp_path / "file", status=1)[1]
+    assert "1 users, keys, policies or targets of the file were left out" in said
     assert [user["UserName"] for user in iam_of(target.start()).list_users()["Users"]] == ["bob"]
 
 

@@ -8,8 +8,9 @@ from dataclasses import replace
 import pytest
 
 from bleepstore.config.model import Server
+from bleepstore.core import restore_hold
 from bleepstore.core.feed.consumer import DeliveryFailed
-from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.errors import InvalidRequest, ServiceUnavailable
 from bleepstore.domain.events import Event, EventRule
 from bleepstore.events.notifications import origin, targets
 from bleepstore.events.notifications.config import consumer_name, send_test
@@ -74,6 +75,14 @@ def test_an_event_waits_while_its_target_is_moved_and_removed(store, hook):
 )
 def test_the_origin_comes_from_the_configuration(server, url):
     assert origin.endpoint(server) == url
+
+
+def test_a_restored_store_sends_no_test_event(store, hook):
+    hook.requests.clear()
+    restore_hold.start(store.metadata)
+    with pytest.raises(InvalidRequest, match="confirm-restore"):
+        send_test(store, store.metadata.bucket("abc"), "all", "request")
+    assert hook.requests == []
 
 
 def test_a_read_only_store_sends_no_test_event(store, hook):

@@ -44,6 +44,7 @@ WRITE = re.compile(
 )
 ONLY_CONVERTED = {"restored", "origins/bucket/x", "orphans.x", "history/jobs", "history/job/x"}
 NEVER_KEPT = {"schedule.safety_copy", "cold_tier", "tier_shipper", "backup", "restoring", "batch_epoch", "feed.lease.x"}
+NEVER_KEPT |= {"removed_master_keys"}
 
 
 def test_a_property_can_be_written_only_through_its_declaration() -> None:

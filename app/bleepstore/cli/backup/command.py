@@ -327,7 +327,7 @@ def _require_identity_key(
         tempfile.TemporaryDirectory(prefix=TRIAL_PREFIX, dir=parent) as directory,
         closing(_trial_metadata(config, manifest, directory)) as trial,
     ):
-        reader.restore_metadata(trial.restore, dict, "reading the identity key")
+        reader.preview_metadata(trial)
         trial.open()
         if build_store(config).identities().key.over(trial).is_lost():
             raise BackupError(
