@@ -10,10 +10,13 @@ import shlex
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from bleepstore import read_lifecycle_rules
+from bleepstore.domain.config.lifecycle import Filter
 from tests.clients.drivers import run
 from tests.clients.mc import Mc, mc_and_server
 from tests.support.components import require
@@ -228,6 +231,30 @@ def test_lifecycle_rules(mc: Mc) -> None:
     mc("ilm", "rule", "add", f"b/{bucket}", "--noncurrent-expire-newer", "3")
     rules = json.loads(mc("ilm", "rule", "export", f"b/{bucket}"))["Rules"]
     assert rules[-1]["NoncurrentVersionExpiration"] == {"NewerNoncurrentVersions": 3}
+
+
+@pytest.mark.ci
+def test_an_imported_rule_with_nulls_selects_what_its_preview_does(mc: Mc) -> None:
+    tag = {"Key": "k", "Value": "v"}
+    filters = [
+        None, {"Prefix": None}, {"Prefix": "a", "Tag": None, "And": None}, {"Prefix": None, "Tag": tag},
+        {"And": {"Prefix": None, "Tags": [tag], "ObjectSizeLessThan": None}}, {"And": {"Prefix": "a", "Tags": None}},
+    ]  # fmt: skip
+    common = {"Status": "Enabled", "Prefix": None, "Expiration": {"Days": 3, "Date": None}}
+    rules = [common | {"ID": str(number), "Filter": each} for number, each in enumerate(filters)]
+    (file := mc.home / "rules.json").write_text(json.dumps({"Rules": rules}))
+    bucket = mc.bucket()
+    command = shlex.join([*mc.command, "ilm", "rule", "import", f"b/{bucket}"])
+    run(["sh", "-c", f"{command} < {file.name}"], environ={**os.environ, "MC_UPDATE": "off"}, cwd=mc.home)
+    stored = mc.server.client().get_bucket_lifecycle_configuration(Bucket=bucket)
+
+    def meaning(text: str) -> list[tuple[int | None, Filter]]:
+        return [
+            (each.expiration_days, replace(each.filter, prefix=each.filter.prefix or "", is_combined=False))
+            for each in read_lifecycle_rules(text.encode()).rules
+        ]
+
+    assert meaning(file.read_text()) == meaning(json.dumps({"Rules": stored["Rules"]}))
 
 
 @pytest.mark.ci

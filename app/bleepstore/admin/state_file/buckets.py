@@ -122,8 +122,11 @@ def _put(setting: str, space: Workspace, name: str, value: Any, query: Pairs = (
     try:
         space.s3("PUT", name, [(SETTINGS[setting].subresource, ""), *query], body, headers)
     except Refused as error:
-        if error.code.startswith("Malformed") and "XML" in error.message:
-            raise offload_scan(bucket_settings.likely_mistake, setting, value, at) from None
+        if error.code.startswith("Malformed"):
+            guess = offload_scan(bucket_settings.likely_mistake, setting, value, at)
+            is_confirmed = guess.location != at and str(guess.location[-1]) in error.message
+            if is_confirmed or "XML" in error.message:  # the guess has a line number, which S3's error lacks
+                raise guess from None
         raise
 
 

@@ -38,14 +38,15 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
         raise S3NotImplemented(f"The metadata engine {store.metadata.name} does not support lifecycle rules.")
     rules_of(bucket).require_lifecycle_allowed()
     lifecycle.check(new)
-    for rule in new.rules:
+    for number, rule in enumerate(new.rules, 1):
         for move in (*rule.transitions, *rule.noncurrent_transitions):
             if move.storage_class not in store.own_classes:
-                raise InvalidStorageClass(
-                    f"No storage backend has the class {move.storage_class}. The operator can set one in "
-                    "storage.backends.",
-                    StorageClassRequested=move.storage_class,
-                )
+                with lifecycle.naming_rule(number, rule.id):
+                    raise InvalidStorageClass(
+                        f"No storage backend has the class {move.storage_class}. The operator can set one in "
+                        "storage.backends.",
+                        StorageClassRequested=move.storage_class,
+                    )
     store.metadata.put_document(bucket.name, DOCUMENT, lifecycle.dump(new), new_op_id())
 
 

@@ -9,10 +9,11 @@ from __future__ import annotations
 import enum
 import json
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from bleepstore.domain.errors import InvalidArgument, InvalidRequest
+from bleepstore.domain.errors import InvalidArgument, InvalidRequest, S3Error
 from bleepstore.domain.types import Tags, Upload, Version
 from bleepstore.util.frozen import frozen_dataclass
 
@@ -272,15 +273,30 @@ def check(configuration: Configuration) -> None:
     ids: set[str] = set()
     if len(configuration.rules) > RULES_MAX:
         raise InvalidRequest(f"A lifecycle configuration can have {RULES_MAX} rules at most.")
-    for rule in configuration.rules:
-        if len(rule.id) > ID_MAX:
-            raise InvalidArgument.about("ID", rule.id, f"ID length should not exceed allowed limit of {ID_MAX}")
-        if rule.id in ids:
-            raise InvalidArgument.about("ID", rule.id, "Rule ID must be unique. Found same ID for more than one rule")
-        ids.add(rule.id)
-        _check_filter(rule)
-        _check_numbers(rule)
-        _check_order(rule)
+    for number, rule in enumerate(configuration.rules, 1):
+        with naming_rule(number, rule.id):
+            if len(rule.id) > ID_MAX:
+                raise InvalidArgument.about("ID", rule.id, f"ID length should not exceed allowed limit of {ID_MAX}")
+            if rule.id in ids:
+                raise InvalidArgument.about(
+                    "ID", rule.id, "Rule ID must be unique. Found same ID for more than one rule"
+                )
+            ids.add(rule.id)
+            _check_filter(rule)
+            _check_numbers(rule)
+            _check_order(rule)
+
+
+@contextmanager
+def naming_rule(number: int, rule_id: str) -> Iterator[None]:
+    """Begin the message of any S3Error with the rule's position, counted from 1, and its id if it has one."""
+    try:
+        yield
+    except S3Error as error:
+        name = f" ({rule_id[:ID_MAX]!r})" if rule_id else ""
+        error.message = f"Rule {number}{name}: {error.message}"
+        error.args = (error.message,)
+        raise
 
 
 def _check_filter(rule: Rule) -> None:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import base64
-import json
 import secrets
 
-from bleepstore.domain.config.lifecycle import ALL_CLASSES, Configuration, Filter, Rule, Transition
+from bleepstore.domain.config.lifecycle import ALL_CLASSES, Configuration, Filter, Rule, Transition, naming_rule
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.errors import MalformedXML, S3NotImplemented
+from bleepstore.s3.xml import lifecycle_json
 from bleepstore.s3.xml.text import boolean, document, element, given, nested, tag_elements
 from bleepstore.s3.xml.tree import Element, parse
 
@@ -33,6 +33,7 @@ _EXPIRATION_ELEMENTS = frozenset({"Date", "Days", "ExpiredObjectDeleteMarker"})
 _NONCURRENT_ELEMENTS = frozenset({"NewerNoncurrentVersions", "NoncurrentDays"})
 _TRANSITION_ELEMENTS = frozenset({"Date", "Days", "StorageClass"})
 _CONDITIONS = frozenset({"ObjectSizeGreaterThan", "ObjectSizeLessThan", "Prefix", "Tag"})
+_REPEATED = frozenset({"NoncurrentVersionTransition", "Tag", "Transition"})
 
 
 def read_lifecycle(body: bytes, small_objects: str = ALL_CLASSES) -> Configuration:
@@ -49,42 +50,29 @@ def read_lifecycle_json(text: str) -> Configuration:
 
     Raises: MalformedXML, S3NotImplemented, ValueError.
     """
-    return _configuration(_element("LifecycleConfiguration", json.loads(text)), ALL_CLASSES)
-
-
-# Maps each list in the JSON format to the name of its repeated XML element.
-_LISTS = {
-    "Rules": "Rule",
-    "Transitions": "Transition",
-    "NoncurrentVersionTransitions": "NoncurrentVersionTransition",
-    "Tags": "Tag",
-}
-
-
-def _element(name: str, value: object) -> Element:
-    node = Element(name, "")
-    if not isinstance(value, dict):
-        node.text = str(value).lower() if isinstance(value, bool) else str(value)
-        return node
-    for field, content in value.items():
-        for each in content if isinstance(content, list) else [content]:
-            node.add(_element(_LISTS.get(str(field), str(field)), each))
-    return node
+    return _configuration(*lifecycle_json.as_xml(text))
 
 
 def _configuration(root: Element, small_objects: str) -> Configuration:
-    rules = tuple(map(_rule, root.all("Rule")))
-    # Reject a Filter or Prefix outside a Rule. If it were ignored, the rules would apply to the whole bucket.
-    if not rules or root.all("Filter") or root.all("Prefix"):
-        raise MalformedXML
-    return Configuration(rules, small_objects)
+    # If a Filter or Prefix outside a Rule were ignored, the rules would apply to the whole bucket.
+    if root.all("Filter") or root.all("Prefix"):
+        raise MalformedXML("A Filter or Prefix must be inside a rule.")
+    rules = []
+    for number, rule in enumerate(root.all("Rule"), 1):
+        with naming_rule(number, next((each.text.strip() for each in rule.all("ID")), "")):
+            rules.append(_rule(rule))
+    if not rules:
+        raise MalformedXML("A lifecycle configuration needs at least one rule (Rule in XML, Rules in JSON).")
+    return Configuration(tuple(rules), small_objects)
 
 
 def _rule(rule: Element) -> Rule:
-    _reject_unknown(rule, _RULE_ELEMENTS)
+    _check_fields(rule, _RULE_ELEMENTS)
     status, prefix, filter_ = rule.word("Status"), rule.child("Prefix"), rule.child("Filter")
-    if status not in ("Enabled", "Disabled") or (prefix is not None and filter_ is not None):
-        raise MalformedXML
+    if status not in ("Enabled", "Disabled"):
+        raise MalformedXML("Status must be Enabled or Disabled.")
+    if prefix is not None and filter_ is not None:
+        raise MalformedXML("A rule has either a Prefix or a Filter. Move the Prefix into the Filter.")
     expiration, noncurrent = rule.child("Expiration"), rule.child("NoncurrentVersionExpiration")
     abort = rule.child("AbortIncompleteMultipartUpload")
     days, date_ms, deletes_lone_markers = (None, None, None) if expiration is None else _expiration(expiration)
@@ -92,7 +80,7 @@ def _rule(rule: Element) -> Rule:
     return Rule(
         id=rule.word("ID") or base64.b64encode(secrets.token_bytes(36)).decode(),
         is_enabled=status == "Enabled",
-        filter=Filter(_prefix(prefix)) if prefix is not None else _filter(filter_),
+        filter=Filter(_text(prefix)) if prefix is not None else _filter(filter_),
         has_old_form=prefix is not None,
         expiration_days=days,
         expiration_date_ms=date_ms,
@@ -110,11 +98,13 @@ def _expiration(expiration: Element) -> tuple[int | None, int | None, bool | Non
 
     The element must have exactly one of the three. The other two are returned as None.
     """
-    _reject_unknown(expiration, _EXPIRATION_ELEMENTS)
+    _check_fields(expiration, _EXPIRATION_ELEMENTS)
     days, date_ms = _number(expiration, "Days"), _date_ms(expiration)
     marker = expiration.word("ExpiredObjectDeleteMarker")
-    if [days, date_ms, marker].count(None) != 2 or marker not in (None, "true", "false"):
-        raise MalformedXML
+    if [days, date_ms, marker].count(None) != 2:
+        raise MalformedXML("Expiration needs exactly one of Days, Date and ExpiredObjectDeleteMarker.")
+    if marker not in (None, "true", "false"):
+        raise MalformedXML("ExpiredObjectDeleteMarker in Expiration must be true or false.")
     return days, date_ms, None if marker is None else marker == "true"
 
 
@@ -123,10 +113,10 @@ def _noncurrent_expiration(expiration: Element) -> tuple[int | None, int | None]
 
     AWS requires NoncurrentDays. Like MinIO, this server accepts either value without the other.
     """
-    _reject_unknown(expiration, _NONCURRENT_ELEMENTS)  # a misspelt NoncurrentDays must not be treated as absent
+    _check_fields(expiration, _NONCURRENT_ELEMENTS)  # a misspelt NoncurrentDays must not be treated as absent
     days, kept = _number(expiration, "NoncurrentDays"), _number(expiration, "NewerNoncurrentVersions")
     if days is None and kept is None:
-        raise MalformedXML
+        raise MalformedXML("NoncurrentVersionExpiration needs NoncurrentDays or NewerNoncurrentVersions.")
     return days, kept
 
 
@@ -138,31 +128,39 @@ def _filter(filter_: Element | None) -> Filter:
     if filter_ is None:
         # Use an empty prefix, because minio-py cannot parse an empty Filter element in a response.
         return Filter(prefix="")
-    combined = filter_.child("And")
+    combined = _child(filter_, "And")
     conditions = filter_ if combined is None else combined
-    _reject_unknown(conditions, _CONDITIONS)
+    _check_fields(conditions, _CONDITIONS)
+    if len(filter_.children) > 1:
+        raise MalformedXML("A Filter has one condition. Put several inside an And.")
     # Bare text is probably a prefix without its Prefix element. It must not be treated as an empty filter.
-    if len(filter_.children) > 1 or conditions.text.strip():
-        raise MalformedXML
+    if conditions.text.strip():
+        raise MalformedXML(f"{conditions.name} has bare text. Put a prefix inside a Prefix.")
     prefix = conditions.child("Prefix")
     return Filter(
-        prefix=None if prefix is None else _prefix(prefix),
-        tags=tuple((tag.require("Key").text, tag.require("Value").text) for tag in conditions.all("Tag")),
+        prefix=None if prefix is None else _text(prefix),
+        tags=tuple((_required_text(tag, "Key"), _required_text(tag, "Value")) for tag in conditions.all("Tag")),
         larger_than_bytes=_number(conditions, "ObjectSizeGreaterThan", 1 << 50),
         smaller_than_bytes=_number(conditions, "ObjectSizeLessThan", 1 << 50),
         is_combined=combined is not None,
     )
 
 
-def _prefix(prefix: Element) -> str:
-    # A Prefix with child elements would be read as an empty prefix, which would match every object.
-    if prefix.children:
-        raise MalformedXML
-    return prefix.text
+def _text(field: Element) -> str:
+    # An element with children has no text. Such a Prefix would be read as empty, and match every object.
+    if field.children:
+        raise MalformedXML(f"{field.name} must be text.")
+    return field.text
+
+
+def _required_text(parent: Element, name: str) -> str:
+    if (child := _child(parent, name)) is None:
+        raise MalformedXML(f"{parent.name} needs {name}.")
+    return _text(child)
 
 
 def _transition(transition: Element) -> Transition:
-    _reject_unknown(transition, _TRANSITION_ELEMENTS)  # a misspelt Days must not be treated as absent
+    _check_fields(transition, _TRANSITION_ELEMENTS)  # a misspelt Days must not be treated as absent
     days, date_ms = _number(transition, "Days"), _date_ms(transition)
     if date_ms is None:
         days = days or 0  # MinIO's clients omit a zero
@@ -170,24 +168,34 @@ def _transition(transition: Element) -> Transition:
         days = None  # newer versions of minio-go send a zero beside the date
     elif days is not None:
         raise MalformedXML("A Transition has either Days or a Date.")
-    return Transition(transition.require("StorageClass").text.strip(), days, date_ms)
+    return Transition(_required_text(transition, "StorageClass").strip(), days, date_ms)
 
 
 def _noncurrent_transition(transition: Element) -> Transition:
-    _reject_unknown(transition, _NONCURRENT_ELEMENTS | {"StorageClass"})
+    _check_fields(transition, _NONCURRENT_ELEMENTS | {"StorageClass"})
     return Transition(
-        transition.require("StorageClass").text.strip(),
+        _required_text(transition, "StorageClass").strip(),
         _number(transition, "NoncurrentDays") or 0,
         newer_noncurrent=_number(transition, "NewerNoncurrentVersions"),
     )
 
 
-def _reject_unknown(parent: Element, known: frozenset[str]) -> None:
+def _check_fields(parent: Element, known: frozenset[str]) -> None:
+    """Reject a child that is not `known`, or that may appear only once and is repeated."""
     for child in parent.children:
         if child.name not in known:
             raise S3NotImplemented(
                 f"Unknown field {child.name} in {parent.name}. The known fields are {', '.join(sorted(known))}."
             )
+    for name in known - _REPEATED:
+        _child(parent, name)
+
+
+def _child(parent: Element, name: str) -> Element | None:
+    found = parent.all(name)
+    if len(found) > 1:
+        raise MalformedXML(f"{name} is given twice in {parent.name}.")
+    return found[0] if found else None
 
 
 def _date_ms(parent: Element) -> int | None:
@@ -196,14 +204,14 @@ def _date_ms(parent: Element) -> int | None:
         return None
     moment_s = parse_date(text)
     if moment_s is None:
-        raise MalformedXML
+        raise MalformedXML(f"Date in {parent.name} must be a date such as 2030-01-31T00:00:00Z.")
     return moment_s * 1_000
 
 
 def _required(parent: Element, name: str) -> int:
     number = _number(parent, name)
     if number is None:
-        raise MalformedXML
+        raise MalformedXML(f"{parent.name} needs {name}.")
     return number
 
 
@@ -212,12 +220,12 @@ def _number(parent: Element, name: str, maximum: int = NUMBER_MAX) -> int | None
 
     Zero and negative values are returned unchanged. `lifecycle.check` validates them later.
     """
-    text = parent.word(name)
-    if text is None:
+    if (child := _child(parent, name)) is None:
         return None
+    text = child.text.strip()
     digits = text.removeprefix("-")
     if not (digits.isascii() and digits.isdigit() and len(digits) < 20 and int(digits) <= maximum):
-        raise MalformedXML
+        raise MalformedXML(f"{name} in {parent.name} must be a whole number of at most {maximum}.")
     return int(text)
 
 
