@@ -65,14 +65,29 @@ def test_versions_and_delete_markers_decide_between_the_readings(crowd: Crowd, b
     assert copy("a+b") == "a b"
 
 
-def test_an_unreadable_reading_does_not_affect_the_response(crowd: Crowd, bucket: str, copy: Copy) -> None:
+def test_a_plus_is_not_copied_in_place_of_an_unreadable_space(crowd: Crowd, bucket: str, copy: Copy) -> None:
     access = statement(bucket, "GetObject", "PutObject", who=crowd.bob.id)
     secrets = [f"arn:aws:s3:::{bucket}/{key}" for key in ("a b", "c+d", "e f")]
     allow(crowd, bucket, access, {**access, "Effect": "Deny", "Resource": secrets})
     put(crowd, bucket, "a+b", "c d")
     before = [copy(each, crowd.bob) for each in ("a+b", "c+d", "e+f")]
     put(crowd, bucket, "a b", "c+d", "e f")
-    assert [copy(each, crowd.bob) for each in ("a+b", "c+d", "e+f")] == before == ["a+b", "c d", "AccessDenied"]
+    assert before == ["a+b", "c d", "AccessDenied"]
+    assert [copy(each, crowd.bob) for each in ("a+b", "c+d", "e+f")] == ["AccessDenied", "c d", "AccessDenied"]
+    assert copy("a%2Bb", crowd.bob) == "a+b"
+
+
+def test_a_rename_does_not_take_the_plus_while_the_space_exists(crowd: Crowd, bucket: str) -> None:
+    def rename(source: str, by: Person) -> str:
+        headers = {"x-amz-rename-source": source}
+        return crowd.request("PUT", f"/{bucket}/new?renameObject", by=by, headers=headers).code or "renamed"
+
+    access = statement(bucket, "GetObject", "PutObject", "DeleteObject", who=crowd.bob.id)
+    allow(crowd, bucket, access, {**access, "Effect": "Deny", "Resource": f"arn:aws:s3:::{bucket}/a b"})
+    put(crowd, bucket, "a b", "a+b", "c+d")
+    assert [rename("a+b", by) for by in (crowd.alice, crowd.bob)] == ["InvalidArgument", "AccessDenied"]
+    assert [rename(each, crowd.bob) for each in ("a%2Bb", "c+d")] == ["renamed"] * 2
+    assert rename("a+b", crowd.alice) == "NoSuchKey"
 
 
 @pytest.mark.parametrize(

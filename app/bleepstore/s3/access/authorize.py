@@ -368,29 +368,29 @@ def not_found(request: S3Request) -> S3Error:
 def disambiguate_source(request: S3Request) -> None:
     """Decide whether a bare "+" in x-amz-copy-source means a space or a plus, and escape it in `request.headers`.
 
-    Only objects that the caller may read count, so the result reveals no other key. If there is none, it is a plus.
+    It is a space if that object exists, even if the caller may not read it: a client that moves "a b" deletes it after
+    the copy, so the copy must never succeed with "a+b".
 
-    Raises: InvalidArgument if both objects count, NoSuchBucket, ServiceUnavailable, and the errors of `authorise`.
+    Raises: InvalidArgument if the caller may read both objects, NoSuchBucket, ServiceUnavailable, and the errors of
+    `authorise`.
     """
     if not copy_source.is_ambiguous(request):
         return
     sent = request.headers
     with_plus, with_space = (copy_source.with_plus_as(sent, escape) for escape in ("%2B", "%20"))
-    readable = []
+    existing, readable = [], []
     for reading in (with_plus, with_space):
         request.headers = reading  # the source's policy can test s3:x-amz-copy-source too
         bucket, key, version_id = copy_source.read(reading)
+        found = lookup.version(request.store, bucket, key, version_id)
+        if found.version is not None and not found.version.is_delete_marker:
+            existing.append(reading)
         with suppress(AccessDenied, InvalidRequest, NoSuchKey, NoSuchVersion):
-            require_source(request, lookup.version(request.store, bucket, key, version_id), key, version_id)
+            require_source(request, found, key, version_id)
             readable.append(reading)
-    request.headers = readable[0] if readable else with_plus
+    request.headers = existing[-1] if existing else with_plus
     if len(readable) > 1:
-        raise InvalidArgument.about(
-            copy_source.HEADER,
-            sent.get(copy_source.HEADER) or "",
-            "The copy source matches two objects, because + can mean a space or a plus. "
-            "Write a space as %20, and a plus as %2B.",
-        )
+        raise copy_source.matches_two(sent, copy_source.HEADER)
     reauthorise(request)
 
 

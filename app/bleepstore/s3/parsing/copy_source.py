@@ -34,6 +34,15 @@ def with_plus_as(headers: Headers, escape: str) -> Headers:
     return Headers((name, value.replace("+", escape) if name == HEADER else value) for name, value in headers)
 
 
+def matches_two(headers: Headers, name: str) -> InvalidArgument:
+    """Return the error for a source, in the header `name`, that names an object with either reading of its "+"."""
+    return InvalidArgument.about(
+        name,
+        headers.get(name) or "",
+        "The source matches two objects, because + can mean a space or a plus. Write a space as %20, and a plus as %2B.",
+    )
+
+
 def read(headers: Headers) -> CopySource:
     """Return the object and version that the x-amz-copy-source header names. Raises: InvalidArgument.
 

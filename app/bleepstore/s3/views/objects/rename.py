@@ -59,6 +59,8 @@ def rename_object(request: S3Request) -> S3Response:
         found = lookup.version(request.store, request.bucket.name, source, None).version
         version = None if found is None or found.is_delete_marker else found
         _authorise_rename(request, source, version)
+        if version is not None:
+            _require_unambiguous(request)
         require_comparable(request, target_condition)
         try:
             published = _rename(request, source, version, source_condition, target_condition, token)
@@ -101,8 +103,10 @@ def _rename(
         raise NoSuchKey(Key=source) from None
 
 
-def _source(request: S3Request) -> str:
+def _source(request: S3Request, plus: str = "+") -> str:
     """Return the source key from x-amz-rename-source. The value is URL-encoded and may start with "/BUCKET/".
+
+    A bare "+" is read as `plus`.
 
     Raises: InvalidRequest, InvalidArgument, KeyTooLongError.
     """
@@ -110,11 +114,22 @@ def _source(request: S3Request) -> str:
     if raw is None:
         raise InvalidRequest(f"Missing required header for this request: {SOURCE}")
     try:
-        key = unquote_to_bytes(raw.removeprefix(f"/{request.bucket.name}/").encode("latin-1")).decode("utf-8")
+        path = raw.removeprefix(f"/{request.bucket.name}/").replace("+", plus)
+        key = unquote_to_bytes(path.encode("latin-1")).decode("utf-8")
     except UnicodeError:
         raise InvalidArgument.about(SOURCE, raw, "The source is not UTF-8.") from None
     check_key(key)
     return key
+
+
+def _require_unambiguous(request: S3Request) -> None:
+    """Refuse to rename "a+b" for a client that may mean an existing "a b". Raises: AccessDenied, InvalidArgument."""
+    if "+" not in (request.headers.get(SOURCE) or ""):
+        return
+    other = lookup.version(request.store, request.bucket.name, _source(request, " "), None).version
+    if other is not None and not other.is_delete_marker:
+        may_read = may(request, "s3:GetObject", other.key, other)
+        raise copy_source.matches_two(request.headers, SOURCE) if may_read else AccessDenied
 
 
 def _token(request: S3Request, source: str) -> Token | None:
