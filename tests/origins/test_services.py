@@ -18,6 +18,7 @@ from bleepstore.config import Config
 from bleepstore.config.sections.storage import Aws
 from bleepstore.config.values.origins import Origin
 from bleepstore.domain.digests import checksum_of
+from bleepstore.origins.sources import remote
 from bleepstore.origins.sources.aws import client_for
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Unreadable
 from bleepstore.s3_client.errors import Rejected
@@ -464,6 +465,52 @@ def test_from_attach_to_detach(old, start_server):
     assert here.s3.head_object(Bucket="photos", Key="large")["Metadata"] == {"who": "me"}
     if old.kind in S3_SERVICES:
         comparer.assert_alike(old.s3, old.name, here.s3, "photos")
+
+
+@on(*SERVICES)
+def test_a_listing_has_the_size_of_an_object_that_grew(old, start_server):
+    files = {"a b+%é": b"1", "empty": b"", "in/.a": b"1", "in/.b": b"1", "in/gone": b"1", "same": b"1"}
+    for key, body in files.items():
+        old.put(key, body)
+    here = Attached(start_server(environ=with_origins(old=old.origin())), "photos").attach("old")
+
+    def sizes(**query):
+        return {each["Key"]: each["Size"] for each in here.s3.list_objects_v2(Bucket="photos", **query)["Contents"]}
+
+    old.delete("in/gone")
+    for key in ("a b+%é", "empty", "in/.b"):
+        old.put(key, b"longer")
+    assert sizes(Prefix="in/.") == {"in/.a": 1, "in/.b": 6}
+    assert [each["Size"] for each in here.s3.list_object_versions(Bucket="photos", Prefix="e")["Versions"]] == [6]
+    expected = {"a b+%é": 6, "empty": 6, "in/.a": 1, "in/.b": 6, "in/gone": 1, "same": 1}
+    assert sizes() == expected
+    old.proxy.go_away()
+    assert sizes() == expected
+
+
+@on(*SERVICES)
+def test_sizes_are_found_among_many_other_keys(old, monkeypatch):
+    monkeypatch.setattr(remote, "SIZES_KEYS_MAX", 10)
+    monkeypatch.setattr(remote, "SIZES_SPARE_ENTRIES", 3)
+    sizes = {f"{folder}{number:02}": number + 1 for folder in ("a", "b/", "c") for number in range(30)}
+    for key, size in sizes.items():
+        old.put(f"top/{key}", bytes(size))
+    source, keys = old.source(prefix="top/"), sorted(sizes)
+    for wanted in (keys[::7], [key for key in keys if "/" not in key], keys[-1:]):
+        assert source.sizes_of(sorted([*wanted, "b/gone"])) == {key: sizes[key] for key in wanted}
+    before = old.proxy.count()
+    assert source.sizes_of(keys[60:]) == {key: sizes[key] for key in keys[60:]}
+    assert old.proxy.count() - before == 3
+
+
+@on("bleepstore")
+def test_a_listing_of_copies_does_not_ask_the_service(old, start_server):
+    old.put("thing")
+    here = Attached(start_server(environ=with_origins(old=old.origin())), "photos").attach("old", copy="all")
+    here.wait_for(lambda status: status["uncopied"] == 0)
+    before = old.proxy.count()
+    assert here.keys() == ["thing"]
+    assert old.proxy.count() == before
 
 
 @on("minio")

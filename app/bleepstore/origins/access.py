@@ -20,7 +20,7 @@ from bleepstore.core.store import L, Store
 from bleepstore.domain.config.origins import attachment_of, findings_of, origin_and_token
 from bleepstore.domain.errors import DamagedData, S3Error, SlowDown
 from bleepstore.domain.special_buckets import rules_of
-from bleepstore.domain.types import NULL_VERSION, BlobRef, Body, Bucket, Listed, Page, Version
+from bleepstore.domain.types import NULL_VERSION, BlobRef, Body, Bucket, Listed, ListQuery, Page, Version
 from bleepstore.origins import fill, status
 from bleepstore.origins.read_copies import ReadCopies
 from bleepstore.origins.refresh import refresh
@@ -99,10 +99,10 @@ class Origins:
         if screen := self.screen(bucket):
             read = cast("Callable[[], Page[L]]", partial(screen.page, store.metadata, query))
         page = read()
-        may_have_changed = self._update_sizes(store, bucket, page.entries)
+        may_have_changed = self._update_sizes(store, bucket, query, page.entries)
         return read() if may_have_changed else page
 
-    def _update_sizes(self, store: Store, bucket: Bucket, listed: Sequence[Listed]) -> bool:
+    def _update_sizes(self, store: Store, bucket: Bucket, query: Query, listed: Sequence[Listed]) -> bool:
         """Index again the listed objects whose size has changed, and return whether there were any.
 
         Some clients store only as many bytes as a listing has announced.
@@ -118,7 +118,10 @@ class Origins:
 
         if listed and attachment is not None and attachment.is_scanned:
             with suppress(OriginUnavailable, SlowDown):  # the index alone can answer a listing
-                sizes = self.source(store, attachment.origin).sizes_of([each.key for each in listed])
+                source = self.source(store, attachment.origin)
+                if not source.has_cheap_sizes:
+                    listed = list(filter(rules_of(bucket).may_be_stale, _whole_rows(store, query, listed)))
+                sizes = source.sizes_of([each.key for each in listed])
                 resized = [each.key for each in listed if sizes and sizes.get(each.key) not in (None, each.size_bytes)]
         runtime.gather([partial(update, each) for each in resized], UPDATES_AT_ONCE)
         return bool(resized)
@@ -170,6 +173,14 @@ class Origins:
                 "not named in storage.origins or with --origin",
             )
         return self.configured[name]
+
+
+def _whole_rows(store: Store, query: Query, listed: Sequence[Listed]) -> Sequence[Version]:
+    """Return the rows of a listing's page, whose entries may have only the fields that a listing shows."""
+    if isinstance(listed[0], Version):
+        return cast("Sequence[Version]", listed)
+    metadata = store.metadata
+    return (metadata.list_current(query) if isinstance(query, ListQuery) else metadata.list_versions(query)).entries
 
 
 def has_changed(source: Source, version: Version) -> bool:

@@ -58,8 +58,9 @@ class S3Source(remote.RemoteSource):
         self._may_hide_tags = not origin.anonymous
         self._is_aws = False  # other services may serve objects of an archive class without a restore
 
-    def _list(self, prefix: str, cursor: str, limit: int) -> remote.Page:
+    def _list(self, prefix: str, cursor: str, limit: int, after: str = "") -> remote.Page:
         query = [OBJECTS, ENCODED, ("prefix", prefix), ("max-keys", str(limit)), ("continuation-token", cursor)]
+        query.append(("start-after", after))
         restores = [("x-amz-optional-object-attributes", "RestoreStatus")] if self._is_aws else []
         patience = PAGE_PATIENCE if limit == remote.PAGE_ENTRIES_MAX else 1
         response = self._send("GET", "", [each for each in query if each[1]], restores, patience).whole(PAGE_MAX_BYTES)

@@ -41,7 +41,7 @@ class AzureSource(remote.RemoteSource):
     def __init__(self, origin: Origin, config: Config, store_id: str) -> None:
         super().__init__(origin, origin.azure.prefix)
 
-    def _list(self, prefix: str, cursor: str, limit: int) -> remote.Page:
+    def _list(self, prefix: str, cursor: str, limit: int, after: str = "") -> remote.Page:
         wanted = [each for each in (("prefix", prefix), ("marker", cursor), ("maxresults", limit)) if each[1]]
         query = f"restype=container&comp=list&include=metadata&{urlencode(wanted, quote_via=quote)}"
         page = parse(self._container.send("GET", "", query).content)

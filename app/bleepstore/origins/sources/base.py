@@ -62,6 +62,7 @@ class Source(ABC):
     """
 
     has_exact_tokens = True  # false if a token is an ETag, which a service may keep although the bytes change
+    has_cheap_sizes = True  # false if `sizes_of` costs more than finding out which objects have copies
 
     def __init__(self, settings: Origin) -> None:
         self.settings = settings
@@ -78,9 +79,9 @@ class Source(ABC):
         """Return an object's attributes without I/O if they follow from its name and it has no tags. Otherwise None."""
         return None
 
+    @abstractmethod
     def sizes_of(self, keys: Sequence[str]) -> Mapping[str, int]:
-        """Return the current sizes of these objects, or {} if that is too expensive to do in every listing."""
-        return {}
+        """Return the current sizes of those of the objects that exist. `keys` are sorted."""
 
     def is_worth_examining(self, key: str) -> bool:
         """Return whether to read an object's first bytes, to find out if it is an export."""

@@ -42,8 +42,9 @@ class GcpSource(remote.RemoteSource):
         super().__init__(origin, origin.gcp.prefix)
         self._path = f"/storage/v1/b/{quote(origin.gcp.bucket, safe='')}/o"
 
-    def _list(self, prefix: str, cursor: str, limit: int) -> remote.Page:
+    def _list(self, prefix: str, cursor: str, limit: int, after: str = "") -> remote.Page:
         query = {"prefix": prefix, "maxResults": limit, "fields": _LISTED} | ({"pageToken": cursor} if cursor else {})
+        query |= {"startOffset": after} if after else {}
         response = self._session.send("GET", f"{self._path}?{urlencode(query)}")
         if response.status_code != 200:
             raise UpstreamError(_NO_BUCKET) if response.status_code == 404 else sdk.from_http_response(response)

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import re
 from abc import abstractmethod
-from collections.abc import Generator, Sequence
-from contextlib import closing
+from collections.abc import Generator, Mapping, Sequence
+from contextlib import closing, suppress
 from functools import partial
+from itertools import groupby
+from os.path import commonprefix
 from typing import Final, NamedTuple, NoReturn
 
 from bleepstore import runtime
@@ -28,6 +30,9 @@ from bleepstore.util import extras
 PAGE_ENTRIES_MAX: Final = 1_000
 PROBE_ENTRIES_MAX: Final = 10
 LATER_PAGE_ATTEMPTS_MAX: Final = 6  # more than for the first page, because a failure wastes all earlier pages
+SIZES_KEYS_MAX: Final = 400  # keys that one request looks for; a short page needs no longer timeout
+SIZES_SPARE_ENTRIES: Final = 100  # for other objects among and before those keys
+SIZES_AT_ONCE: Final = 8
 
 ARCHIVED: Final = "it is archived"
 CUSTOMER_KEY: Final = "it is encrypted with a customer's key"
@@ -63,6 +68,8 @@ class RemoteSource(Source):
     response.
     """
 
+    has_cheap_sizes = False
+
     def __init__(self, origin: Origin, prefix: str) -> None:
         super().__init__(origin)
         self._prefix = prefix
@@ -84,11 +91,31 @@ class RemoteSource(Source):
     def describe(self, key: str) -> Description | None:
         return self._threads.offload(lambda: self._calls.run("head", self._describe_key, key))
 
+    def sizes_of(self, keys: Sequence[str]) -> Mapping[str, int]:
+        sizes: dict[str, int] = {}
+        groups = [keys[at : at + SIZES_KEYS_MAX] for at in range(0, len(keys), SIZES_KEYS_MAX)]
+        unlisted: list[str] = []
+        while groups:  # each round makes the groups smaller
+            pages = runtime.gather([partial(self._page_around, each) for each in groups], SIZES_AT_ONCE)
+            asked, groups = groups, []
+            for group, page in zip(asked, pages, strict=True):
+                listed = {each.key.removeprefix(self._prefix): each.size_bytes for each in page.entries}
+                sizes |= {key: listed[key] for key in group if key in listed}
+                rest = [key for key in group if key not in listed]
+                if not (rest and page.cursor) or len(group) == 1:
+                    unlisted += rest
+                else:
+                    groups += [rest] if 2 * len(rest) <= len(group) else _by_next_character(rest)
+        # These are probably deleted, but some services leave keys out of a listing that begins in the middle.
+        runtime.gather([partial(self._add_size, sizes, key) for key in unlisted], SIZES_AT_ONCE)
+        return sizes
+
     def read(self, key: str, token: str, start: int, length: int) -> OpenBody:
         return OpenBody(self._threads.offload(self._body, self._prefix + key, token, start, length), self._threads)
 
     @abstractmethod
-    def _list(self, prefix: str, cursor: str, limit: int) -> Page: ...
+    def _list(self, prefix: str, cursor: str, limit: int, after: str = "") -> Page:
+        """List names with a prefix. A service that can do so skips the names before `after`."""
 
     @abstractmethod
     def _head(self, name: str) -> Description:
@@ -108,6 +135,18 @@ class RemoteSource(Source):
             raise ValueError("it lists objects outside the prefix")
         cut = (each._replace(key=each.key.removeprefix(self._prefix)) for each in entries)
         return Page([each for each in cut if each.key or each.size_bytes], cursor)
+
+    def _page_around(self, keys: Sequence[str]) -> Page:
+        """List the names that begin as all `keys` do, from just before the first."""
+        # MinIO rejects a name whose last segment is "." or "..".
+        prefix, after = (self._prefix + each.rstrip(".") for each in (_common_start(keys), keys[0][:-1]))
+        request = prefix, "", len(keys) + SIZES_SPARE_ENTRIES, after if len(after) > len(prefix) else ""
+        return self._threads.offload(lambda: self._calls.run("list", self._list, *request))
+
+    def _add_size(self, sizes: dict[str, int], key: str) -> None:
+        with suppress(Unreadable):
+            if found := self.describe(key):
+                sizes[key] = found.entry.size_bytes
 
     def _describe_key(self, key: str) -> Description | None:
         for _ in range(2):  # it may have been written between the refusal and the listing
@@ -171,6 +210,16 @@ class RemoteSource(Source):
             detail = str(error) if type(error) in (ValueError, KeyError) else describe(error)
             return Trouble(Kind.WRONG, "unexpected response", detail)
         return self._classify(error)
+
+
+def _common_start(keys: Sequence[str]) -> str:
+    return commonprefix(keys)  # noqa: RUF071 - keys are compared by character, not as paths
+
+
+def _by_next_character(keys: Sequence[str]) -> list[Sequence[str]]:
+    """Divide sorted keys by the character that follows their common prefix."""
+    length = len(_common_start(keys)) + 1
+    return [list(same) for _, same in groupby(keys, lambda key: key[:length])]
 
 
 class _OriginCalls(Calls):
