@@ -28,12 +28,13 @@ from bleepstore.version import __version__
 
 if TYPE_CHECKING:
     from bleepstore.cli.privileges import Loaded
-    from bleepstore.cli.startup import bitnami, certs_dir, discovery, record, roles
+    from bleepstore.cli.startup import bitnami, certs_dir, data_dir_flag, discovery, record, roles
     from bleepstore.config import Config
     from bleepstore.config.loading import Implied
 else:
     bitnami = LazyModule("bleepstore.cli.startup.bitnami")
     certs_dir = LazyModule("bleepstore.cli.startup.certs_dir")
+    data_dir_flag = LazyModule("bleepstore.cli.startup.data_dir_flag")
     discovery = LazyModule("bleepstore.cli.startup.discovery")
     record = LazyModule("bleepstore.cli.startup.record")
     roles = LazyModule("bleepstore.cli.startup.roles")
@@ -131,6 +132,8 @@ def _run(options: argparse.Namespace, arguments: Sequence[str]) -> int:
         config, sources = read()
     if running:
         config, sources = discovery.with_addresses(running, config, sources)
+    elif uses_data and options.data_dir and options.command is not server:
+        data_dir_flag.require_effect(options.data_dir, config, sources)
     if is_server:
         _prepare_server(config, overrides, options.config)
     command: Command = options.command
