@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from bleepstore import runtime
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
@@ -19,14 +19,13 @@ from bleepstore.migration.volume.buckets import Bucket, key_of_settings, parse
 from bleepstore.migration.volume.drives import Drives, Stored
 from bleepstore.migration.volume.objects import Object, key_of, path_of
 from bleepstore.migration.volume.obstacles import BUCKET_NAMES, DAMAGED, OBJECT_TAGS, Obstacle
+from bleepstore.util.sized_cache import ENTRY_BYTES, SizedCache
 
 CACHE_MAX_BYTES: Final = 128 << 20  # without a cache, each of a key's versions would parse all the others
-ENTRY_MIN_BYTES: Final = 1 << 20  # what a small entry counts as; only the keys in transfer are read again
+KEY_MIN_BYTES: Final = 1 << 20  # what a small key counts as; only the keys in transfer are read again
 DOCUMENT_MAX_BYTES: Final = 16 << 20
 
 _MISMATCH: Final = "its bytes do not match its ETag"
-
-T = TypeVar("T")
 
 
 class Catalog:
@@ -34,10 +33,8 @@ class Catalog:
 
     def __init__(self, drives: Drives, masters: Sequence[MasterKey], skipped: Collection[str], report: Report) -> None:
         self.drives, self.skipped, self.report, self._masters = drives, skipped, report, masters
-        self._versions = _Cache[dict[str, Stored]](
-            lambda found: sum(each.version.memory_bytes for each in found.values())
-        )
-        self._settings = _Cache[Bucket](lambda found: sum(map(len, found.documents.values())))
+        self._versions = SizedCache[tuple[str, str], dict[str, Stored]](CACHE_MAX_BYTES)
+        self._settings = SizedCache[str, Bucket](CACHE_MAX_BYTES)
 
     def buckets(self) -> list[str]:
         return [each for each in self.drives.folders() if not _why_no_bucket(each)]
@@ -52,12 +49,11 @@ class Catalog:
 
     def settings(self, bucket: str) -> Bucket:
         """A bucket that was made with `mkdir` may have none."""
-
-        def read() -> Bucket:
+        if (found := self._settings.get(bucket)) is None:
             stored = self.system_object(key_of_settings(bucket))
-            return Bucket(0, {}) if stored is None else parse(stored)
-
-        return self._settings.get(bucket, read)
+            found = Bucket(0, {}) if stored is None else parse(stored)
+            self._settings.put(bucket, found, ENTRY_BYTES + len(stored or b""))
+        return found
 
     def walk(self, bucket: str, *, verifies: bool = False) -> Iterator[Listed]:
         """Yield the versions that can be copied, each key's newest first, and report the others.
@@ -92,7 +88,7 @@ class Catalog:
 
     def history(self, bucket: str, key: str) -> Iterator[Listed]:
         """Yield all versions of a key, including those that cannot be read, so that their copies are not deleted."""
-        self._versions.clear()
+        self._versions.discard((bucket, key))
         for index, stored in enumerate(self._by_id(bucket, key).values()):
             listed = _as_marker(key, stored, is_latest=not index)
             if not stored.version.is_marker:
@@ -103,7 +99,10 @@ class Catalog:
 
     def stored(self, bucket: str, key: str, version_id: str = "") -> Stored | None:
         """Return a version, by default the current one."""
-        versions = self._versions.get(f"{bucket}/{key}", lambda: self._by_id(bucket, key))
+        if (versions := self._versions.get((bucket, key))) is None:
+            versions = self._by_id(bucket, key)
+            size_bytes = sum(each.version.memory_bytes for each in versions.values())
+            self._versions.put((bucket, key), versions, max(size_bytes, KEY_MIN_BYTES))
         return versions.get(version_id) if version_id else next(iter(versions.values()), None)
 
     def object(self, bucket: str, key: str, stored: Stored) -> Object:
@@ -164,28 +163,6 @@ class Catalog:
     def _may_have_objects(self, folder: str) -> bool:
         obstacles: list[Obstacle] = []
         return any(self.drives.walk(folder, lambda _, obstacle: obstacles.append(obstacle))) or bool(obstacles)
-
-
-class _Cache(Generic[T]):
-    """Keeps the most recently used values within CACHE_MAX_BYTES, and always the last one."""
-
-    def __init__(self, size_of: Callable[[T], int]) -> None:
-        self._size_of, self._size_bytes = size_of, 0
-        self._entries: dict[str, tuple[T, int]] = {}
-
-    def get(self, name: str, read: Callable[[], T]) -> T:
-        if name not in self._entries:
-            value = read()  # another greenlet may add the entry meanwhile
-            if name not in self._entries:
-                self._entries[name] = value, max(self._size_of(value), ENTRY_MIN_BYTES)
-                self._size_bytes += self._entries[name][1]
-        entry = self._entries[name] = self._entries.pop(name)
-        while self._size_bytes > CACHE_MAX_BYTES and len(self._entries) > 1:
-            self._size_bytes -= self._entries.pop(next(iter(self._entries)))[1]
-        return entry[0]
-
-    def clear(self) -> None:
-        self._entries, self._size_bytes = {}, 0
 
 
 def _as_marker(key: str, stored: Stored, *, is_latest: bool) -> Listed:
