@@ -38,8 +38,7 @@ run: $(BIN)/bleepstore ## Start the server on 127.0.0.1:9000 and its console on 
 
 .PHONY: cluster
 cluster: $(BIN)/bleepstore ## Start three nodes on 127.0.0.1:9000, 9010 and 9020 with their data in ./data/cluster; try ARGS="--tiered --zones"
-	@[ ! -d .tools/rqlite ] && rqlited -version 2>&1 | grep -q -e -bleepstore || PYTHON="$(PYTHON)" sh tests/install-components.sh rqlite \
-		|| command -v rqlited >/dev/null
+	@[ ! -d .tools/rqlite ] && rqlited -version 2>&1 | grep -q -e -bleepstore || PYTHON="$(PYTHON)" sh tests/install-components.sh rqlite
 	@PATH="$$PWD/.tools/rqlite/bin:$$PATH" exec $(BIN)/python -m bleepstore.cli.local_cluster $(ARGS)
 
 .PHONY: test

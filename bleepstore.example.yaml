@@ -154,6 +154,8 @@ metadata:
     endpoint: ""                # URL of the Cosmos DB account, such as https://NAME.documents.azure.com, for
                                 # authenticating with the identity of the machine or pod
     connection_string: ""       # connection string with the account key, as an alternative to endpoint
+  accept_weak_durability: false # start with a stock rqlited, a Redis that hides CONFIG, or SQLite on NFS or SMB, which
+                                # may lose writes
 
 # This node and its peers. See docs/operate/cluster.md.
 cluster:

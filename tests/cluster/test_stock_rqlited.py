@@ -1,4 +1,4 @@
-"""An installation with a stock rqlited starts, and is warned until it runs our build."""
+"""A stock rqlited is refused. If the operator accepts it, there are warnings until our build runs."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ import pytest
 from tests.cluster.voters import SETUPS, Voters
 from tests.console.site import Site, settings
 from tests.support.components import require_database, require_stock_rqlited
+from tests.support.launchers import refusal_at_start
 from tests.support.releases import RQLITED
 from tests.support.waiting import LONG_PATIENCE_S, attempts
 
@@ -25,6 +26,13 @@ def test_the_warning_lasts_until_our_build_runs(setup: str, tmp_path: Path) -> N
     program.symlink_to(require_stock_rqlited())
     for each in voters.servers:
         each.environ = {**each.environ, **settings(tmp_path), RQLITED: str(program)}
+    checked = server.run("config", "check")
+    assert checked.returncode == 1
+    for text in (checked.stderr, refusal_at_start(server)):
+        assert f"{COMMAND} {tmp_path}`" in text
+        assert "metadata.accept_weak_durability" in text
+    for each in voters.servers:
+        each.environ = {**each.environ, "BLEEPSTORE_METADATA_ACCEPT_WEAK_DURABILITY": "true"}
 
     def unpatched() -> str:
         with urllib.request.urlopen(f"{server.endpoint}/metrics") as response:

@@ -90,6 +90,7 @@ def test_a_cut_just_after_a_snapshot(tmp_path: Path) -> None:
 def test_a_stock_rqlited_fails_that(tmp_path: Path) -> None:
     with Site.built(FOUR_DISKS, tmp_path) as site:
         site.servers[0].environ |= {"BLEEPSTORE_CLUSTER_RQLITED": require_stock_rqlited()}
+        site.servers[0].environ |= {"BLEEPSTORE_METADATA_ACCEPT_WEAK_DURABILITY": "true"}
         with pytest.raises(AssertionError, match="a voter is damaged|lost: "):
             cut_after_two_snapshots(site)
         assert site.cuts

@@ -38,7 +38,7 @@ from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataDenied, MetadataMissing, MetadataStore
 from bleepstore.metadata.sql.verify import REMEDY
 from bleepstore.metadata.sqlite.connections import SchemaOutdated
-from bleepstore.server import bind_errors, permission_errors, startup_log
+from bleepstore.server import bind_errors, durability, permission_errors, startup_log
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.recovery import backend_warnings
 from bleepstore.util.sqlite_files import is_marked_damaged
@@ -126,12 +126,15 @@ def _warn_about_backups(config: Config) -> None:
 def _machine_problems(config: Config) -> Iterator[str]:
     if reason := permission_errors.write_problem(config):
         yield reason
+    yield from durability.file_system_problems(config)
+    yield from durability.service_problems(config)
     if config.manages_rqlite:
         from bleepstore.cluster.state import Refusal
         from bleepstore.cluster.voters.rqlited import stock_warning
 
         try:
-            if warning := stock_warning(config):
+            yield from durability.program_problems(config)
+            if config.metadata.accept_weak_durability and (warning := stock_warning(config)):
                 _warn(warning)
         except Refusal as refusal:
             yield str(refusal)

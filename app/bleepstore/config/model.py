@@ -89,6 +89,11 @@ class Metadata:
     dynamodb: DynamoDb = DynamoDb()
     firestore: Firestore = Firestore()
     cosmos: Cosmos = Cosmos()
+    accept_weak_durability: bool = setting(
+        False,
+        Flag(),
+        "start with a stock rqlited, a Redis that hides CONFIG, or SQLite on NFS or SMB, which may lose writes",
+    )
 
     @property
     def path(self) -> str:

@@ -31,6 +31,7 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.runtime.fork import fork, wait_for_exit
+from bleepstore.server import durability
 from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.permission_errors import with_path
 from bleepstore.storage.base import MAIN, PlaceUnavailable
@@ -74,6 +75,7 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
         if tier.settings.auto_rebuild:
             rebuild_if_missing(tier.cold, config.metadata.path, _print)
     _migrate(store.metadata, master_pid)
+    _refuse_weak_service(config, master_pid)
     store.metadata.open()
     with closing(store.metadata):
         require_finished(store.metadata)
@@ -169,6 +171,12 @@ def _migrate(metadata: MetadataStore, master_pid: int | None) -> None:
                 raise MetadataUnavailable("the server was stopped") from error
 
 
+def _refuse_weak_service(config: Config, master_pid: int | None) -> None:
+    """Call this once the database has answered. Only a server refuses it, so a restore or a rebuild does not."""
+    if master_pid is not None:
+        durability.require_none(durability.service_problems(config))
+
+
 def _warn_of_unread_sqlite(config: Config, metadata: MetadataStore) -> None:
     """Warn if the configured metadata engine has no buckets while an unused SQLite metadata database exists.
 
@@ -227,6 +235,7 @@ def recover(config: Config, server_id: str, master_pid: int) -> int:
     Return the exit status for the recovery process.
     """
     try:
+        durability.require_none(durability.file_system_problems(config))
         if config.data_dir is None:
             run_recovery(config, master_pid)
             return 0

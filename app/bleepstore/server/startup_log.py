@@ -7,12 +7,11 @@ from collections.abc import Iterator, Sequence
 from logging import getLogger
 from typing import TYPE_CHECKING
 
-from bleepstore.config.checks.backends import config_of
 from bleepstore.config.checks.new_store import composed, decomposed
 from bleepstore.config.paths.description import describe_locations, origin_location
 from bleepstore.config.sources.variables import names_in
 from bleepstore.observe.logging import json_line, write_stderr
-from bleepstore.server import open_files
+from bleepstore.server import durability, open_files
 from bleepstore.server.listeners import listeners, names_of
 from bleepstore.util import mounts
 
@@ -100,11 +99,8 @@ def database_warnings(config: Config, table: Sequence[mounts.Mount]) -> Iterator
 
 def _database_paths(config: Config) -> list[str]:
     """Return the files and directories of all databases that the server keeps itself."""
-    storages = [config.storage, *(config_of(config, each).storage for each in config.storage.backends)]
-    paths = [config.metadata.path, *(each.sqlite.path for each in storages if each.backend == "sqlite")]
-    if config.manages_rqlite:
-        paths += [config.cluster.data_dir] if config.is_cluster else config.storage.erasure.disks
-    return [each for each in paths if each]
+    paths = [config.metadata.path, *(path for _, path in durability.sqlite_paths(config))]
+    return [each for each in dict.fromkeys(paths) if each]
 
 
 def announce(config: Config, binds: Sequence[str]) -> None:

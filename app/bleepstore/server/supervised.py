@@ -22,7 +22,7 @@ from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging
-from bleepstore.server import bind_errors, open_files
+from bleepstore.server import bind_errors, durability, open_files
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.placeholder import Placeholder
@@ -49,6 +49,8 @@ def supervise(
     with ExitStack() as held:
         try:
             check_certificate(config)
+            durability.require_none(durability.file_system_problems(config))
+            durability.require_none(durability.program_problems(config))
             voter_space.make_room(config)
             lock = held.enter_context(DataLock(config.cluster.data_dir, name=LOCK_NAME).exclusive())
             lock.claim("supervisor", os.getpid())

@@ -34,6 +34,7 @@ from bleepstore.migration.volume.server_settings import RESTRICTS
 from bleepstore.migration.volume.survey import Fingerprint, Survey, fingerprint, survey
 from bleepstore.observe import logging
 from bleepstore.s3_client.client import Client
+from bleepstore.server import durability
 from bleepstore.server.locks import LOCK_NAME as DATA_LOCK_NAME, DataLock, DataLocked
 from bleepstore.server.permission_errors import write_problem
 from bleepstore.storage.local.files import default_reserve_bytes
@@ -74,6 +75,7 @@ class _Attempt:
         if self._config.auth.secret_key == DEFAULT_SECRET_KEY and self._config.auth.enabled:
             raise ConfigError(f"to take over {self._volume}, set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD as for MinIO")
         self._require_own_folder()
+        durability.require_none(durability.file_system_problems(self._config))  # before a copy that may take hours
         log.info("take_over.started", extra={"volume": self._volume})
         activity_ns = records.activity_ns(self._volume)
         catalog = self._source(Report(is_dry=True, operator=self._operator))[1].catalog

@@ -346,14 +346,29 @@ def _persistence_problem(client: redis.Redis, info: dict[str, Any]) -> str:
         return f"Redis keeps nothing when it stops. {_ADVICE}"
     if info.get("aof_last_write_status", "ok") != "ok":
         return "Redis cannot write its append-only file: aof_last_write_status is not ok."
-    try:
-        if client.config_get("appendfsync").get("appendfsync") not in ("always", b"always"):
-            return f"Redis may lose the last second of writes when it stops. {_ADVICE}"
-        if client.config_get(_SKIPS_FSYNC).get(_SKIPS_FSYNC) in ("yes", b"yes"):
-            return f"Redis may lose acknowledged writes while it rewrites its AOF or saves a snapshot. {_ADVICE}"
-    except redis.ResponseError:
-        pass  # managed services often disable CONFIG; their documentation must state what they persist
+    if _setting(client, "appendfsync") not in ("always", None):  # see `hides_settings`
+        return f"Redis may lose the last second of writes when it stops. {_ADVICE}"
+    if _setting(client, _SKIPS_FSYNC) == "yes":
+        return f"Redis may lose acknowledged writes while it rewrites its AOF or saves a snapshot. {_ADVICE}"
     return ""
+
+
+def hides_settings(url: str) -> bool:
+    """Return whether the server answers, but does not say when it syncs. Managed services often disable CONFIG."""
+    with _client(url, REPLY_MAX_S) as client:
+        try:
+            client.ping()
+            return _setting(client, "appendfsync") is None
+        except redis.RedisError:
+            return False
+
+
+def _setting(client: redis.Redis, name: str) -> str | None:
+    try:
+        value = client.config_get(name).get(name)
+    except redis.ResponseError:
+        return None
+    return value.decode() if isinstance(value, bytes) else value
 
 
 _SKIPS_FSYNC: Final = "no-appendfsync-on-rewrite"
