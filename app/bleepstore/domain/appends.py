@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from bleepstore.domain.encryption import Encryption
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import Checksum, Condition, Manifest, Part
+
+# Every append reads and writes the list of its object's runs of parts, and every version keeps its own. This limit keeps
+# the list near 24 KB. An object that is too large to be copied is exempt: its parts are large beside the list.
+RUNS_MAX: Final = 2_000
 
 
 class Append(NamedTuple):

@@ -58,6 +58,15 @@ def load_runs(stored: Iterable[Sequence[int]]) -> tuple[PartRun, ...]:
 _shared_run = lru_cache(PART_NUMBER_MAX + 2_000)(PartRun)  # about 300 bytes each
 
 
+def number_ranges(runs: Iterable[PartRun]) -> list[tuple[int, int]]:
+    """Return the first and the last of each series of consecutive part numbers, whatever the sizes of the parts."""
+    ranges: list[tuple[int, int]] = []
+    for run in runs:
+        first = ranges.pop()[0] if ranges and ranges[-1][1] + 1 == run.first_number else run.first_number
+        ranges.append((first, run.first_number + run.count - 1))
+    return ranges
+
+
 def total_size_bytes(runs: Iterable[PartRun]) -> int:
     return sum(run.count * run.size_bytes for run in runs)
 

@@ -19,13 +19,14 @@ from bleepstore.core.feed.describe import op_id, replication_state
 from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.iterate import parts_of
 from bleepstore.core.objects import ingest
+from bleepstore.core.objects.append_etags import AppendEtags, listed_parts
 from bleepstore.core.objects.copies import SourcePayload
 from bleepstore.core.objects.ingest import ReceivedBody
 from bleepstore.core.objects.multipart import new_part
 from bleepstore.core.objects.write import Stored
-from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
+from bleepstore.core.store import COPY_MAX_BYTES, SINGLE_PUT_MAX_BYTES, Store
 from bleepstore.domain import digests
-from bleepstore.domain.appends import Append
+from bleepstore.domain.appends import RUNS_MAX, Append
 from bleepstore.domain.errors import (
     ConditionalRequestConflict,
     InvalidRequest,
@@ -35,7 +36,7 @@ from bleepstore.domain.errors import (
     S3NotImplemented,
     TooManyParts,
 )
-from bleepstore.domain.multipart import PART_NUMBER_MAX, runs_of, total_size_bytes
+from bleepstore.domain.multipart import PART_NUMBER_MAX, runs_of
 from bleepstore.domain.names import new_op_id, new_upload_id, new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.payload import Payload
@@ -94,6 +95,11 @@ def append_object(
     manifest = version.content.manifest
     if manifest is not None and manifest.parts_count >= PART_NUMBER_MAX:
         raise TooManyParts
+    if manifest is not None and len(manifest.runs) >= RUNS_MAX and version.size_bytes <= COPY_MAX_BYTES:
+        raise TooManyParts(
+            f"This object has reached the limit of {RUNS_MAX} parts of varying sizes. Copy it with CopyObject, which "
+            "joins its parts, and append to the copy."
+        )
     if payload.size_bytes == 0:
         raise _empty()
     checksum = version.checksum if _can_grow(version.checksum) else None
@@ -151,7 +157,6 @@ def _next(
     """
     now_ms = store.now_ms()
     part = new_part(received, _free_number(store, base), version.encryption, now_ms)
-    runs = _extended(base.runs, part)
     return Append(
         bucket=version.bucket,
         key=version.key,
@@ -159,9 +164,9 @@ def _next(
         created_ms=now_ms,
         seen=version.sequence,
         part=part,
-        manifest=Manifest(base.upload_id, runs),
-        size_bytes=total_size_bytes(runs),
-        etag=digests.multipart_etag([row.etag for row in _rows(store, base.upload_id, base.runs)] + [part.etag]),
+        manifest=Manifest(base.upload_id, _extended(base.runs, part)),
+        size_bytes=version.size_bytes + part.size_bytes,
+        etag=store.features[AppendEtags].after(store.metadata, Manifest(base.upload_id, base.runs), version.etag, part),
         checksum=_grown_checksum(version, received),
         encryption=None if version.encryption is None else version.encryption._replace(seal=None),
         condition=condition,
@@ -261,7 +266,7 @@ def _abort(store: Store, version: Version, upload_id: str) -> None:
 def _parts_of(store: Store, version: Version, data_key: bytes | None) -> Iterator[Part]:
     content, encryption = version.content, version.encryption
     if content.manifest is not None:
-        yield from _rows(store, content.manifest.upload_id, content.manifest.runs)
+        yield from listed_parts(store.metadata, content.manifest)
     elif content.blob is not None and not content.origin_ref and is_md5_etag(version.etag):
         seal = None if encryption is None else encryption.seal
         yield Part(1, version.size_bytes, version.etag, version.modified_ms, content.blob, version.checksum, seal)
@@ -275,16 +280,6 @@ def _parts_of(store: Store, version: Version, data_key: bytes | None) -> Iterato
             )  # fmt: skip
         part = new_part(copy, 1, encryption, version.modified_ms)
         yield replace(part, etag=version.etag) if is_md5_etag(version.etag) else part
-
-
-def _rows(store: Store, upload_id: str, runs: tuple[PartRun, ...]) -> Iterator[Part]:
-    for run in runs:
-        reached, last = 0, run.first_number + run.count - 1
-        for part in parts_of(store.metadata, upload_id, run.first_number, last):
-            reached = part.number
-            yield part
-        if reached < last:
-            raise ConditionalRequestConflict  # the object was deleted and swept
 
 
 def _empty() -> InvalidRequest:

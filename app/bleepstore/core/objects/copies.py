@@ -16,10 +16,11 @@ from bleepstore.core.objects import ingest
 from bleepstore.core.objects.read import chunks, open_content, verify_inline
 from bleepstore.core.objects.write import NewObject, Stored, publish, publish_received
 from bleepstore.core.store import COPY_MAX_BYTES, Store
+from bleepstore.domain.appends import RUNS_MAX
 from bleepstore.domain.digests import Digests
 from bleepstore.domain.encryption import BUCKET_KEY, Encryption, bucket_key_in
 from bleepstore.domain.errors import InternalError, InvalidRequest
-from bleepstore.domain.multipart import PART_NUMBER_MAX
+from bleepstore.domain.multipart import PART_NUMBER_MAX, number_ranges
 from bleepstore.domain.payload import Expected
 from bleepstore.domain.types import Checksum, Condition, Content, Version
 from bleepstore.storage.base import CHUNK_MAX_BYTES, ObjectStorage
@@ -47,7 +48,7 @@ def copy_object(
     * The copy goes to another backend, or only an origin has the source's bytes (I19).
     * The source is encrypted and the copy is not, or the reverse.
     * The copy needs an MD5 as its ETag, and the source's ETag is not an MD5.
-    * The source has the maximum number of parts.
+    * The source has as many parts as appends may give it.
 
     The caller must provide the following:
 
@@ -72,7 +73,7 @@ def copy_object(
         or _must_be_md5(encryption, source)
         # An object that is small enough to copy can reach the maximum number of parts only through appends. Merge the
         # parts into one blob, so that the copy can be appended to again.
-        or (manifest is not None and manifest.parts_count >= PART_NUMBER_MAX)
+        or (manifest is not None and (len(manifest.runs) >= RUNS_MAX or manifest.parts_count >= PART_NUMBER_MAX))
     ):
         data_key = None if new.data_key is None else new.data_key.key
         return publish_received(store, new, rewrite(store, storage, source, source_key, data_key, algorithm), condition)
@@ -111,13 +112,13 @@ def is_on(store: Store, storage: ObjectStorage, content: Content) -> bool:
     holder = store.storage.holder
     if content.manifest is None:
         return content.blob is None or holder(content.blob) is storage
-    for run in content.manifest.runs:
-        first, end = run.first_number, run.first_number + run.count
-        while first < end:
-            page = store.metadata.parts(content.manifest.upload_id, first, end - 1, PARTS_PAGE)
+    for first, last in number_ranges(content.manifest.runs):
+        number = first
+        while number <= last:
+            page = store.metadata.parts(content.manifest.upload_id, number, last, PARTS_PAGE)
             if not page or any(holder(part.blob) is not storage for part in page):
                 return False
-            first = page[-1].number + 1
+            number = page[-1].number + 1
     return True
 
 
