@@ -128,7 +128,7 @@ def test_an_outdated_store_neither_supersedes_nor_prunes(start_server: StartServ
     for _ in range(3):
         command(server, "backup", disk)
     made, outdated = snapshots(disk), RunningServer(tmp_path / "outdated")
-    command(outdated, "restore", disk, "--snapshot", made[0])
+    command(outdated, "restore", disk, "--snapshot", made[0], "--confirm")
     outdated = start_server(data_dir=outdated.data_dir, environ=scheduled(disk, BLEEPSTORE_BACKUP_KEEP="1"))
     wait_for(outdated, "backup.failed", 2)
     assert "--supersede" in status(outdated)["error"]
