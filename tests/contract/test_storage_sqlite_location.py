@@ -186,7 +186,7 @@ def test_the_main_file_is_complete_after_the_final_checkpoint(path: Path) -> Non
     """Operators copy the main file without its WAL."""
     refs = write_and_die(path, 40)
     SqliteStorage(str(path)).settle(10)
-    assert sorted(each.name for each in path.parent.iterdir()) == ["objects.db", "objects.db.turn"]
+    assert sorted(each.name for each in path.parent.iterdir()) == ["objects.db", "objects.db.spare", "objects.db.turn"]
     copy = path.with_name("copy.db")
     copy.write_bytes(path.read_bytes())
     assert blobs_in(copy) == refs

@@ -114,7 +114,7 @@ def fill_again_and_again(
         for name, request in client.requests().items():
             asked.add(name)
             with filled(disk, pages * PAGE_BYTES):
-                if not _is_done(request):
+                if not is_done(request):
                     failed.add(name)
                 assert client.read("spare299") == client.held["spare299"]
                 client.delete()
@@ -133,9 +133,9 @@ def fill_again_and_again(
 
 
 @contextmanager
-def filled(disk: Path, left_bytes: int) -> Iterator[None]:
+def filled(disk: Path, left_bytes: int, name: str = "others") -> Iterator[None]:
     """Fill the disk with an unrelated file, leaving only `left_bytes` free."""
-    path = disk / "others"
+    path = disk / name
     with path.open("wb", buffering=0) as file, suppress(OSError):
         while (free_bytes := _free_bytes(disk) - left_bytes) > 0:
             file.write(bytes(min(free_bytes, 1 << 20)))
@@ -150,7 +150,7 @@ def _free_bytes(disk: Path) -> int:
     return status.f_bavail * status.f_frsize
 
 
-def _is_done(request: Callable[[], Any]) -> bool:
+def is_done(request: Callable[[], Any]) -> bool:
     """Return whether the request succeeded. If it failed, check that the error reports the full disk."""
     refusal = None
     try:
@@ -162,4 +162,4 @@ def _is_done(request: Callable[[], Any]) -> bool:
 
 
 def _wait_for(request: Callable[[], Any]) -> None:
-    wait_until(lambda: _is_done(request), "the server to recover")
+    wait_until(lambda: is_done(request), "the server to recover")

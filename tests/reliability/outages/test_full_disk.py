@@ -16,13 +16,16 @@ import pytest
 from tests.conftest import StartServer
 from tests.released.stores import unpack
 from tests.reliability.instrumented import INSTRUMENTED, NO_BACKGROUND
-from tests.reliability.outages.full_disk_checks import disk, fill_again_and_again, filled
+from tests.reliability.outages.full_disk_checks import LARGE, Client, disk, fill_again_and_again, filled, is_done
+from tests.support.commands import command
 from tests.support.disks import mount_tmpfs, unmount
 from tests.support.servers import ServerDied
+from tests.support.waiting import wait_until
 
 __all__ = ["disk"]  # a fixture
 
 PAGES_FREE_MAX = 10  # a small request writes no more pages than this
+NOT_INLINE = {"BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "2000"}
 
 
 @pytest.mark.ci
@@ -37,6 +40,57 @@ def test_a_disk_that_gets_full_loses_nothing(disk: Path, start_server: StartServ
 def test_a_disk_that_gets_full_at_any_write_loses_nothing(disk: Path, start_server: StartServer, backend: str) -> None:
     """R-11"""
     fill_again_and_again(disk, start_server, backend, range(PAGES_FREE_MAX))
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize(("engine", "backend"), [("sqlite", "local"), ("sqlite", "sqlite"), ("rocksdb", "local")])
+def test_a_stopped_store_opens_on_a_full_disk_again_and_again(
+    disk: Path, start_server: StartServer, engine: str, backend: str
+) -> None:
+    """R-11: a stop gives up the space of SQLite's log, and the first start uses up the ballast."""
+    chosen = {"BLEEPSTORE_METADATA_ENGINE": engine, "BLEEPSTORE_STORAGE_BACKEND": backend}
+    server = start_server(data_dir=disk / "data", environ=chosen | NOT_INLINE)
+    client = Client(server)
+    assert server.terminate() == 0
+    for first in (("fsck",), (), ("export", "-"), ()):
+        with filled(disk, 0, "first"):
+            if first:
+                command(server, *first)
+            with filled(disk, 0, "second"):
+                server.start()
+                assert client.read("spare299") == client.held["spare299"]
+                client.delete()
+                assert server.terminate() == 0
+    server.start()
+    wait_until(lambda: is_done(lambda: client.put("after", LARGE)), "the server to recover")
+    assert {key: client.read(key) for key in client.held} == client.held
+
+
+@pytest.mark.ci
+def test_blobs_in_sqlite_are_served_after_their_own_disk_has_filled(disk: Path, start_server: StartServer) -> None:
+    """R-11: the metadata's ballast is on another disk."""
+    blobs = {"BLEEPSTORE_STORAGE_BACKEND": "sqlite", "BLEEPSTORE_STORAGE_SQLITE_PATH": str(disk / "objects.db")}
+    server = start_server(environ=blobs | NOT_INLINE)
+    client = Client(server)
+    for _ in range(2):
+        assert server.terminate() == 0
+        with filled(disk, 0):
+            command(server, "scrub")
+            server.start()
+            assert client.read("spare298") == client.held["spare298"]
+            client.delete()
+
+
+@pytest.mark.ci
+def test_a_start_without_any_reserved_space_names_the_full_disk(disk: Path, start_server: StartServer) -> None:
+    server = start_server(data_dir=disk / "data")
+    assert server.terminate() == 0
+    for suffix in (".ballast", ".spare"):
+        (server.data_dir / f"metadata.db{suffix}").unlink(missing_ok=True)
+    with filled(disk, 0):
+        assert "the disk is full" in command(server, "fsck", status=2)[1]
+        with pytest.raises(ServerDied, match="the disk is full"):
+            server.start()
 
 
 @pytest.mark.ci

@@ -20,6 +20,7 @@ import os
 import shutil
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from threading import Event
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
@@ -32,7 +33,7 @@ from bleepstore.metadata.engines.rocksdb_log import is_last_commit_torn, keep_lo
 from bleepstore.metadata.kv.grouping import GROUPED_METHODS, GroupingStore
 from bleepstore.metadata.kv.keyspace import Entry
 from bleepstore.metadata.threads import in_threads
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, spare_space
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -67,6 +68,7 @@ class RocksKeyspace(GroupedKeyspace):
     def __init__(self, path: str) -> None:
         super().__init__(path)
         self._path = path
+        self._current = os.path.join(path, "CURRENT")  # every database has this file
         self._database: Any = None
         self._unsynced: _Unsynced | None = None
         self._no_stall = WriteOptions()
@@ -74,6 +76,7 @@ class RocksKeyspace(GroupedKeyspace):
 
     def open(self) -> None:
         file_modes.make_directories(self._path)
+        spare_space.release(self._current)
         try:
             self._database = self._recover()
         except Exception as error:  # rocksdict raises plain exceptions with RocksDB's messages
@@ -104,8 +107,16 @@ class RocksKeyspace(GroupedKeyspace):
     def close(self) -> None:
         self.stop()
         if self._database is not None:
+            with suppress(Exception):  # the log has every commit, and the next start then needs space to flush it
+                self._database.flush()
             self._database.close()
             self._database = None
+            spare_space.keep(self._current)
+
+    def settle(self) -> None:
+        if os.path.exists(self._current):
+            self.open()
+            self.close()
 
     def get(self, scope: bytes, key: bytes) -> Entry | None:
         database_key = _database_key(scope, key)
@@ -232,3 +243,8 @@ class RocksStore(GroupingStore, FileStore):
     @classmethod
     def from_path(cls, path: object) -> Self:
         return cls(RocksKeyspace(str(path)), inline_max_bytes=INLINE_MAX_BYTES)
+
+    def settle(self, max_s: float) -> None:
+        """Flush the log that the worker has left, so that the next start needs little space."""
+        assert isinstance(self._keyspace, RocksKeyspace)
+        self._keyspace.settle()

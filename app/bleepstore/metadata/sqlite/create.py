@@ -17,7 +17,7 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sql.verify import is_mismatch
 from bleepstore.metadata.sqlite.migrate import Prepare, migrate
 from bleepstore.metadata.sqlite.wal_check import ForeignLog
-from bleepstore.util import safety_copies
+from bleepstore.util import safety_copies, spare_space
 
 UNUSABLE = (apsw.NotADBError, apsw.CorruptError, apsw.IOError, apsw.CantOpenError, apsw.ReadOnlyError)
 
@@ -28,11 +28,12 @@ def create_or_migrate(path: str, ballast: str, prepare: Prepare | None = None, *
     `ballast` is the path of the ballast file, which reserves disk space for emergencies. If the disk is full, that file
     is deleted to make room, and the operation is tried once more.
     """
+    spare_space.release(path, ballast)
     try:
         try:
             migrate(path, prepare=prepare, checks_log=checks_log)
-        except apsw.FullError:
-            if not os.path.exists(ballast):
+        except apsw.Error as error:
+            if not (spare_space.is_lacking(error) and os.path.exists(ballast)):
                 raise
             os.unlink(ballast)
             migrate(path, prepare=prepare, checks_log=checks_log)
@@ -57,6 +58,8 @@ def unusable(path: str, error: apsw.Error) -> ServiceUnavailable:
 
     `error` must have one of the types listed in UNUSABLE.
     """
+    if spare_space.is_lacking(error):
+        return ServiceUnavailable(f"{path}: the disk is full, so the database cannot be opened. Free some space.")
     if isinstance(error, apsw.NotADBError | apsw.CorruptError):
         problem = (
             f"{path} is damaged, or is not a database ({error}). Check the path, save what is readable with "

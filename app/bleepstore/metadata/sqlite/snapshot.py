@@ -327,7 +327,7 @@ def _prepare_restored(path: str, edit_notes: EditNotes) -> None:
 
 def _auxiliary_files(path: str) -> list[str]:
     """Return the paths of the auxiliary files that exist next to a database while it is in use."""
-    ends = ("-wal", "-shm", "-journal", *OWN_SUFFIXES, ".ballast", ".damage")
+    ends = ("-wal", "-shm", "-journal", *OWN_SUFFIXES, ".ballast", ".spare", ".damage")
     return [f"{path}{end}" for end in ends]
 
 

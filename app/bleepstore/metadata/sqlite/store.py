@@ -37,6 +37,8 @@ from bleepstore.metadata.sqlite.version_check import check_library, is_safe_for_
 from bleepstore.metadata.sqlite.wal_check import record_content
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from bleepstore.metadata.sqlite.writer import Writer
+from bleepstore.util import spare_space
+from bleepstore.util.sqlite_files import has_bytes
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -118,12 +120,16 @@ class SqliteStore(SqlStore):
 
     def settle(self, max_s: float) -> None:
         if os.path.exists(self.path):
+            spare_space.release(self.path)
             try:
                 settle(self.path, max_s)
             except apsw.Error as error:
                 raise ServiceUnavailable(f"{self.path}: {error}") from error
+            finally:
+                self._keep_room()
 
     def open(self) -> None:
+        spare_space.release(self.path, ballast_of(self.path))
         files = _enter(self.path)
         try:
             if files.is_first and self._synchronous == "full":
@@ -186,6 +192,12 @@ class SqliteStore(SqlStore):
             if each is not None:
                 each.close()
         self._reader = self._writer = self._write_lock = self._generations = None
+        if files is not None:
+            self._keep_room()
+
+    def _keep_room(self) -> None:
+        if not has_bytes(ballast_of(self.path)):
+            spare_space.keep(self.path)
 
     @contextmanager
     def standing_aside(self) -> Iterator[None]:

@@ -29,7 +29,7 @@ from bleepstore.storage.base import PlaceGone
 from bleepstore.storage.local.files import as_s3_errors as file_errors_as_s3, exists
 from bleepstore.storage.sqlite.open_files import OpenFiles
 from bleepstore.storage.sqlite.wal_check import WalGuard
-from bleepstore.util import file_modes, sqlite_files
+from bleepstore.util import file_modes, spare_space, sqlite_files
 
 CHUNK_BYTES: Final = 1 << 20
 CHUNKS_MAX: Final = 1 << 22  # per blob: 4 TiB
@@ -100,6 +100,7 @@ class Database:
                 return
             if self.had_marker and not exists(self._path):
                 raise PlaceGone(_GONE)
+            spare_space.release(self._path)
             self._create_file()
             lock_fd = file_modes.open_file(f"{self._path}.turn", os.O_RDWR)
             try:
@@ -128,6 +129,7 @@ class Database:
             if writer is not None:
                 _close(writer)  # close the writer last, because closing it checkpoints the write-ahead log
                 os.close(self._lock_fd)
+                spare_space.keep(self._path)
 
     def settle(self, max_s: float) -> None:
         """Checkpoint the write-ahead log into the database file, and remove the log.
@@ -355,8 +357,6 @@ def as_s3_errors(path: str = "") -> Iterator[None]:
     with file_errors_as_s3():
         try:
             yield
-        except apsw.FullError as error:
-            raise SlowDown("The storage is full. Please free space, or try again later.") from error
         except (apsw.BusyError, apsw.LockedError, apsw.NoMemError) as error:
             raise SlowDown("The storage is busy. Please reduce your request rate.") from error
         except (apsw.CorruptError, apsw.NotADBError) as error:
@@ -364,6 +364,8 @@ def as_s3_errors(path: str = "") -> Iterator[None]:
                 sqlite_files.mark_damaged(path, error)
             raise DamagedData(f"The storage {sqlite_files.DAMAGED}.") from error
         except apsw.Error as error:
+            if spare_space.is_lacking(error):
+                raise SlowDown("The storage is full. Please free space, or try again later.") from error
             raise ServiceUnavailable(f"The storage is not available: {type(error).__name__}.") from error
 
 
