@@ -120,6 +120,7 @@ class Lifecycle:
             runtime.spawn(self.store.converted.watch)
         if self.store.tiered is not None:
             self.store.tiered.start_serving()
+            runtime.spawn(_create_late_buckets, self.store)
         if self._start_healing is not None:
             self._start_healing(holder)
         runs = {name: partial(task, holder) for name, task in self._tasks.items()}
@@ -207,6 +208,12 @@ def _prepare_identities(store: Store) -> None:
             runtime.spawn(store.identities().prepare)
 
 
+def _create_late_buckets(store: Store) -> None:
+    from bleepstore.bootstrap.late_buckets import LateBuckets
+
+    store.features[LateBuckets].create(store)
+
+
 def _provision(store: Store, provisioner: Provisioner, *, waits: bool) -> None:
     """Apply the state file now, or in the background once the store is no longer read-only."""
     from bleepstore import runtime
@@ -215,6 +222,8 @@ def _provision(store: Store, provisioner: Provisioner, *, waits: bool) -> None:
     def start_later() -> None:
         while store.why_read_only():
             runtime.sleep(READ_ONLY_POLL_S)
+        if store.tiered is not None:
+            _create_late_buckets(store)  # as at an ordinary start, these come first
         provisioner.start(waits=False)
 
     if store.why_read_only():

@@ -131,6 +131,9 @@ class TieredBackend(Protocol):
     def begin_write(self, bucket: str | None, key: str | None) -> Callable[[], None]:
         """Return a function like `acknowledge` for a write that starts now. It also fails if the data is lost."""
 
+    def why_unread(self) -> str:
+        """Return a message while a new store has yet to read its cold tier, and "" ever after. Raises: S3Error."""
+
     def is_fenced_from_start(self) -> bool:
         """Return whether the cold tier has belonged to another store ever since this one was created."""
 
@@ -238,18 +241,22 @@ class Store:
         return any(map(self.delete_gate.why_suspended, self.storage.members()))
 
     def require_rebuilt(self, *, tolerates_outage: bool = False) -> None:
-        """Keep a new store that waits for `tier rebuild` from passing for an empty one. Raises: S3Error.
+        """Keep a new store that may need `tier rebuild` from passing for an empty one. Raises: S3Error.
 
         Call this before reporting what the store contains, or that something does not exist. With `tolerates_outage`,
         the check passes while the metadata is unavailable.
         """
+        if self.tiered is None:
+            return
         try:
-            is_fenced = self.tiered is not None and self.tiered.is_fenced_from_start()
+            if reason := self.tiered.why_unread():  # this comes first, because the read that ends it may set the fence
+                raise ServiceUnavailable(reason)
+            is_fenced = self.tiered.is_fenced_from_start()
         except MetadataUnavailable:
             if tolerates_outage:
                 return
             raise
-        # Buckets and users prove nothing: a state file may have made them while the cold tier was away.
+        # Buckets and users prove nothing: before 0.29, a state file made them while the cold tier was away.
         if is_fenced and not runtime.offload_scan(self.metadata.usage, 0).versions:
             raise ServiceUnavailable(
                 "This store is empty and read-only, because its cold tier holds another store. It waits for "

@@ -17,6 +17,11 @@ if TYPE_CHECKING:
 
 PAGE_ROWS: Final = 1_000
 
+UNREAD: Final = (
+    "This store is new, and has not yet read its cold tier, which may hold an earlier store. It serves nothing until "
+    "the service answers. See `bleepstore tier status`."
+)
+
 REFS: Final = "ref IN (SELECT value FROM json_each(:refs))"
 _BLOBS: Final = """
 SELECT ref, size_bytes, digest, position, dropped IS NOT NULL, is_lost, position <= hwm FROM tier_blobs, tier_state
@@ -85,7 +90,7 @@ class CommitLog:
 
     @property
     def is_active(self) -> bool:
-        """Whether the tables exist. Until they do, only `why_unused` may be called."""
+        """Whether the tables exist. Until they do, only `why_unused` and `awaits_first_read` may be called."""
         return self.metadata.is_tiered
 
     def why_unused(self) -> str:
@@ -109,6 +114,14 @@ class CommitLog:
 
     def is_fenced(self) -> bool:
         return bool(self.read("SELECT fence FROM tier_state")[0][0])
+
+    def awaits_first_read(self) -> bool:
+        """Return whether the store has no objects, and has never learnt what its cold tier holds."""
+        if not self.is_active:
+            return False
+        state = self.recent_state()
+        is_known = state.timeline or state.next_timeline or state.fence or state.approved_token
+        return not (is_known or self.read("SELECT 1 FROM versions LIMIT 1"))
 
     def require_capacity(self) -> None:
         """Check that the store may accept more data. Raises: Fenced, Lagging."""

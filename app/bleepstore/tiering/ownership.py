@@ -22,7 +22,7 @@ from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.tiering.cold import READS_MAX, ColdTier
 from bleepstore.tiering.history import FORK, LogFile, parse_name
-from bleepstore.tiering.log import CommitLog, State
+from bleepstore.tiering.log import UNREAD, CommitLog, State
 from bleepstore.tiering.timelines import followed, generation
 
 READ_ONLY: Final = "This store was rebuilt with --read-only."  # a fence that is never lifted
@@ -49,7 +49,10 @@ class Ownership:
             raise Overtaken(f"{self._cold.address} is no longer on this server's timeline.")
 
     def check_at_start(self) -> str:
-        """Set or lift the fence, and return its reason. If the service is slow or down, the shipper checks later."""
+        """Set or lift the fence, and return why the store is read-only.
+
+        If the service is slow or down, the shipper checks later.
+        """
         state = self._log.state()
         seen = []
 
@@ -60,9 +63,20 @@ class Ownership:
         run_all([Job(read)], FIRST_CONTACT_MAX_S)
         with suppress(S3Error):  # fenced, or the disk is full
             if seen:
-                self._judge(state, *seen[0])
-                self._log.update(fence="", token="", shipping_error="")
-        return self._log.state().fence
+                self._accept(state, *seen[0])
+        return UNREAD if self._log.awaits_first_read() else self._log.state().fence
+
+    def check(self) -> None:
+        """Set or lift the fence, without writing to the cold tier. Raises: Fenced, S3Error."""
+        state = self._log.state()
+        self._accept(state, *self._read_cold_tier(state))
+
+    def _accept(self, state: State, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> None:
+        self._judge(state, marker, files)
+        if not (state.timeline or state.next_timeline):
+            # This records that a new store has read the tier. It must not outlive a takeover, which clears it.
+            self._log.swap(state, approved_token=takeover_token(self._cold, marker, files))
+        self._log.update(fence="", token="", shipping_error="")
 
     def approve(self) -> None:
         """Let a database that has shipped nothing take over the cold tier as it is now."""

@@ -49,6 +49,7 @@ def run(tier: Tier, finishing: threading.Event, lease: Lease) -> None:
     """Run the three tasks until `finishing` is set. Then ship the remaining commits, unless an attempt fails."""
     is_held = tier.is_read_only or tier.store.why_root_only()
     if is_held or (not tier.log.is_shared and tier.log.state().fence == READ_ONLY):
+        _read_once(tier, finishing)
         finishing.wait()
         return
     has_shipped = threading.Event()
@@ -64,6 +65,21 @@ def run(tier: Tier, finishing: threading.Event, lease: Lease) -> None:
             has_shipped.clear()
             if finishing.wait(POLL_S):
                 return
+
+
+def _read_once(tier: Tier, finishing: threading.Event) -> None:
+    """End a new store's wait for its cold tier. On a server that ships, the shipper's takeover does that."""
+    failures = 0
+    while not finishing.is_set():
+        try:
+            if not tier.log.awaits_first_read():
+                return
+            if not tier.log.why_unused():
+                tier.ownership.check()
+        except S3Error as error:
+            log_failure("shipping", error)
+        failures += 1
+        finishing.wait(pause_after(failures, RETRY_MIN_S, RETRY_MAX_S))
 
 
 def _ship(tier: Tier, lease: Lease, finishing: threading.Event, has_shipped: threading.Event) -> None:

@@ -14,7 +14,7 @@ from bleepstore import runtime
 from bleepstore.config.paths.description import describe_locations
 from bleepstore.core.objects.read import chunks
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable, SlowDown
-from bleepstore.domain.types import BlobRef, Body, FileSpan
+from bleepstore.domain.types import BlobRef, Body, FileSpan, Health
 from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.storage.base import MAIN, BlobInfo, BlobWriter, PlaceGone, Wrapper, name_in
 from bleepstore.storage.local import files
@@ -22,7 +22,7 @@ from bleepstore.storage.remote.backend import RemoteStorage
 from bleepstore.tiering.acknowledgement import await_cold
 from bleepstore.tiering.cold import ColdTier, reason_of
 from bleepstore.tiering.hot import HotTier
-from bleepstore.tiering.log import PAGE_ROWS, Blob, CommitLog
+from bleepstore.tiering.log import PAGE_ROWS, UNREAD, Blob, CommitLog
 from bleepstore.tiering.refills import Refills
 
 if TYPE_CHECKING:
@@ -56,6 +56,7 @@ class TwoTiers(Wrapper):
         self._refills = Refills(hot, self.cold)
         self._is_open = False
         self._has_timeline = False  # remembered, because every request asks
+        self._is_known = False  # whether the store has stopped waiting to read its cold tier; remembered too
 
     def open(self) -> None:
         self._below.open()
@@ -67,6 +68,9 @@ class TwoTiers(Wrapper):
 
     def is_current(self) -> bool:
         return self._below.is_current()
+
+    def check(self) -> Health:
+        return Health(ok=False, detail=reason) if (reason := self.why_unread()) else self._below.check()
 
     def start_serving(self) -> None:
         def save_reads() -> None:
@@ -97,12 +101,22 @@ class TwoTiers(Wrapper):
         return acknowledge
 
     def why_fenced(self) -> str:
-        """Return a message for clients, or "" if the store is not fenced."""
+        """Return a message for clients, or "" if the store is not fenced and need not wait for its cold tier."""
         try:
+            if reason := self.why_unread():
+                return reason
             log = self._active_log()
             return Fenced.default if log and log.is_fenced() else ""
         except S3Error as error:  # in doubt, change nothing
             return error.message
+
+    def why_unread(self) -> str:
+        if self._is_known or self.log is None:
+            return ""
+        if self.log.awaits_first_read():
+            return UNREAD
+        self._is_known = True
+        return ""
 
     def is_fenced_from_start(self) -> bool:
         if self._has_timeline:

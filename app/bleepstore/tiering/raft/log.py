@@ -69,6 +69,12 @@ class RaftLog(CommitLog):
             return f"The cluster uses {agreed}, but this node has {self.cold_tier}. Give all nodes the same settings."
         return ""
 
+    def awaits_first_read(self) -> bool:
+        if self.is_active:
+            return super().awaits_first_read()
+        # The nodes have not agreed yet. A cluster with buckets is being converted node by node, and must go on serving.
+        return properties.COLD_TIER.text(self.metadata) != DETACHED and not self.read("SELECT 1 FROM buckets LIMIT 1")
+
     def view(self, age_max_s: float | None = None) -> View:
         """Return the cached view, or refresh it after `age_max_s`. During a refresh, other callers get the old one."""
         if age_max_s is None:
