@@ -110,6 +110,7 @@ class RunningServer:
         kept = {name: os.environ[name] for name in PASSED_ON if name in os.environ}
         keys = {"BLEEPSTORE_AUTH_ACCESS_KEY": self.access_key, "BLEEPSTORE_AUTH_SECRET_KEY": self.secret_key}
         kept |= self._storage()
+        kept["XDG_STATE_HOME"] = str(self.data_dir.parent / "state")  # where a node remembers its cluster
         kept |= NO_IDENTITY | NO_WAY_OUT | ANY_FAILURES
         return kept | {"PYTHONPATH": f"{ROOT}:{ROOT}/app:{GUARD}"} | keys | dict(self.environ)
 

@@ -30,6 +30,7 @@ from bleepstore.cluster.own_state import own_state
 from bleepstore.cluster.rest import GREET_EVERY_S, WRITE_EVERY_S, Activity, WritePace
 from bleepstore.cluster.state import Refusal, StateFile, Waiting
 from bleepstore.cluster.url_node import UrlNode, has_urls
+from bleepstore.cluster.volumes import Volumes
 from bleepstore.cluster.voters import log_end, rqlited
 from bleepstore.cluster.voters.gaps import Operation
 from bleepstore.cluster.voters.voter import Voter, set_aside
@@ -64,6 +65,7 @@ class ClusterNode:
         self._directory = config.cluster.data_dir
         self._file = StateFile(self._directory, own_state(config))
         self._urls = UrlNode(config, self._file.state.pool) if has_urls(config) else None
+        self._volumes = Volumes(config)
         self._activity = activity = activity or Activity()
         self._voter = Voter(config, self._file, activity.monotonic) if config.manages_rqlite else None
         self._pool = Pool.from_config(config, local_only=True)
@@ -123,6 +125,7 @@ class ClusterNode:
             layout = self._layout
             if layout is None:
                 raise Waiting(f"waiting for another node to supply the layout. {admission.silences(answers)}")
+            self._volumes.follow(layout.pool)
             if self._urls is not None:
                 self._urls.follow(layout)
             if any(each.address not in answers for each in layout.nodes) and not self._is_admitted:
@@ -243,6 +246,7 @@ class ClusterNode:
                 )
             if self._urls is not None:
                 self._urls.check_new()
+            self._volumes.check_new()
             nodes = admission.founders(own, answers, cluster.expected_nodes if cluster.discovery == "dns" else 1)
         finally:
             self._founders = tuple(each.incarnation for each in nodes)
