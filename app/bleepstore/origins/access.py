@@ -120,7 +120,8 @@ class Origins:
             with suppress(OriginUnavailable, SlowDown):  # the index alone can answer a listing
                 source = self.source(store, attachment.origin)
                 if not source.has_cheap_sizes:
-                    listed = list(filter(rules_of(bucket).may_be_stale, _whole_rows(store, query, listed)))
+                    rules = rules_of(bucket)
+                    listed = [row for row in _whole_rows(store, query, listed) if rules.may_be_stale(row)]
                 sizes = source.sizes_of([each.key for each in listed])
                 resized = [each.key for each in listed if sizes and sizes.get(each.key) not in (None, each.size_bytes)]
         runtime.gather([partial(update, each) for each in resized], UPDATES_AT_ONCE)
