@@ -140,7 +140,8 @@ def _with_result(
     for name in names:
         first_ms, servers = unused.get(name, (now_ms, []))
         unused[name] = [first_ms, [*servers, server][-SERVERS_MAX:]]
-    return record | {"unused": unused, "needed_at": None}
+    # With "services", the record is already up to date at the next start, which then writes nothing.
+    return {"services": []} | record | {"unused": unused, "needed_at": None}
 
 
 def _refusal(row: Version | Upload, name: str) -> str:
