@@ -98,6 +98,8 @@ def test_an_import_reaches_every_node(tmp_path: Path) -> None:
         succeeds(first, *command)
         healthy(first)
         assert_serves(third, objects)
+        assert "released" in succeeds(second, "confirm-restore")
+        assert "nothing was changed" in succeeds(third, "confirm-restore")
 
 
 def test_an_import_waits_for_a_process_that_outlives_the_paused_server(tmp_path: Path) -> None:

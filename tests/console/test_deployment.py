@@ -101,6 +101,7 @@ def test_sessions_and_logouts_survive_export_and_import(start_site, tmp_path):
     server.start()
     ended.cookies = cookies
     assert (kept.is_logged_in, ended.is_logged_in) == (True, False)
+    assert "bleepstore confirm-restore" in kept.get("/overview").text
 
 
 @pytest.mark.full
