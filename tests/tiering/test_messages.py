@@ -74,7 +74,7 @@ def _assert_only_the_status_is_administered(server):
     assert "online" in minio.info()
 
 
-def test_a_state_file_that_was_applied_while_the_cold_tier_was_away_does_not_hide_the_rebuild(site):
+def test_a_state_file_waits_for_the_cold_tier_and_does_not_hide_the_rebuild(site):
     site.start()
     site.put("kept", b"data")
     site.run("tier", "flush")
@@ -83,13 +83,15 @@ def test_a_state_file_that_was_applied_while_the_cold_tier_was_away_does_not_hid
     (file := site.folder / "state.yaml").write_text(f"buckets: [{{name: {BUCKET}}}]")
     environ = tiers.tiered(site.gateway) | settings(site.folder) | {"BLEEPSTORE_SERVER_STATE_FILE": str(file)}
     site.use(RunningServer(site.folder / "new", environ=environ))
-    wait_until(lambda: site.s3.list_buckets()["Buckets"], "the state file")
+    with pytest.raises(ClientError, match=r"ServiceUnavailable.*has not yet read its cold tier"):
+        site.s3.list_buckets()
     site.proxy.come_back()
     wait_until(lambda: "fenced" in site.run("tier", "status", code=None), "the fence", LONG_PATIENCE_S)
     for call in (partial(site.get, "kept"), partial(site.s3.list_objects_v2, Bucket=BUCKET), site.s3.list_buckets):
         with pytest.raises(ClientError, match=r"ServiceUnavailable.*bleepstore tier rebuild"):
             call()
     assert "bleepstore tier rebuild" in site.run("backup", str(site.folder / "backup"), code=1)
+    assert not tiers.tables(site.server.data_dir / "metadata.db")["buckets"]
     visitor = Site(site.server).client()
     for page in ("/overview", "/jobs"):
         assert "bleepstore tier rebuild" in visitor.get(page).text

@@ -57,9 +57,9 @@ def wait_until_ready(site):
         wait_until(lambda server=server: ask(server.port, "/readyz")[0] == 200, "readiness")
 
 
-def has_bucket(s3):
+def has_bucket(s3, name):
     with suppress(ClientError):
-        return s3.head_bucket(Bucket=BUCKET)
+        return s3.head_bucket(Bucket=name)
     return None
 
 
@@ -88,11 +88,12 @@ def test_a_new_store_never_passes_for_the_lost_one(site):
 
 @in_both_modes
 def test_a_first_store_opens_once_the_service_answers_and_then_outlasts_outages(site):
-    start_new_during_outage(site)
+    (file := site.folder / "state.yaml").write_text("buckets: [{name: stated}]")
+    start_new_during_outage(site, BLEEPSTORE_SERVER_STATE_FILE=str(file))
     assert_serves_nothing(site.server, "has not yet read its cold tier")
     site.proxy.clear()
     wait_until_ready(site)
-    wait_until(lambda: has_bucket(site.s3), "the default bucket")
+    wait_until(lambda: has_bucket(site.s3, BUCKET) and has_bucket(site.s3, "stated"), "the configured buckets")
 
     site.proxy.add(Fault(answer(403), times=ALWAYS))
     site.server.restart()
