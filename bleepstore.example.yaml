@@ -190,11 +190,11 @@ storage:
   orphan_keep_s: 604800         # seconds to keep orphans in quarantine; 0: delete them at once, however many there are
   encrypted_at_rest: false      # declare that the underlying disk or service encrypts data, so that
                                 # x-amz-server-side-encryption: AES256 is accepted and echoed
-  upload_expiry_days: 7         # days after which incomplete multipart uploads are aborted
+  upload_expiry_days: 7         # days after which incomplete uploads are aborted, unless a lifecycle rule says when
   reserve_bytes: auto           # reject uploads when free space falls below this; auto: the smaller of 1 GiB and 5% of
                                 # the disk
-  verify_reads: first           # when a GET verifies checksums: first (once in ten minutes for each blob), always, or
-                                # never
+  verify_reads: first           # when a GET verifies checksums: first (unless a cached block was just verified),
+                                # always, or never
   scrub_every_days: 30          # days between automatic scrubs of inline data and of blobs on one disk; 0: disabled
   scrub_bytes_per_s: 33554432   # bytes per second that an automatic scrub reads
   backends: {}                  # additional backends by name, each with backend, buckets, location, default and that

@@ -52,7 +52,7 @@ def main() -> int:
                 "SQLite MiB": apsw.memory_used() / MIB,
                 "object cache MiB": sum(each.size_bytes for each in object_caches) / MIB,
                 "cached heads": sum(len(each._young) + len(each._old) for each in head_caches),
-                "verified blobs": sum(len(each._until_s) for each in verified),
+                "verified blobs": sum(len(each.sections) for each in verified),
                 "Python blocks": sys.getallocatedblocks(),
                 "threads": len(os.listdir("/proc/self/task")),
             }

@@ -1,9 +1,10 @@
 """Measure what verified reads cost, whether they and the scrub find flipped bits, and whether they invent damage.
 
-    python -m loadtests.features.integrity [cost] [flips] [storm] [--data-dir DIR]
+    python -m loadtests.features.integrity [cost] [blocks] [flips] [storm] [--data-dir DIR]
 
 `cost` compares the CPU time of workers with each value of `storage.verify_reads`, for files in the page cache. With
 `always`, every GET costs as much as a first one. The servers take turns, and each figure is a median over the rounds.
+`blocks` compares ranges and whole transfers in the same way with 0.28.1, which had no block checksums.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ import random
 import re
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from itertools import cycle, islice, permutations
@@ -30,7 +31,8 @@ from loadtests.support.sequential import MIB, Client
 from tests.support.damage import download, flip
 from tests.support.data_files import blob_files
 from tests.support.process_tree import running_s
-from tests.support.servers import RunningServer
+from tests.support.releases import BEFORE_BLOCKS, unpack_release
+from tests.support.servers import GUARD, RunningServer
 from tests.support.tiers import command
 
 BUCKET = "integrity"
@@ -38,6 +40,8 @@ MODES = ("never", "first", "always")
 ALGORITHMS = ("CRC64NVME", "CRC32C", "CRC32", "SHA256")
 GETS_BY_SIZE = {110 << 10: 40, MIB: 12, 32 * MIB: 1}  # in one round
 STARTS = 18  # two processes with the same settings differ by a few percent
+BLOCK_STARTS = 6
+BLOCK_ROUNDS = 6
 FLIPS = 1_000
 KILLS = 10
 
@@ -87,6 +91,90 @@ def _rounds(servers: dict[str, RunningServer], size: int, algorithm: str) -> Ite
             clients[mode].ask("HEAD", path)  # the worker has now finished the last GET
             seconds[mode] = (running_s(worker) - before_s) / GETS_BY_SIZE[size]
         yield seconds
+
+
+def blocks(folder: Path) -> Iterator[Result]:
+    ratios: dict[tuple[str, float | None], list[float]] = {}
+    cached: set[Path] = set()
+    with tempfile.TemporaryDirectory(dir=folder) as own:
+        release = unpack_release(BEFORE_BLOCKS, Path(own))
+        before = {"environ": {"PYTHONPATH": f"{release}:{GUARD}"}, "cwd": release}
+        for _ in range(BLOCK_STARTS):
+            with _serving(folder) as new, _serving(folder, **before) as old:
+                for name, at_most, requests in _transfers():
+                    for path in blob_files(new.data_dir) | blob_files(old.data_dir):
+                        if path not in cached:  # uploads bypass the page cache
+                            cached.add(path)
+                            with suppress(FileNotFoundError):  # the sweep deletes replaced blobs
+                                path.read_bytes()
+                    found = list(_ratios(new, old, requests))
+                    if name:
+                        ratios.setdefault((name, at_most), []).extend(found)
+    for (name, at_most), found in ratios.items():
+        yield Result(f"the CPU time of 0.28.1 for {name}", median(found), "x", at_most)
+
+
+Requests = Callable[[Client, int], None]  # sends the requests of the round with this number
+
+
+def _transfers() -> Iterator[tuple[str, float | None, Requests]]:
+    """Yield the steps of `blocks` with their targets. Later steps read what earlier ones have stored."""
+    for size, count in ((256 << 10, 20), (5 * MIB, 3), (32 * MIB, 1)):
+        for algorithm in ("CRC32", "CRC64NVME"):
+            yield f"a PUT of {size >> 10:,} KiB with {algorithm}", 1.05, _put(size, algorithm, count)
+        yield f"a first GET of {size >> 10:,} KiB", 1.05, _get(size, 1)
+        yield f"a repeated GET of {size >> 10:,} KiB", 1.05, _get(size, 5 * count)
+    size, dice = 32 * MIB, random.Random(0)
+    yield "a repeated download of 32 MiB in ranges", 1.05, _ranges(size, 8 * MIB, [*range(0, size, 8 * MIB)] * 3)
+    for name, at_most, length, starts in (
+        ("range of 16 KiB", 1.5, 16 << 10, [at + dice.randrange(1 << 16) for at in range(0, size, 1 << 18)]),
+        ("download of 32 MiB in ranges", None, 8 * MIB, range(0, size, 8 * MIB)),
+    ):
+        yield "", None, _put(size, "CRC32", 1)  # new blobs, of which nothing has been verified
+        yield f"a first {name}", at_most, _ranges(size, length, starts)
+        if length < MIB:
+            yield f"a repeated {name}", at_most, _ranges(size, length, starts)
+
+
+def _put(size: int, algorithm: str, count: int) -> Requests:
+    body = os.urandom(size)
+    checksum = [(header_name(algorithm), checksum_of(algorithm, body))]
+
+    def requests(client: Client, number: int) -> None:
+        for _ in range(count):
+            client.ask("PUT", f"/{BUCKET}/{size}-{number}", body, checksum)
+
+    return requests
+
+
+def _get(size: int, count: int) -> Requests:
+    def requests(client: Client, number: int) -> None:
+        for _ in range(count):
+            client.ask("GET", f"/{BUCKET}/{size}-{number}")
+
+    return requests
+
+
+def _ranges(size: int, length: int, starts: Sequence[int]) -> Requests:
+    def requests(client: Client, number: int) -> None:
+        for start in starts:
+            client.ask("GET", f"/{BUCKET}/{size}-{number}", b"", [("Range", f"bytes={start}-{start + length - 1}")])
+
+    return requests
+
+
+def _ratios(new: RunningServer, old: RunningServer, requests: Requests) -> Iterator[float]:
+    """Yield the ratio of the two workers' CPU times for each round."""
+    clients = {server.port: Client(server) for server in (new, old)}
+    for number in range(BLOCK_ROUNDS):
+        seconds = {}
+        for server in (new, old) if number % 2 else (old, new):
+            (worker,) = server.worker_pids()
+            before_s = running_s(worker)
+            requests(clients[server.port], number)
+            clients[server.port].ask("HEAD", f"/{BUCKET}")  # the worker has now finished the last request
+            seconds[server.port] = running_s(worker) - before_s
+        yield seconds[new.port] / seconds[old.port]
 
 
 def flips(folder: Path) -> Iterator[Result]:
@@ -169,7 +257,7 @@ def _serving(folder: Path, *flags: str, **fields: Any) -> Iterator[RunningServer
             server.kill9()
 
 
-PARTS = {"cost": cost, "flips": flips, "storm": storm}
+PARTS = {"cost": cost, "blocks": blocks, "flips": flips, "storm": storm}
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

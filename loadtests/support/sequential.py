@@ -24,9 +24,9 @@ class Client:
         self._room = bytearray(4 * MIB)
 
     def ask(self, method: str, path: str, body: bytes = b"", headers: Sequence[tuple[str, str]] = ()) -> int:
-        """Send a request and return the length of the response body. Raises: SystemExit if the status is not 200."""
+        """Send a request and return the length of the response body. Raises: SystemExit unless it succeeds."""
         status, length = self._exchange(method, path, body, headers)
-        if status != 200:
+        if status not in (200, 206):
             raise SystemExit(f"{method} {path}: {status} {bytes(self._room[:300])!r}")
         return length
 

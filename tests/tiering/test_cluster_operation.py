@@ -15,6 +15,7 @@ from tests.cluster.operating import healthy
 from tests.support import gateways, tiers
 from tests.support.cluster import SECRET, Cluster
 from tests.support.comparer import assert_holds, snapshot
+from tests.support.damage import download
 from tests.support.servers import STORAGE_PREFIX, RunningServer
 from tests.support.tiered_cluster import command, evicted, rebuild, status
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
@@ -263,3 +264,15 @@ def test_a_rebuild_works_before_the_first_start_has_marked_the_disks(site, setti
     node.wait_until_ready()
     assert_holds(node.client(), BUCKET, filled)
     patiently(node.client().put_object, Bucket=BUCKET, Key="later", Body=bytes(100_000))
+
+
+def test_a_range_from_the_cold_tier_is_verified(site, settings, start):
+    """The pool's own checksums do not cover an evicted blob that is too large for a refill."""
+    node = start(settings).nodes[0]
+    s3, data = node.client(), random.Random(0).randbytes(5 << 20)
+    patiently(s3.create_bucket, Bucket=BUCKET)
+    patiently(s3.put_object, Bucket=BUCKET, Key="key", Body=data)
+    (ref,) = wait_until(lambda: evicted(node), "the eviction", LONG_PATIENCE_S)
+    (name,) = [each for each in cold_names(site) if each.endswith(ref)]
+    site.cold.put_object(Bucket=gateways.BUCKET, Key=name, Body=data[:-1] + bytes([data[-1] ^ 1]))
+    assert [download(s3, BUCKET, "key", each) for each in ("1-9", "-1")] == [data[1:10], None]

@@ -138,7 +138,9 @@ class Storage:
         "declare that the underlying disk or service encrypts data, so that x-amz-server-side-encryption: "
         "AES256 is accepted and echoed",
     )
-    upload_expiry_days: int = setting(7, Integer(1, 3_650), "days after which incomplete multipart uploads are aborted")
+    upload_expiry_days: int = setting(
+        7, Integer(1, 3_650), "days after which incomplete uploads are aborted, unless a lifecycle rule says when"
+    )
     reserve_bytes: int | Auto = setting(
         "auto",
         AutoOr(Size(0, SIZE_MAX_BYTES)),
@@ -147,7 +149,7 @@ class Storage:
     verify_reads: str = setting(
         "first",
         Choice(("first", "always", "never")),
-        "when a GET verifies checksums: first (once in ten minutes for each blob), always, or never",
+        "when a GET verifies checksums: first (unless a cached block was just verified), always, or never",
     )
     scrub_every_days: int = setting(
         30, Integer(0, 3_650), "days between automatic scrubs of inline data and of blobs on one disk; 0: disabled"

@@ -49,8 +49,10 @@ class Digests:
 
     __slots__ = ("_checksums", "_md5", "_sha256", "_updates", "size_bytes")
 
-    def __init__(self, algorithms: Iterable[str] = (), sha256: bool = False) -> None:
+    def __init__(self, algorithms: Iterable[str] = (), sha256: bool = False, crc32: _Digest | None = None) -> None:
         """Start computing the MD5, a checksum for each of the `algorithms`, and the SHA-256 if `sha256` is true.
+
+        `crc32` is the caller's own digest object for that algorithm. It is always updated.
 
         Raises: KeyError if an algorithm's name is not in CHECKSUM_ALGORITHMS.
         """
@@ -62,6 +64,9 @@ class Digests:
             self._sha256 = hashlib.sha256()
             self._updates.append(self._sha256.update)
         self._checksums: dict[str, _Digest] = {}
+        if crc32 is not None:
+            self._checksums["CRC32"] = crc32
+            self._updates.append(crc32.update)
         for algorithm in algorithms:
             self._add(algorithm)
 

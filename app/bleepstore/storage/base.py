@@ -149,10 +149,12 @@ class ObjectStorage(ABC):
     * `shared`: whether several processes may use the same data.
     * `garbage_grace_s`: how long an unreferenced blob is kept before it may be deleted.
     * `threads`: the thread pool in which the server calls the methods.
-    * `verifies_reads`: whether the server verifies a blob against the digest in the metadata whenever it reads the
-      whole blob. Set this if the data is stored outside the server's control, such as in a remote service.
-    * `needs_scrub`: whether the blobs are on a local disk and have no checksums of the backend's own. The server then
-      verifies whole reads according to `storage.verify_reads`, and the scrub reads every blob.
+    * `has_checksums`: whether the backend itself never returns damaged bytes, for any range. Otherwise the server
+      verifies what it reads against checksums in the metadata.
+    * `verifies_reads`: whether the data is stored outside the server's control, such as in a remote service. The server
+      then never calls `read_at_once`.
+    * `needs_scrub`: whether the blobs are on a local disk and have no checksums of the backend's own. The scrub then
+      reads every blob.
     * `reads_ahead`: whether the server fetches the next chunk of a blob while it sends the current one.
     * `cleans_at_start`: whether the server calls `clean_up` at start-up. Set this to False if `clean_up` might have to
       wait for a remote service. The garbage collector then removes unfinished blobs later.
@@ -168,6 +170,7 @@ class ObjectStorage(ABC):
     shared: bool
     garbage_grace_s: int
     threads: runtime.Threads = runtime.DISK
+    has_checksums = False
     verifies_reads = False
     needs_scrub = False
     reads_ahead = False
@@ -182,6 +185,7 @@ class ObjectStorage(ABC):
         self.shared = below.shared
         self.garbage_grace_s = below.garbage_grace_s
         self.threads = below.threads
+        self.has_checksums = below.has_checksums
         self.verifies_reads = below.verifies_reads
         self.needs_scrub = below.needs_scrub
         self.reads_ahead = below.reads_ahead

@@ -51,6 +51,7 @@ class MultiBackend(ObjectStorage):
         self.shared = all(each.shared for each in self._backends.values())
         self.garbage_grace_s = max(each.garbage_grace_s for each in self._backends.values())
         self.threads = main.threads
+        self.has_checksums = all(each.has_checksums for each in self._backends.values())
         self.verifies_reads = any(each.verifies_reads for each in self._backends.values())
         self.keeps_mark = main.keeps_mark
 

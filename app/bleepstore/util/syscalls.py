@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import mmap
 import os
 import select
 import socket
@@ -44,6 +45,7 @@ _F_FULLFSYNC: Final[int] = getattr(fcntl, "F_FULLFSYNC", 0)
 _HUNG_UP: Final[int] = getattr(select, "POLLRDHUP", select.POLLHUP)  # macOS reports POLLHUP at the end of input
 _SO_NWRITE: Final = 0x1024  # on macOS
 _OPENAT2: Final = 437  # the system call number on every architecture except alpha
+_CACHESTAT: Final = 451  # likewise
 _AT_FDCWD: Final = -100
 _RESOLVE_CACHED: Final = 0x20
 _RESOLVE_BELOW: Final = 0x01 | 0x04 | 0x08  # RESOLVE_NO_XDEV, RESOLVE_NO_SYMLINKS and RESOLVE_BENEATH
@@ -152,6 +154,11 @@ def read_cached(fd: int, buffers: Sequence[bytearray | memoryview], offset: int)
     if not _RWF_NOWAIT:
         raise BlockingIOError
     return os.preadv(fd, buffers, offset, _RWF_NOWAIT)
+
+
+def is_in_page_cache(fd: int, offset: int, length: int) -> bool:
+    """Return whether every page of a range of a file is known to be in the page cache. This reads nothing."""
+    return IS_LINUX and _page_cache_test()(fd, offset - offset % mmap.PAGESIZE, length + offset % mmap.PAGESIZE)
 
 
 def advise_sequential(fd: int) -> None:
@@ -425,6 +432,31 @@ def _cached_stamper() -> Callable[[bytes], tuple[int, int, int] | None] | None:
         return None if has_failed else (os.makedev(major, minor), inode, changed_s * 10**9 + changed_ns)
 
     return stamp
+
+
+@cache
+def _page_cache_test() -> Callable[[int, int, int], bool]:
+    """Return a function that asks cachestat(2) (Linux 6.5), and then mincore(2), which takes ten microseconds more."""
+    import ctypes
+    import struct
+
+    libc, pointer, size, int_ = _libc_with_gil(), ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int
+    syscall, new_counts, as_range = libc.syscall, ctypes.c_uint64 * 5, struct.Struct("QQ").pack
+    map_file = ctypes.PYFUNCTYPE(ctypes.c_ssize_t, pointer, size, int_, int_, int_, ctypes.c_long)(("mmap", libc))
+    mincore = ctypes.PYFUNCTYPE(int_, pointer, size, pointer)(("mincore", libc))
+    unmap = ctypes.PYFUNCTYPE(int_, pointer, size)(("munmap", libc))
+
+    def test(fd: int, offset: int, length: int) -> bool:
+        pages, counts = -(-length // mmap.PAGESIZE), new_counts()
+        if syscall(_CACHESTAT, fd, as_range(offset, length), counts, 0) == 0 and counts[0] == pages:
+            return True
+        if (address := map_file(None, length, mmap.PROT_READ, mmap.MAP_SHARED, fd, offset)) == -1:
+            return False
+        mincore(address, length, flags := ctypes.create_string_buffer(pages))  # a failure leaves zeros
+        unmap(address, length)
+        return 0 not in flags.raw
+
+    return test
 
 
 def _sysctl_text(name: bytes) -> str | None:

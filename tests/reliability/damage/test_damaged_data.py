@@ -18,7 +18,6 @@ from botocore.exceptions import ClientError
 from cryptography import x509
 
 from bleepstore.core.integrity.readers import STEP_BYTES
-from bleepstore.core.objects.blobs import EVERY_COPY_MAX_BYTES
 from tests.reliability.caller import Caller, CutOff
 from tests.s3.kinds import CUSTOMER
 from tests.server.certificates import self_signed
@@ -70,7 +69,7 @@ def test_a_damaged_blob_is_never_downloaded_in_full(start_server, tmp_path, way)
     for data in (SHORT, LONG[: 2 * MIB], LONG):
         for algorithm in ("CRC32", "SHA256"):
             path = put_damaged(s3, server.data_dir, Bucket=bucket, Key="key", Body=data, ChecksumAlgorithm=algorithm)
-            for range_ in ("", "", "0-", "7-"):  # the last one resumes a download
+            for range_ in ("", "", "0-", "7-", "0-9"):
                 assert download(s3, bucket, "key", range_, context) is None
             flip(path)
             assert download(s3, bucket, "key", "", context) == data
@@ -200,7 +199,7 @@ def part_copy(site, at, **more):
 
 
 def range_copy(site, at):
-    for size_bytes in (6 * MIB, EVERY_COPY_MAX_BYTES + 1):
+    for size_bytes in (MIB, 6 * MIB):
         put_damaged(site.s3, site.server.data_dir, **at, Body=bytes(size_bytes))
         part_copy(site, at, CopySourceRange="bytes=0-9")
 

@@ -13,6 +13,7 @@ import os
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, Final
 
+from bleepstore.core.integrity.block_records import all_records
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.iterate import bucket_names, parts_of, uploads_of
 from bleepstore.core.maintenance.uncopied import Uncopied
@@ -30,6 +31,7 @@ from bleepstore.metadata.system_property import Transfer
 
 FORMAT: Final = 1
 PAGE: Final = 500
+BLOCKS_NOTE: Final = "blocks/"  # block checksums are notes in the file, because every release skips unknown notes
 
 Line = dict[str, Any]
 
@@ -86,6 +88,8 @@ class Exporter:
             yield _text(line)
         yield from self._buckets()
         yield from map(_text, self._limits(users))
+        for name, text in all_records(self._metadata):
+            yield _text({"kind": "note", "name": BLOCKS_NOTE + name, "text": text})
 
     def _identities(self) -> Iterator[Line]:
         for kind in sorted(Kind):

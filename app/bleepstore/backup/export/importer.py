@@ -25,6 +25,7 @@ from typing import Any, Final
 
 from bleepstore import runtime
 from bleepstore.backup.export import import_checks, import_multipart
+from bleepstore.backup.export.exporter import BLOCKS_NOTE
 from bleepstore.backup.export.file_reader import (
     BackendLine,
     CheckedFile,
@@ -70,7 +71,7 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import BlobCondemned, MetadataStore
-from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
+from bleepstore.metadata.features.identities import BLOCKS_KIND, IDENTITY_EDITS_MAX, IdentityEdit
 from bleepstore.metadata.system_property import Transfer
 
 SAVE_EVERY_S: Final = 1.0
@@ -281,6 +282,9 @@ class Importer:
         self._flush_identities()
 
     def _note(self, name: str, text: str) -> None:
+        if name.startswith(BLOCKS_NOTE):
+            self._edit(BLOCKS_KIND, name.removeprefix(BLOCKS_NOTE), text)
+            return
         if name == properties.KEY_CHECKS.name:
             key_checks.import_check_values(self._metadata, text)
             return
@@ -304,11 +308,13 @@ class Importer:
             self._flush_identities()
             keys = [each for each in record.pop("keys") if self._metadata.identity(Kind.KEY, each) is not None]
             record |= {"keys": keys} if keys else {}
-        text = json.dumps(record, separators=(",", ":"), sort_keys=True)
+        self.report.identities += 1
+        self._edit(kind, name, json.dumps(record, separators=(",", ":"), sort_keys=True))
+
+    def _edit(self, kind: str, name: str, text: str) -> None:
         old = self._metadata.identity(kind, name)
         if old != text:
             self._edits.append(IdentityEdit(kind, name, old, text))
-        self.report.identities += 1
         chars = sum(len(each.text or "") for each in self._edits)
         if len(self._edits) >= IDENTITY_EDITS_MAX or chars > EDITS_MAX_CHARS:
             self._save()

@@ -23,6 +23,7 @@ from bleepstore.core.gc.orphans import OrphanScanner, record_backend_names
 from bleepstore.core.gc.quarantine import suspensions
 from bleepstore.core.gc.stale_uploads import Expiry
 from bleepstore.core.gc.sweep_report import SweepReport
+from bleepstore.core.integrity.block_records import UnusedRecords
 from bleepstore.core.leases import ExpiringLease
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
@@ -46,6 +47,7 @@ class Sweeper(Background):
         }
         garbage = GarbageCollector(store, self._guard, self.report, monotonic=self._monotonic)
         expiry = Expiry(store, self._guard, self.report, monotonic=self._monotonic)
+        block_records = UnusedRecords(store.metadata)
         # "condemned" comes before "orphans", so that a run never expires the records of orphans that it condemned
         # itself.
         self.steps = (
@@ -63,6 +65,7 @@ class Sweeper(Background):
                 Step(_step("orphans", name), partial(self._scan_orphans, scanner), 3_600)
                 for name, scanner in self._scanners.items()
             ),
+            Step("checksums", lambda _: block_records.delete_some(), every_s=86_400),
         )
 
     def run_once(self, progress: Callable[[SweepReport], object] | None = None) -> SweepReport:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from bleepstore.domain import digests
 from bleepstore.domain.annotations import Annotation
+from bleepstore.domain.blocks import BlockHasher
 from bleepstore.domain.encryption import CRC, Seal, sealed_bytes
 from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.types import Checksum, Part, Version
@@ -62,9 +63,10 @@ def is_intact(data: digests.Chunk | None, row: Version | Part | Annotation) -> b
 
 
 class Verifier:
-    """Hashes a blob's chunks, and compares the result with the blob's row."""
+    """Hashes a blob's chunks, and compares the result with the blob's row. It also feeds `blocks`."""
 
-    def __init__(self, expected: ExpectedContent) -> None:
+    def __init__(self, expected: ExpectedContent, blocks: BlockHasher | None = None) -> None:
+        self._blocks = blocks
         self.size_bytes = 0
         self._expected_bytes = expected.size_bytes
         self._digest = digest = expected.digest
@@ -74,6 +76,8 @@ class Verifier:
         self.size_bytes += len(chunk)
         if self._computed is not None:
             self._computed.update(chunk)
+        if self._blocks is not None:
+            self._blocks.update(chunk)
 
     def finish(self) -> None:
         """Raises: DamagedData."""

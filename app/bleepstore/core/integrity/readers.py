@@ -14,6 +14,8 @@ from typing import Final
 
 from bleepstore.core import bodies
 from bleepstore.core.integrity.expected import ExpectedContent, Verifier, expected_of, is_intact
+from bleepstore.core.integrity.recent import end_trust
+from bleepstore.domain.blocks import BlockHasher
 from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.types import Body, FileSpan, Part, Version
 from bleepstore.runtime.transfer_memory import BUDGET
@@ -27,21 +29,27 @@ SLICE_BYTES: Final = 256 << 10  # small enough to stay in the CPU's cache betwee
 AT_ONCE_CRC_MAX_BYTES: Final = BUFFER_BYTES
 AT_ONCE_HASH_MAX_BYTES: Final = 128 << 10
 
-_BUFFERS: Final = Buffers()
+BUFFERS: Final = Buffers()
 
 
 class VerifyingReader:
     """Yields a blob's chunks, and raises DamagedData instead of the last one if the blob does not match its row.
 
-    The reader owns `body`. It calls `on_intact` when the digest has matched.
+    The reader owns `body`. It calls `on_intact` when the digest has matched. By then, `blocks` has seen every byte.
     """
 
-    def __init__(self, body: Body, expected: ExpectedContent, on_intact: Callable[[], object] = lambda: None) -> None:
+    def __init__(
+        self,
+        body: Body,
+        expected: ExpectedContent,
+        on_intact: Callable[[], object] = lambda: None,
+        blocks: BlockHasher | None = None,
+    ) -> None:
         self.span = body if isinstance(body, FileSpan) else None
         self.is_verified = False
         self._body = body
-        self._chunks = _chunks_of(body)
-        self._verifier = Verifier(expected)
+        self._chunks = chunks_of(body)
+        self._verifier = Verifier(expected, blocks)
         self._expected_bytes = expected.size_bytes
         self._on_intact = on_intact
         self._is_direct = False
@@ -77,12 +85,16 @@ class VerifyingReader:
             is_ended = _hash_file(self.span, self._verifier, until_bytes, is_direct=self._is_direct)
         except OSError as error:
             if not (self._is_direct and error.errno == errno.EINVAL):
-                raise _unreadable(error) from error
+                raise unreadable(error) from error
             self.bypass_cache(False)  # some file systems accept the flag, and then reject the read
             return self.read_bytes
         if is_ended:
             self._finish()
         return self.read_bytes
+
+    def advance_at_once(self) -> bool:
+        """Return False, because every step of this reader may block."""
+        return False
 
     def bypass_cache(self, is_direct: bool = True) -> None:
         """Make `advance` read a file from the disk, if the file system can. The page cache may hide damage."""
@@ -97,7 +109,12 @@ class VerifyingReader:
         bodies.close(body)
 
     def _finish(self) -> None:
-        self._verifier.finish()
+        try:
+            self._verifier.finish()
+        except DamagedData:
+            if self.span is not None:
+                end_trust(self.span.fd)
+            raise
         self.is_verified = True
         self._on_intact()
 
@@ -141,7 +158,7 @@ def is_intact_at_once(body: Body, row: Version | Part) -> bool:
     """Verify a blob in memory or in the page cache, without blocking. If the result is False, a reader must decide."""
     if not isinstance(body, FileSpan):
         return isinstance(body, bytes) and is_intact(body, row)
-    buffer = _BUFFERS.take()
+    buffer = BUFFERS.take()
     try:
         # A long read that misses the page cache fills it in a way that makes every later sendfile a few percent slower.
         if body.length > SLICE_BYTES and not syscalls.read_cached(body.fd, (buffer[:1],), body.offset):
@@ -151,12 +168,12 @@ def is_intact_at_once(body: Body, row: Version | Part) -> bool:
     except OSError:
         return False
     finally:
-        _BUFFERS.give_back(buffer)
+        BUFFERS.give_back(buffer)
 
 
 def _hash_file(span: FileSpan, verifier: Verifier, until_bytes: int, *, is_direct: bool) -> bool:
     """Continue to hash a file, and return whether it has ended."""
-    buffer = _BUFFERS.take()
+    buffer = BUFFERS.take()
     room = buffer if is_direct else buffer[:SLICE_BYTES]  # direct reads have no read-ahead, so they must be long
     try:
         while (at := verifier.size_bytes) < min(until_bytes, span.length):
@@ -165,11 +182,11 @@ def _hash_file(span: FileSpan, verifier: Verifier, until_bytes: int, *, is_direc
                 return True
             verifier.update(room[: min(count, span.length - at)])
     finally:
-        _BUFFERS.give_back(buffer)
+        BUFFERS.give_back(buffer)
     return at == span.length
 
 
-def _chunks_of(body: Body) -> Iterator[bytes]:
+def chunks_of(body: Body) -> Iterator[bytes]:
     if not isinstance(body, FileSpan):
         yield from filter(None, (body,) if isinstance(body, bytes) else body)
         return
@@ -179,8 +196,8 @@ def _chunks_of(body: Body) -> Iterator[bytes]:
             at += len(chunk)
             yield chunk
     except OSError as error:
-        raise _unreadable(error) from error
+        raise unreadable(error) from error
 
 
-def _unreadable(error: OSError) -> DamagedData:
+def unreadable(error: OSError) -> DamagedData:
     return DamagedData(f"The stored data cannot be read: {error.strerror}.")

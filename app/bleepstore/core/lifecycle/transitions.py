@@ -125,11 +125,10 @@ def _move(store: Store, version: Version, target: ObjectStorage, attributes: Att
     version = with_own_parts(store, version, target)
     has_begun = False
     for row in Rows(store.metadata, version.bucket).of(version):
-        source = store.storage.holder(row.blob)
-        if source is target:
+        if store.storage.holder(row.blob) is target:
             continue
         try:
-            copy, sure_until_s = target.threads.offload(copy_blob, source, row.blob, row.expected, target)
+            copy, sure_until_s = target.threads.offload(copy_blob, store, row.blob, row.expected, target)
         except WrongBytes as wrong:
             if not (_is_unchanged(store, version) and row.is_unchanged()):
                 raise VersionChanged from wrong

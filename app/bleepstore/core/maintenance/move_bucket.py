@@ -224,7 +224,7 @@ class Mover:
             except BlobCondemned:
                 pass  # the other rows are gone, and the sweep has deleted the copy, perhaps days ago
         try:
-            copy, sure_until_s = copy_blob(self._store.storage.holder(row.blob), row.blob, row.expected, self._target)
+            copy, sure_until_s = copy_blob(self._store, row.blob, row.expected, self._target)
         except WrongBytes as wrong:
             return Outcome(row, problems=wrong.problems)
         is_taken = row.exchange(copy, self._store.now_ms(), sure_until_s)

@@ -6,10 +6,12 @@ import time
 from collections.abc import Sequence
 from contextlib import closing
 
+from bleepstore.core.integrity import coverage
 from bleepstore.core.integrity.expected import ExpectedContent
 from bleepstore.core.maintenance import fsck_blobs
 from bleepstore.core.maintenance.fsck_blobs import Problem
 from bleepstore.core.objects import read
+from bleepstore.core.store import Store
 from bleepstore.domain.errors import BlobMissing, InternalError
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import ObjectStorage
@@ -28,10 +30,10 @@ class WrongBytes(Exception):
         self.problems = problems
 
 
-def copy_blob(
-    source: ObjectStorage, blob: BlobRef, expected: ExpectedContent, target: ObjectStorage
-) -> tuple[BlobRef, float]:
+def copy_blob(store: Store, blob: BlobRef, expected: ExpectedContent, target: ObjectStorage) -> tuple[BlobRef, float]:
     """Copy a blob durably to `target`, verifying it on the way. A failure leaves no copy behind.
+
+    The copy gets block checksums as an upload would.
 
     Return the copy's reference and the deadline for using the copy, as a `time.monotonic` value. Pass the deadline to
     `MetadataStore.move_blob` as `sure_until_s`.
@@ -42,16 +44,22 @@ def copy_blob(
     Raises: WrongBytes, and any error from the backends.
     """
     computed = fsck_blobs.digests_for(expected)
-    with closing(_open(source, blob)) as chunks, target.create(expected.size_bytes) as writer:
+    blocks = coverage.hasher_for(store, target, expected.size_bytes)
+    with closing(_open(store.storage.holder(blob), blob)) as chunks, target.create(expected.size_bytes) as writer:
         while chunk := _next(chunks, blob):
             computed.update(chunk)
+            if blocks is not None:
+                blocks.update(chunk)
             writer.write(chunk)
         if problems := fsck_blobs.differences(computed, expected):
             raise WrongBytes(problems)
         # Garbage collection leaves a tombstone for each blob that it deletes, and `move_blob` fails if the copy has
         # one. Tombstones expire, but one for this copy cannot expire before this deadline.
         sure_until_s = time.monotonic() + SURE_S
-        return writer.commit(), sure_until_s
+        copy = writer.commit()
+    if blocks is not None:
+        coverage.record(store, copy, blocks, is_new=True)
+    return copy, sure_until_s
 
 
 def _open(storage: ObjectStorage, blob: BlobRef) -> read.Chunks:

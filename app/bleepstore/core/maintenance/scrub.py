@@ -1,5 +1,7 @@
 """The scrub: verifies the inline data and the local blobs of every version and upload. It never deletes anything.
 
+An intact blob gets block checksums if it has none, or wrong ones.
+
 It reaches parts through their versions and uploads, so that it can name the objects. The `erasure` backend scrubs its
 own blobs (healing/scrub.py). Everything here blocks.
 """
@@ -13,15 +15,16 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from bleepstore.core.integrity import damage
+from bleepstore.core.integrity import coverage, damage
 from bleepstore.core.integrity.damage import Cursor, Finding, Record
-from bleepstore.core.integrity.expected import expected_of, is_intact
+from bleepstore.core.integrity.expected import expected_of, is_intact, seal_of
 from bleepstore.core.integrity.readers import VerifyingReader
 from bleepstore.core.iterate import bucket_names, parts_of, uploads_of
 from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.core.objects.read import part_rows
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
+from bleepstore.domain.blocks import BLOCK_BYTES, BlockHasher
 from bleepstore.domain.errors import (
     BlobMissing,
     DamagedData,
@@ -140,7 +143,6 @@ class Scrub:
         if reason:
             if not is_needed():
                 return
-            self._store.verified.forget(ref)
             self._found(finding._replace(reason=reason))
         if len(self._verdicts) >= VERDICTS_MAX:
             self._verdicts.clear()
@@ -151,8 +153,11 @@ class Scrub:
         try:
             body = self._open(ref)
             if body is not None:
-                with closing(VerifyingReader(body, expected_of(row))) as reader:
+                blocks = BlockHasher() if row.size_bytes > BLOCK_BYTES and seal_of(row) is None else None
+                with closing(VerifyingReader(body, expected_of(row), blocks=blocks)) as reader:
                     yield from self._read(reader)
+                if blocks is not None:
+                    coverage.record(self._store, ref, blocks)
         except BlobMissing:
             return damage.MISSING
         except InternalError as error:

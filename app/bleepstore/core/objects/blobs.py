@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import closing
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore import runtime
-from bleepstore.core.integrity import damage
+from bleepstore.core import bodies
+from bleepstore.core.integrity import coverage, damage
+from bleepstore.core.integrity.block_reader import BlockReader
 from bleepstore.core.integrity.expected import expected_of, seal_of
-from bleepstore.core.integrity.readers import STEP_BYTES, VerifyingReader, is_intact_at_once, is_quick, verifying
+from bleepstore.core.integrity.readers import STEP_BYTES, VerifyingReader, is_intact_at_once, is_quick
 from bleepstore.core.store import Store
+from bleepstore.domain.blocks import BlockChecksums, BlockHasher, blocks_around
 from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
-from bleepstore.domain.types import BlobRef, Body, Part, Version
+from bleepstore.domain.types import BlobRef, Body, FileSpan, Part, Version
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 from bleepstore.util.lazy_import import LazyModule
 
@@ -21,10 +23,10 @@ if TYPE_CHECKING:
 else:
     cipher = LazyModule("bleepstore.core.encryption.cipher")  # most servers encrypt nothing
 
-# Each copy of a range verifies a local blob up to this size. Doing so for larger blobs would take quadratic time.
-EVERY_COPY_MAX_BYTES: Final = 64 << 20
 STRIPES_BYTES: Final = 512 << 10  # about what waits to be decrypted when a blob is erasure-coded
 WAIT_POLL_S: Final = 0.02
+
+Reader = VerifyingReader | BlockReader
 
 
 def _needs_thread() -> None:
@@ -69,34 +71,20 @@ class StoredBlob:
                 raise
         return self._open(start, length, data_key, is_copy)
 
-    def verify(self) -> None:
-        """Read and verify the whole blob. Concurrent callers share one successful read. Raises: as `open`."""
-        ref, verified = self._ref, self._store.verified
-        while ref in verified.in_progress:
-            runtime.sleep(WAIT_POLL_S)
-            if verified.is_recent(ref):
-                return
-        verified.in_progress.add(ref)
-        verified.forget(ref)
-        try:
-            offload, expected = self._storage.threads_for(ref).offload, expected_of(self._row)
-            with closing(VerifyingReader(offload(self._storage.read, ref, 0, expected.size_bytes), expected)) as reader:
-                while not reader.is_verified:
-                    offload(reader.advance)
-            verified.add(ref)
-        finally:
-            verified.in_progress.discard(ref)
+    def verify(self, *, is_copy: bool = True) -> None:
+        """Read and verify the whole blob. Raises: BlobMissing, DamagedData."""
+        size_bytes = expected_of(self._row).size_bytes
+        _drain(self._open_verified(0, size_bytes, size_bytes, is_copy))
 
     def _open(self, start: int, length: int, data_key: bytes | None, is_copy: bool) -> OpenBody:
-        storage, ref, size_bytes, seal = self._storage, self._ref, self._row.size_bytes, seal_of(self._row)
-        is_whole = length == size_bytes
-        is_due = is_whole and (is_copy or self._is_due())
-        if is_due and size_bytes > (STEP_BYTES if seal is None else CHUNK_MAX_BYTES) and self._is_hot():
-            self.verify()  # the cold copy can take its place only until the first byte is sent
-            is_due = False
+        store, storage, ref = self._store, self._storage, self._ref
+        size_bytes, seal = self._row.size_bytes, seal_of(self._row)
+        is_due = (is_copy or store.verified.is_enabled) and coverage.lacks_checksums(store, storage)
         if seal is not None:  # decryption verifies every frame
             if data_key is None:
                 raise InternalError
+            if is_due and length == size_bytes > CHUNK_MAX_BYTES and self._is_repairable():
+                self.verify(is_copy=is_copy)
             reader = cipher.DecryptingReader(data_key, seal, size_bytes, start, length)
             plain = reader.open_at_once(storage, ref)
             threads = storage.threads_for(ref) if plain is None else storage.threads
@@ -104,58 +92,120 @@ class StoredBlob:
                 plain = threads.offload(reader.open, storage, ref)
             extra_bytes = STRIPES_BYTES if storage.reads_ahead else 0
             return OpenBody(plain, threads, True, self._repair_or_report, reader.next_at_once, extra_bytes)
-        if not is_whole and (self._is_due_for_copied_range() if is_copy else self._may_resume_damage(start + length)):
-            self.verify()
-        body = None if storage.verifies_reads else storage.read_at_once(ref, start, length)
-        threads = storage.threads_for(ref) if body is None else storage.threads
-        if is_due:
-            if body is not None and is_quick(self._row) and is_intact_at_once(body, self._row):
-                self._remember()
-            else:
-                body = threads.offload(self._verifying, body)
-        elif body is None:
-            body = threads.offload(storage.read, ref, start, length)
+        if is_due or (is_copy and length == size_bytes):
+            if length > STEP_BYTES and self._is_repairable():
+                _drain(self._open_verified(start, length, size_bytes, is_copy))
+            return self._open_verified(start, length, size_bytes, is_copy)
+        body, threads = self._read(start, length, self._read_at_once(start, length))
         next_at_once = getattr(body, "next_at_once", _needs_thread)
         return OpenBody(body, threads, storage.reads_ahead, self._repair_or_report, next_at_once)
 
-    def _verifying(self, opened: Body | None) -> Body:
-        body = self._storage.read(self._ref, 0, self._row.size_bytes) if opened is None else opened
-        return verifying(body, expected_of(self._row), self._remember)
+    def _read_at_once(self, start: int, length: int) -> Body | None:
+        return None if self._storage.verifies_reads else self._storage.read_at_once(self._ref, start, length)
 
-    def _remember(self) -> None:
-        self._store.verified.add(self._ref)
+    def _read(self, start: int, length: int, opened: Body | None) -> tuple[Body, runtime.Threads]:
+        """Return a range with the threads that read it. `opened` is what `_read_at_once` has returned."""
+        storage, ref = self._storage, self._ref
+        if opened is not None:
+            return opened, storage.threads
+        threads = storage.threads_for(ref)
+        return threads.offload(storage.read, ref, start, length), threads
 
-    def _is_due(self) -> bool:
-        if self._storage.verifies_reads:  # any download may be damaged on its way
-            return self._store.verified.is_enabled
-        return self._store.needs_scrub(self._storage) and self._store.verified.is_due(self._ref)
+    def _open_verified(self, start: int, length: int, size_bytes: int, is_copy: bool) -> OpenBody:
+        """Open a range of the stored bytes. A short one is verified before this returns, and a long one as it is read."""
+        first, end = blocks_around(start, length, size_bytes)
+        body = self._read_at_once(first, end - first)
+        try:
+            # A download from a service must not be open while the checksums are computed, but a file may be.
+            checksums = None if length == size_bytes or isinstance(body, FileSpan) else self._checksums(first, end)
+            body, threads = self._read(first, end - first, body)
+            file = None if is_copy else self._store.verified.file_of(self._ref, body, first)
+            is_short = end - first <= (STEP_BYTES if isinstance(body, FileSpan) else CHUNK_MAX_BYTES)
+            if is_short and file is not None and file.is_trusted(first, end):
+                return OpenBody(file.span(start, length))
+            if length < size_bytes:
+                checksums = checksums or self._checksums(first, end)
+            elif not is_short:
+                checksums = self._store.verified.records.load(self._store.metadata, self._ref, first, end)
+            if checksums is not None:
+                body = BlockReader(body, checksums, (first, end), (start, start + length), None if is_short else file)
+                body = _finished(body, threads) if is_short else body
+            elif not is_short:
+                body = self._recording_reader(body)
+            elif not (is_quick(self._row) and is_intact_at_once(body, self._row)):
+                body = _finished(VerifyingReader(body, expected_of(self._row)), threads)
+        except BaseException:
+            bodies.close(body or b"")
+            raise
+        if is_short and file is not None:
+            file.add(first, end)
+        return OpenBody(body, threads, self._storage.reads_ahead, self._repair_or_report)
 
-    def _is_due_for_copied_range(self) -> bool:
-        if self._storage.needs_scrub and self._row.size_bytes <= EVERY_COPY_MAX_BYTES:
-            return True
-        return self._is_unprotected() and not self._store.verified.is_recent(self._ref)
+    def _checksums(self, start: int, end: int) -> BlockChecksums:
+        """Return the block checksums. A blob that has none gets them from one whole read, which other callers await."""
+        ref, records = self._ref, self._store.verified.records
+        while True:
+            found = records.load(self._store.metadata, ref, start, end)
+            if found is not None:
+                return found
+            if ref not in records.in_progress:
+                break
+            while ref in records.in_progress:
+                runtime.sleep(WAIT_POLL_S)
+        records.in_progress.add(ref)
+        try:
+            body, threads = self._read(0, self._row.size_bytes, None)
+            _drain(OpenBody(self._recording_reader(body, blocks := BlockHasher()), threads))
+            return blocks.checksums()
+        finally:
+            records.in_progress.discard(ref)
 
-    def _may_resume_damage(self, end: int) -> bool:
-        """Return whether a range may complete a download, resumed or in ranges, of a blob that is known to be damaged."""
-        return (
-            end == self._row.size_bytes
-            and self._store.verified.is_enabled
-            and self._is_unprotected()
-            and damage.is_listed(self._store.metadata, self._ref)
+    def _recording_reader(self, body: Body, blocks: BlockHasher | None = None) -> VerifyingReader:
+        """Return a reader that verifies the whole blob against its row, and only then records its block checksums."""
+        if not coverage.lacks_checksums(self._store, self._storage):
+            return VerifyingReader(body, expected_of(self._row))
+        hasher = blocks or BlockHasher()
+        return VerifyingReader(
+            body, expected_of(self._row), lambda: coverage.record(self._store, self._ref, hasher), hasher
         )
 
-    def _is_unprotected(self) -> bool:
-        return self._store.needs_scrub(self._storage) or self._storage.verifies_reads
-
-    def _is_hot(self) -> bool:
+    def _is_repairable(self) -> bool:
+        """Return whether the cold tier can replace damage. It can do so only until the first byte has been sent."""
         tiered = self._store.tiered
-        return tiered is not None and runtime.offload(tiered.is_hot, self._ref)
+        return (
+            tiered is not None and self._store.needs_scrub(self._storage) and runtime.offload(tiered.is_hot, self._ref)
+        )
 
     def _repair_or_report(self, error: DamagedData) -> bool:
         """Return whether the blob has been repaired."""
         store = self._store
-        store.verified.forget(self._ref)
         if store.tiered is not None and store.tiered.repair(self._ref):
             return True
         damage.report(store.metadata, damage.Finding.of(self._version, self._ref, error.message))
         return False
+
+
+def _finished(reader: Reader, threads: runtime.Threads) -> Body:
+    """Verify a short range, and return it as a span or as bytes. After an error, the caller closes the reader's body."""
+    if reader.span is not None:
+        _verify_rest(reader, threads)
+        return reader.span
+    needs_no_thread = isinstance(reader, BlockReader) and reader.is_in_memory
+    data = b"".join(reader) if needs_no_thread else threads.offload(b"".join, reader)
+    reader.close()
+    return data
+
+
+def _drain(opened: OpenBody) -> None:
+    """Verify the rest of a body without keeping its bytes, and close it."""
+    try:
+        if isinstance(opened.body, Reader):
+            _verify_rest(opened.body, opened.threads)
+    finally:
+        bodies.close(opened.body)
+
+
+def _verify_rest(reader: Reader, threads: runtime.Threads) -> None:
+    while not reader.is_verified:
+        if not reader.advance_at_once():
+            threads.offload(reader.advance)

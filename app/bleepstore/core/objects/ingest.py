@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from bleepstore.core.feed.describe import REQUEST
 from bleepstore.core.helper_threads import Helper, Helpers
+from bleepstore.core.integrity import coverage
 from bleepstore.core.store import Store
 from bleepstore.domain.digests import DEFAULT_ALGORITHM, Digests
 from bleepstore.domain.encryption import Seal
@@ -81,7 +82,8 @@ def receive_body(
     expected = payload.expected
     stored_algorithm = algorithm or expected.checksum_algorithm or DEFAULT_ALGORITHM
     sent = expected.checksum_algorithm
-    digests = Digests({stored_algorithm, sent or stored_algorithm}, expected.payload_sha256 is not None)
+    blocks = coverage.hasher_for(store, storage, declared) if data_key is None else None
+    digests = Digests({stored_algorithm, sent or stored_algorithm}, expected.payload_sha256 is not None, blocks)
 
     chunks: list[bytes] = []
     may_be_small = inline_max_bytes > 0 and (declared is None or declared <= inline_max_bytes)
@@ -95,6 +97,8 @@ def receive_body(
     receiver = _BlobReceiver(store.helpers, sealed or storage, payload, digests, chunks, max_bytes)
     with _counted(max_bytes if declared is None else declared, (sealed or storage).writer_bytes()):
         blob, checked = receiver.run()
+    if blocks is not None and digests.size_bytes > coverage.WRITTEN_ABOVE_BYTES:
+        coverage.record(store, blob, blocks, is_new=True)
     return _received_body(
         digests, Content(blob=blob), stored_algorithm, checked, None if sealed is None else sealed.seal
     )

@@ -11,9 +11,8 @@ from bleepstore.core.bodies import close, close_iterator
 from bleepstore.core.downloads import Hold
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import is_intact
-from bleepstore.core.integrity.readers import VerifyingReader
 from bleepstore.core.iterate import parts_of
-from bleepstore.core.objects.blobs import OpenBody, StoredBlob
+from bleepstore.core.objects.blobs import OpenBody, Reader, StoredBlob
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
 from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
@@ -45,7 +44,7 @@ def open_content(
     The first blob is opened before this function returns, so a missing blob raises an error before any header is sent.
 
     Set `is_copy` if the bytes will be stored again or get a new checksum. They are then verified whatever
-    `storage.verify_reads` says, and so are ranges. The caller must read the body to its end before it commits anything.
+    `storage.verify_reads` says. The caller must read the body to its end before it commits anything.
 
     Raises: BlobMissing, DamagedData. An iterator may also raise them, at the latest in place of its last chunk.
     """
@@ -175,7 +174,7 @@ class Chunks:
     def _begin(self, opened: OpenBody) -> None:
         self._body, self._threads, self._is_slow, self._on_damage, self._next_at_once, self._extra_bytes = opened
         body, self._offset = opened.body, 0
-        self._span = body if isinstance(body, FileSpan) else body.span if isinstance(body, VerifyingReader) else None
+        self._span = body if isinstance(body, FileSpan) else body.span if isinstance(body, Reader) else None
         if isinstance(body, bytes):
             self.share.resize(len(body) if len(body) > SMALL_BYTES else 0)
         elif self._span is None:
@@ -190,8 +189,8 @@ class Chunks:
         if span is None:
             return self._chunk()
         self._offset = span.length
-        if isinstance(body, VerifyingReader) and not body.is_verified:
-            self._offset = self._threads.offload(body.advance)  # the last step verifies before it releases its bytes
+        if isinstance(body, Reader) and not body.is_verified:
+            self._offset = body.read_bytes if body.advance_at_once() else self._threads.offload(body.advance)
         return FileSpan(span.fd, span.offset + start, self._offset - start) if self._offset > start else b""
 
     def _chunk(self) -> bytes:

@@ -8,7 +8,9 @@ from typing import NamedTuple
 from bleepstore.domain.errors import S3NotImplemented
 
 IDENTITY_EDITS_MAX = 50  # records that one commit may change
-_UNCACHED_KINDS = ("job", "ended job", "dead_letter", "dead_letters")  # stored like IAM records, but grant nothing
+BLOCKS_KIND = "blocks"  # the block checksums of blobs
+# These are stored like IAM records, but grant nothing.
+_UNCACHED_KINDS = ("job", "ended job", "dead_letter", "dead_letters", BLOCKS_KIND)
 
 
 class IdentityEdit(NamedTuple):
@@ -62,4 +64,4 @@ class Identities:
         return 0
 
 
-__all__ = ["IDENTITY_EDITS_MAX", "Identities", "IdentityEdit"]
+__all__ = ["BLOCKS_KIND", "IDENTITY_EDITS_MAX", "Identities", "IdentityEdit"]

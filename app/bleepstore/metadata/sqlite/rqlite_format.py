@@ -23,6 +23,7 @@ import apsw
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import EditNotes, MetadataStore
+from bleepstore.metadata.features.identities import BLOCKS_KIND
 from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sql.operations import OLDEST_NOTE
 from bleepstore.metadata.sql.remote import SCHEMA, RemoteSqlStore
@@ -41,7 +42,9 @@ SINGLE_NODE_ADVICE: Final = (
 
 _VERSION: Final = "schema_version"
 PROPERTIES: Final = (_VERSION, OLDEST_NOTE, "identities", properties.LOADING.name)
-_ANY_ROW: Final = "SELECT 1 FROM versions UNION ALL SELECT 1 FROM uploads UNION ALL SELECT 1 FROM identities LIMIT 1"
+_ANY_ROW: Final = """
+SELECT 1 FROM versions UNION ALL SELECT 1 FROM uploads UNION ALL SELECT 1 FROM identities WHERE kind <> :derived LIMIT 1
+"""
 _OBJECTS: Final = "SELECT type, name, sql FROM {}.sqlite_master WHERE name NOT LIKE 'sqlite%' ORDER BY rowid"
 
 
@@ -83,7 +86,7 @@ def require_unused(metadata: MetadataStore, config: Config) -> None:
     if properties.LOADING.text(metadata) is not None:
         return  # the rows are those of an interrupted restore, and no server has used them
     buckets = {name for (name,) in metadata.query("SELECT name FROM buckets", {})}
-    has_rows = metadata.query(_ANY_ROW, {})
+    has_rows = metadata.query(_ANY_ROW, {"derived": BLOCKS_KIND})
     if has_rows or buckets - {each.name for each in config.server.default_buckets}:
         raise ServiceUnavailable(
             "The metadata in rqlite has buckets or users already. Restore into a new cluster, and run it without "

@@ -41,6 +41,7 @@ class ErasureStorage(ObjectStorage):
     """
 
     name = "erasure"
+    has_checksums = True
     shared = True
     reads_ahead = True
     keeps_mark = True

@@ -34,6 +34,7 @@ class MemoryStorage(ObjectStorage):
     """
 
     name = "memory"
+    has_checksums = True  # in its snapshot, which is the only copy outside memory
     shared = False
 
     def __init__(

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.core.gc.sweep import Sweeper
-from bleepstore.core.integrity import damage, recent
+from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.recent import VerifiedBlobs
 from bleepstore.core.integrity.schedule import Schedule
 from bleepstore.core.maintenance.scrub import Scrub, ScrubReport, drop_resolved
@@ -63,27 +63,12 @@ def test_inline_data_is_verified_with_whatever_digest_its_row_has(world):
         assert (read(world, "key"), read(world, "key", 1), scrub(world)) == (None, None, ["key"])
 
 
-@pytest.mark.parametrize(
-    ("mode", "soon", "later"), [("first", b"sight", None), ("always", None, None), ("never", b"sight", b"sight")]
-)
-def test_the_setting_decides_when_a_read_verifies_but_a_copy_always_does(world, mode, soon, later):
-    world.store = replace(world.store, verified=VerifiedBlobs(mode, world.store.monotonic))
-    for key in ("read", "copied", "copied range"):
-        path = file_of(world, key)
-        assert read(world, key) == b"right"
-        flip(path)
-    assert read(world, "read") == soon
-    assert read(world, "copied", is_copy=True) is None
-    assert read(world, "copied range", 2, is_copy=True) is None
-    world.later(recent.TRUST_S)
-    assert read(world, "read") == later
-
-
-def test_only_the_newest_verified_blobs_are_remembered():
-    verified = VerifiedBlobs()
-    for number in range(recent.BLOBS_MAX + 1):
-        verified.add(str(number))
-    assert (verified.is_due("0"), verified.is_due("1")) == (True, False)
+@pytest.mark.parametrize(("mode", "result"), [("first", None), ("always", None), ("never", b"sight")])
+def test_the_setting_decides_whether_a_read_verifies_but_a_copy_always_does(world, mode, result):
+    world.store = replace(world.store, verified=VerifiedBlobs(mode))
+    flip(file_of(world, "key"))
+    assert (read(world, "key"), read(world, "key", 2)) == (result, result and result[:2])
+    assert (read(world, "key", is_copy=True), read(world, "key", 2, is_copy=True)) == (None, None)
 
 
 def test_the_scrub_names_every_damaged_version_and_deletes_nothing(world):

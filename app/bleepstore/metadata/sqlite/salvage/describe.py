@@ -18,7 +18,7 @@ _CONTENTS: Final = {
     "uploads": "multipart uploads",
     "parts": "parts of multipart uploads",
     "annotations": "annotations",
-    "identities": "users, groups, roles, policies, access keys, batch jobs and dead letters",
+    "identities": "users, groups, roles, policies, access keys, batch jobs, dead letters and block checksums",
     "user_usage": "quotas of users",
     "notes": "system properties",
     "changes": "events that were not yet delivered or replicated",

@@ -11,6 +11,7 @@ from typing import Final
 import apsw
 
 from bleepstore.domain import object_lock
+from bleepstore.metadata.features.identities import BLOCKS_KIND
 from bleepstore.metadata.sql.schema import COUNTED_WRITER, LISTED, ROOT_ID
 from bleepstore.metadata.sql.verify import IS_NEWEST
 from bleepstore.metadata.sqlite.salvage.btrees import Tree
@@ -165,7 +166,7 @@ def repair_objects(new: apsw.Connection, trees: Mapping[str, Tree], is_intact: I
     for name, annotation in new.executemany(_DROP_ANNOTATION, list(damaged_annotations(new, is_intact))):
         if name is not None:
             yield f"{name}: the annotation {annotation} is lost"
-    for kind, name in new.execute("SELECT kind, name FROM lost_identities"):
+    for kind, name in new.execute("SELECT kind, name FROM lost_identities WHERE kind <> ?", (BLOCKS_KIND,)):
         yield f"{kind} {name}: it is lost"
     has_lost_rows = any(trees[name].gaps for name in ("versions", "uploads", "parts", "garbage"))
     if has_lost_rows or new.execute("SELECT 1 FROM lost LIMIT 1").get:

@@ -1,0 +1,32 @@
+"""Decides which blobs get block checksums, and when."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from bleepstore.core.store import Store
+from bleepstore.domain.blocks import BlockHasher
+from bleepstore.domain.types import BlobRef
+from bleepstore.storage.base import ObjectStorage
+
+# A smaller blob gets its checksums at its first range, because their commit would add noticeably to its upload.
+WRITTEN_ABOVE_BYTES: Final = 4 << 20
+
+
+def lacks_checksums(store: Store, storage: ObjectStorage) -> bool:
+    """Return whether a backend may return damaged bytes. A cluster's pool may pass on those of its cold tier."""
+    if not storage.has_checksums:
+        return True
+    return store.needs_scrub(storage) or (store.tiered is not None and storage.name == "erasure")
+
+
+def hasher_for(store: Store, storage: ObjectStorage, size_bytes: int | None) -> BlockHasher | None:
+    """Return a hasher for a blob that is about to be written, or None if the blob gets no checksums now."""
+    may_be_large = size_bytes is None or size_bytes > WRITTEN_ABOVE_BYTES
+    return BlockHasher() if may_be_large and lacks_checksums(store, storage) else None
+
+
+def record(store: Store, ref: BlobRef, blocks: BlockHasher, *, is_new: bool = False) -> None:
+    """Keep the block checksums of a blob that has matched its digest. A read-only store keeps them in memory."""
+    metadata = None if store.why_read_only() else store.metadata
+    store.verified.records.save(metadata, ref, blocks.checksums(), is_new=is_new)
