@@ -9,7 +9,7 @@ import pytest
 
 from bleepstore.auth import signer_cache
 from bleepstore.core.buckets import website
-from bleepstore.domain.config import cors, replication
+from bleepstore.domain.config import cors, lifecycle, replication
 from bleepstore.domain.policy import abac
 from bleepstore.metadata.sql import look_ups, rows
 from bleepstore.server.http import parser
@@ -24,6 +24,7 @@ CACHES: dict[str, Callable[[str], object]] = {
     "buckets": lambda text: look_ups._bucket(json.dumps([1, "bucket", "", "", 1, "", 1, {"policy": text}])),
     "cors": lambda text: cors.load(json.dumps([[[text], ["GET"], [], [], None, None]])),
     "header names": lambda text: parser._known_names((text,)),
+    "lifecycle": lambda text: lifecycle.load(lifecycle.dump(lifecycle.Configuration((lifecycle.Rule(text, True),)))),
     "replication": lambda text: replication.load(json.dumps({"role": text, "rules": []})),
     "tags": lambda text: rows._load_pairs(json.dumps([["name", text]])),
     "website": lambda text: website._load(json.dumps([text, None, [], None])),

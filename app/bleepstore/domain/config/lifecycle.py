@@ -10,12 +10,12 @@ import enum
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest, S3Error
 from bleepstore.domain.types import Tags, Upload, Version
 from bleepstore.util.frozen import frozen_dataclass
+from bleepstore.util.sized_cache import RULES_MAX_BYTES, sized_cache
 
 DOCUMENT: Final = "lifecycle"  # key in `Bucket.documents`; the value is written by `dump`
 RULES_MAX: Final = 1_000
@@ -373,7 +373,7 @@ def dump(configuration: Configuration) -> str:
     return json.dumps([configuration.small_objects, rules], separators=(",", ":"), ensure_ascii=False)
 
 
-@lru_cache(maxsize=256)
+@sized_cache(RULES_MAX_BYTES)
 def load(text: str) -> Configuration:
     """Parse the output of `dump`. Raises: ValueError, TypeError or KeyError for any other input."""
     small_objects, rules = json.loads(text)
