@@ -89,7 +89,7 @@ def _unmounted(directories: list[str]) -> str:
     """Return a mount point of /etc/fstab that would hold one of the directories but is not in use, or ""."""
     mounted = {"/", *(each.point for each in mounts())}
     for field in re.findall(r"^[ \t]*[^#\s]\S*[ \t]+(/\S*)", _text(FSTAB), re.MULTILINE):
-        point = os.path.realpath(field.replace(r"\040", " "))
+        point: str = os.path.realpath(field.replace(r"\040", " "))
         is_needed = any(Path(os.path.realpath(each)).is_relative_to(point) for each in directories)
         if is_needed and point not in mounted and not os.path.ismount(point):
             return point
