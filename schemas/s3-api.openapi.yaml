@@ -477,6 +477,9 @@ paths:
             x-bleepstore-replicas:
               description: 1 if the server accepts replicas with their version ids and times (specs/replicas.md).
               schema: {type: integer}
+            x-bleepstore-unsent:
+              description: 1 if a change of the version in the request's x-bleepstore-unsent-version may wait for replication.
+              schema: {type: integer}
           content: {application/xml: {schema: {$ref: '#/components/schemas/VersioningConfiguration'}}}
         '404': {$ref: '#/components/responses/NotFound'}
         default: {$ref: '#/components/responses/Error'}

@@ -6,5 +6,6 @@
 * `sender` decides what to send, with the help of `comparison`, and records the outcome with the version.
 * `destination` is what a sender writes to: a bucket of this store (`local`), of another BleepStore (`remote`), or of any
   other service (`ordinary`). The package `s3_client` sends the requests.
+* `unsent` tells another site which of its differences are changes that this site has yet to send.
 * `status` reports a destination's lag, and its counters from core/replication_progress.py.
 """

@@ -91,6 +91,10 @@ class Destination(ABC):
         """Return whether the destination has applied a version without keeping it. Such a version has no bytes."""
         return False
 
+    def may_send_change(self, version: Version) -> bool:
+        """Return whether the destination may still have to replicate a deletion or another change of the version."""
+        return False
+
     def passes_on_deletions(self, rule: Rule) -> bool:
         """Return whether the destination replicates permanent deletions. If access is denied, go by `rule`."""
         return False

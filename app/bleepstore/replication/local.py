@@ -18,6 +18,7 @@ from bleepstore.domain.config.replication import Rule, rules_of
 from bleepstore.domain.encryption import SSE_C, SSE_KMS, EncryptionSpec
 from bleepstore.domain.errors import NoSuchBucket, QuotaExceeded
 from bleepstore.domain.types import Bucket, NewVersion, Tags, Version, Versioning
+from bleepstore.replication import unsent
 from bleepstore.replication.comparison import metadata_of
 from bleepstore.replication.config import local_id
 from bleepstore.replication.destination import Destination, Found, lock_for
@@ -77,6 +78,9 @@ class LocalBucket(Destination):
     def current(self, key: str) -> Found | None:
         bucket, version = self._bucket(), self._store.metadata.look_up(self._name, key, None).version
         return version and _described(bucket, version)
+
+    def may_send_change(self, version: Version) -> bool:
+        return unsent.may_have_change(self._store, self._bucket(), version.version_id)
 
     def passes_on_deletions(self, rule: Rule) -> bool:
         return any(each.version_deletes for each in rules_of(self._bucket()).rules)

@@ -182,6 +182,10 @@ class BleepStoreBucket(RemoteBucket):
     def delete(self, key: str, version_id: str) -> None:
         self._client.request("DELETE", key, [("versionId", version_id)], REPLICA)
 
+    def may_send_change(self, version: Version) -> bool:
+        question = [("x-bleepstore-unsent-version", version.version_id)]
+        return self._client.request("GET", "", [("versioning", "")], question).headers.get("x-bleepstore-unsent") == "1"
+
     def passes_on_deletions(self, rule: Rule) -> bool:
         try:
             rules = self._client.request("GET", query=[("replication", "")])

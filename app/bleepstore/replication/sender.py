@@ -227,6 +227,8 @@ class Sender:
                 raise
             found = None  # a key that may only write can still deliver
         if found is None:
+            if (status != PENDING or State.of(version).is_replica) and self._uncontested(version) is None:
+                return False
             if not (is_forced or destination.keeps_ids) and (status == COMPLETED or self.is_doubtful(version)):
                 self._refuse_to_hide(version)
             if status == COMPLETED:
@@ -237,10 +239,21 @@ class Sender:
         if not version.is_delete_marker and self._may_change(version, rule, found):
             if defect := comparison.defect(version, found):
                 raise Rejected(f"the replica differs in its {defect}; delete it at the destination")
-            if subjects := self._outdated(version, copy_id, found, is_forced, changed):
-                destination.update(version, copy_id, rule, subjects)
+            subjects = self._outdated(version, copy_id, found, is_forced, changed)
+            if subjects and (now := version if subjects == {changed} else self._uncontested(version)):
+                destination.update(now, copy_id, rule, subjects)
         self._record(version, Copy(COMPLETED, copy_id))
         return False
+
+    def _uncontested(self, version: Version) -> Version | None:
+        """Return a version that differs from its replica as it is now, or None if it is gone.
+
+        Raises Rejected if the difference may be a change that is on its way here. The order matters: a change that
+        has left the destination's backlog has arrived before the version is read again.
+        """
+        if self.destination.may_send_change(version):
+            raise Rejected("the destination may have changed or deleted it; it is compared again later")
+        return self.find(version.key, version.version_id)
 
     def _replica(self, version: Version, copy_id: str) -> Found | None:
         found = self.destination.describe(version, copy_id)

@@ -121,7 +121,7 @@ def _lag(store: Store, bucket: str, rules: Configuration, destination_id: str, a
         read = events[-1].position - after
         stretch = max(read, (head - after) // pages_left) if len(events) == CHANGES_PAGE_MAX else read
         for event in runtime.paced(events):
-            if event.bucket == bucket and _is_sent(event, rules, destination_id):
+            if event.bucket == bucket and is_sent(event, rules, destination_id):
                 oldest_ms = oldest_ms or event.committed_ms
                 objects += stretch / read
                 size_bytes += stretch / read * ((event.kind == "publish" and event.size_bytes) or 0)
@@ -130,7 +130,7 @@ def _lag(store: Store, bucket: str, rules: Configuration, destination_id: str, a
     return Lag(round(objects), round(size_bytes), seconds, is_estimate)
 
 
-def _is_sent(event: Event, rules: Configuration, destination_id: str) -> bool:
+def is_sent(event: Event, rules: Configuration, destination_id: str) -> bool:
     """Judge an event without reading its version, so a tag filter counts as met."""
     rule = rules.rule_for(destination_id, event.key, None)
     if rule is None or event.is_replica or event.operation == LIFECYCLE:

@@ -69,7 +69,9 @@ class Watcher:
             sender.destination.confirm()
         if (created := sender.destination.created) and created != self._watch.created:
             if self._watch.created:
-                running = self._compare("the destination is another bucket than before")
+                # A new bucket lacks its predecessor's own objects too. A restored store may be outdated, however.
+                depth = Depth.COMPARE if sender.stale_before_ms else Depth.RESYNC
+                running = self._compare("the destination is another bucket than before", depth)
             self._set(created=created)
         if self._watch.witness is None and sender.last_sent is not None:
             self._set(witness=sender.last_sent)
@@ -135,10 +137,10 @@ class Watcher:
             failed_retries = failed_retries + 1 if retry.counts.failed else 0
         self._set(retry=retry, failed_retries=failed_retries)
 
-    def _compare(self, reason: str) -> Scan:
+    def _compare(self, reason: str, depth: Depth = Depth.COMPARE) -> Scan:
         bucket, name = self._sender.bucket, self._sender.id
         _log.warning("replication.comparing", extra={"bucket": bucket.name, "destination": name, "reason": reason})
-        return progress.start_scan(self._store, bucket, name, Depth.COMPARE)
+        return progress.start_scan(self._store, bucket, name, depth)
 
     def _set(self, **fields: Any) -> None:
         self._watch = progress.set_watch(self._store.metadata, self._sender.bucket, self._sender.id, **fields)

@@ -137,7 +137,7 @@ def test_a_bucket_that_was_created_again_is_refilled(here: Site, there: Site) ->
     pair.far.delete_bucket(Bucket=pair.replica)
     pair.far.create_bucket(Bucket=pair.replica, ObjectLockEnabledForBucket=True)
     pair.put("after", b"2")
-    wait_until(lambda: pair.status()["scan"]["kind"] == "compare", "the comparison")
+    wait_until(lambda: pair.status()["scan"]["kind"] == "resync", "the comparison")
     pair.assert_alike()
 
 

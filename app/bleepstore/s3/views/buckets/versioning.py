@@ -13,8 +13,10 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.buckets import settings as bucket_settings
+    from bleepstore.replication import unsent
 else:
     bucket_settings = LazyModule("bleepstore.core.buckets.settings")
+    unsent = LazyModule("bleepstore.replication.unsent")
 
 bp = S3Blueprint("versioning")
 
@@ -29,6 +31,8 @@ def get_bucket_versioning(request: S3Request) -> S3Response:
         "x-bleepstore-replica-conditions": str(int(engine.checks_replica_conditions)),
         "x-bleepstore-bucket-created": str(request.bucket.created_ms),
     }
+    if engine.replicates and (version_id := request.headers.get("x-bleepstore-unsent-version")):
+        for_senders["x-bleepstore-unsent"] = str(int(unsent.may_have_change(request.store, bucket, version_id)))
     return xml_response(document, headers=for_senders if engine.replicates else {})
 
 
