@@ -14,6 +14,7 @@ from tests.migration.sides import keys_of, migrate, put_parts
 from tests.support import comparer
 from tests.support.commands import administered, command, start_command
 from tests.support.fault_proxy import Fault, answer, cut_download, hang, spoil_download
+from tests.support.replication import CUSTOMER
 from tests.support.servers import boto_client
 from tests.support.waiting import wait_until
 
@@ -112,6 +113,25 @@ def test_a_seed_that_hides_an_object_of_the_source_is_a_problem(minio, old, star
     migrate(here, minio, compares=False)
     for bucket in ("plain", "locked"):
         comparer.assert_alike(old, bucket, here.client(), bucket, [comparer.HISTORY], prefix="hidden")
+
+
+def test_a_seed_that_was_applied_by_hand_is_a_problem_too(minio, old, here, tmp_path):
+    (tmp_path / "seed").mkdir()
+    for key, body in (("same", b"seed"), ("hidden", b"real"), ("edited", b"real"), ("customer", b"real")):
+        (tmp_path / "seed" / key).write_bytes(b"seed")
+        old.put_object(Bucket="plain", Key=key, Body=body)
+    (file := tmp_path / "state.yaml").write_text("buckets: [{name: plain, seed: seed}]")
+    written_s = int(datetime.now(UTC).timestamp())
+    wait_until(lambda: datetime.now(UTC).timestamp() >= written_s + 1, "the next second")  # so that the seeds are newer
+    command(here, "admin", "apply", file)
+    new = here.client()
+    kept = new.head_object(Bucket="plain", Key="edited")["Metadata"]
+    new.put_object(Bucket="plain", Key="edited", Body=b"a client's", Metadata=kept)
+    new.put_object(Bucket="plain", Key="customer", Body=b"a client's", **CUSTOMER)
+    assert re.findall(r"plain/(\S+) .* hides it", migrate(here, minio, status=1)["errors"]) == ["hidden"]
+    new.delete_object(Bucket="plain", Key="hidden")
+    migrate(here, minio, compares=False)
+    comparer.assert_alike(old, "plain", new, "plain", prefix="hidden")
 
 
 def test_all_differences_can_be_listed(minio, old, here):

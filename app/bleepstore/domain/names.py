@@ -29,6 +29,7 @@ IDENTIFIER_LENGTH = 32  # the length of a version id or an upload id
 # after an entry that has been deleted (specs/listing.md). Ids from older releases are 32 random characters.
 VERSION_TIME_DIGITS = 16  # microseconds since 1970
 SEED_ID_PREFIX = "0" * VERSION_TIME_DIGITS + "seed"
+SEED_MD5_HEADER = "x-amz-meta-bleepstore-seed"  # marks a seed whose version id is "null"
 _UPLOAD_TIME_DIGITS = 13  # milliseconds since 1970
 
 _BUCKET_CHARACTERS = re.compile(r"[a-z0-9.-]*")

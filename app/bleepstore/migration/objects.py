@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from bleepstore import runtime
 from bleepstore.auth.canonical import encode_path
 from bleepstore.domain.dates import parse_date
-from bleepstore.domain.names import is_seed_id
+from bleepstore.domain.names import SEED_MD5_HEADER, is_seed_id
 from bleepstore.domain.types import NULL_VERSION
 from bleepstore.migration import update
 from bleepstore.migration.comparison import Action, Losses, Task, is_copy, own_write, side_by_side, tasks_for
@@ -185,6 +185,8 @@ class Mirror:
         if action is Action.NONE:
             self._counts.present += 1
         elif action is Action.KEEP:
+            if _may_be_seed(task):
+                return True
             self._keep(task)
         elif task.hides and not options.deletes:
             self._fail(version, "it would hide what was written or deleted here earlier; --delete puts it on top")
@@ -207,6 +209,8 @@ class Mirror:
         seed = self._options.seeds.get(self._here.name, {}).get(version.key)
         if seed and md5(seed.read_bytes(), usedforsecurity=False).hexdigest() == here.etag != version.etag.lower():
             self._fail(version, f"the seed {seed} hides it; delete the version {here.id} here, and run again")
+        elif _may_be_seed(task) and _is_marked_seed(self._here, here):
+            self._fail(version, f"a seed of a state file hides it; delete the version {here.id} here, and run again")
         else:
             self._note("Written or deleted here later than at the source, and left as it is", version)
 
@@ -215,6 +219,8 @@ class Mirror:
             self._update(task)
         elif task.action is Action.DELETE:
             self._delete(task.version)
+        elif task.action is Action.KEEP:
+            self._keep(task)
         else:
             if task.action is Action.REPLACE and not self._may_replace(task):
                 return
@@ -410,6 +416,26 @@ class Mirror:
 
 def _is_replica(found: Mapping[str, str]) -> bool:
     return found.get("x-amz-replication-status") == "REPLICA"
+
+
+def _may_be_seed(task: Task) -> bool:
+    """Return whether the version that stays here may be a seed that hides other bytes."""
+    here = task.here
+    return (
+        here is not None and here.id == NULL_VERSION and not here.is_marker and here.etag != task.version.etag.lower()
+    )
+
+
+def _is_marked_seed(bucket: Service, version: Listed) -> bool:
+    """A client may have changed the bytes and kept the mark. Under SSE-KMS, the ETag cannot show that."""
+    try:
+        found = read_stored(bucket, version).headers
+    except Rejected as error:
+        if error.answer != 400:  # SSE-C, which no seed has
+            raise
+        return False
+    is_kms = found.get("x-amz-server-side-encryption", "").startswith("aws:kms")
+    return SEED_MD5_HEADER in found and (is_kms or found[SEED_MD5_HEADER] == version.etag)
 
 
 def _properties(bucket: Service, version: Listed) -> Properties:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import mimetypes
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import replace
+from hashlib import md5
 
 from bleepstore.admin.state_file.workspace import Workspace
 from bleepstore.domain.errors import NoSuchBucket
-from bleepstore.domain.names import new_seed_id
+from bleepstore.domain.names import SEED_MD5_HEADER, new_seed_id
+from bleepstore.domain.types import Versioning
 from bleepstore.runtime import paced
 from bleepstore.s3.internal_client import Refused
 
@@ -36,6 +39,9 @@ def put(space: Workspace, bucket: str, key: str, content: bytes) -> bool:
         ("if-none-match", "*"),
         ("content-type", kind if kind and not compression else "application/octet-stream"),
     ]
+    with suppress(NoSuchBucket):
+        if space.store.metadata.bucket(bucket).versioning is not Versioning.ENABLED:
+            headers.append((SEED_MD5_HEADER, md5(content, usedforsecurity=False).hexdigest()))
     try:
         space.s3("PUT", bucket, (), content, headers, key)
     except Refused as error:
