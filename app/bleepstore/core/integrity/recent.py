@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 import time
 from collections import OrderedDict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from stat import S_IMODE
 from typing import Final
 
-from bleepstore.core.integrity.block_records import SECTION_BLOCKS, BlockRecords
+from bleepstore.core.integrity.block_records import SECTION_BLOCKS, SECTION_BYTES, BlockRecords
 from bleepstore.domain.blocks import BLOCK_BYTES
 from bleepstore.domain.types import BlobRef, Body, FileSpan
 from bleepstore.util import syscalls
@@ -57,7 +57,8 @@ class VerifiedFile:
         self._stamp = (0, 0)
 
     def span(self, start: int, length: int) -> FileSpan:
-        return FileSpan(self._fd, self._base + start, length)
+        """Return a range for which `is_trusted` has just been true."""
+        return FileSpan(self._fd, self._base + start, length, True)
 
     def is_trusted(self, start: int, end: int) -> bool:
         """Return whether blocks were verified recently, in the same unchanged file, and are still in the page cache."""
@@ -101,11 +102,10 @@ def end_trust(fd: int) -> None:
         os.fchmod(fd, S_IMODE(os.fstat(fd).st_mode))
 
 
-def _bits(start: int, end: int) -> Iterator[tuple[int, int]]:
-    """Yield the number of each section that the bytes [start, end) touch, and the bits of their blocks in it."""
-    first, last = start // BLOCK_BYTES, (end - 1) // BLOCK_BYTES
-    while first <= last:
-        number, low = divmod(first, SECTION_BLOCKS)
-        count = min(last - first + 1, SECTION_BLOCKS - low)
-        yield number, ((1 << count) - 1) << low
-        first += count
+def _bits(start: int, end: int) -> tuple[tuple[int, int], ...]:
+    """Return the number of each section that the bytes [start, end) touch, and the bits of their blocks in it."""
+    number, low = divmod(start // BLOCK_BYTES, SECTION_BLOCKS)
+    high = (end - 1) // BLOCK_BYTES + 1 - number * SECTION_BLOCKS
+    if high <= SECTION_BLOCKS:
+        return ((number, (1 << high) - (1 << low)),)
+    return (number, (1 << SECTION_BLOCKS) - (1 << low)), *_bits((number + 1) * SECTION_BYTES, end)

@@ -188,10 +188,11 @@ class Chunks:
         body, span, start = self._body, self._span, self._offset
         if span is None:
             return self._chunk()
-        self._offset = span.length
+        self._offset, is_cached = span.length, span.is_cached
         if isinstance(body, Reader) and not body.is_verified:
+            is_cached = True  # the step has just read the bytes, or found them there
             self._offset = body.read_bytes if body.advance_at_once() else self._threads.offload(body.advance)
-        return FileSpan(span.fd, span.offset + start, self._offset - start) if self._offset > start else b""
+        return FileSpan(span.fd, span.offset + start, self._offset - start, is_cached) if self._offset > start else b""
 
     def _chunk(self) -> bytes:
         body = self._body

@@ -29,6 +29,7 @@ class FileSpan:
     fd: int
     offset: int
     length: int
+    is_cached: bool = False  # all its pages were in the page cache a moment ago
 
 
 # The body of a response. If it is an iterator with a `close` method, the code that sends it must call that method.

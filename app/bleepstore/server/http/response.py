@@ -216,6 +216,7 @@ class Response:
         at, end = span.offset, span.offset + (span.length if self._left is None else min(span.length, self._left))
         if self._is_chunked:
             self._send(b"%x\r\n" % span.length, more=True)
+        self._transport.expect_cached(end - at if span.is_cached else 0)
         while at < end and (sent := self._transport.send_file_some(span.fd, at, end - at, self._paced())):
             at += sent
             body.sent += sent

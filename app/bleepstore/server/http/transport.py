@@ -18,6 +18,7 @@ from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, Disconnected, Re
 from bleepstore.util import syscalls
 
 SENDFILE_SLICE_BYTES = 1 << 20
+CACHED_S = 0.05  # after a longer wait for the client, the page cache is checked again
 SOCKET_ROOM_BYTES = 1 << 14  # at least this much has been sent when a full socket becomes writable again
 LONG_QUEUE_BYTES = 4 << 20  # what Linux queues for one socket by default. A container's memory limit includes it.
 SHORT_QUEUE_BYTES = 32 << 10  # besides the bytes in flight
@@ -88,6 +89,10 @@ class Transport(Receiver):
             self._is_limited = is_limited
             syscalls.limit_unsent(self._sock, SHORT_QUEUE_BYTES if is_limited else 0)
 
+    def expect_cached(self, count: int) -> None:
+        """Send the next `count` bytes of a file without checking the page cache, unless the client pauses."""
+        self._slice_left = count
+
     def send_file_some(self, fd: int, offset: int, count: int, pace: MinReadRate) -> int:
         """Send up to `count` bytes of a file, starting at `offset`.
 
@@ -115,10 +120,10 @@ class Transport(Receiver):
         to SENDFILE_SLICE_BYTES. A slice that is in the page cache is sent directly, and any other slice is sent from a
         thread in the disk pool. The page cache is checked once per slice.
         """
+        count = min(count, SENDFILE_SLICE_BYTES)
         if self._slice_left:
             count = min(count, self._slice_left)
         else:
-            count = min(count, SENDFILE_SLICE_BYTES)
             if not is_warm(fd, offset, count):
                 return runtime.offload(self._send_cold, fd, offset, count)
             self._slice_left = count
@@ -151,7 +156,9 @@ class Transport(Receiver):
                 wait_write(self._fd, timeout=pace.wait_s())
                 has_room = True
             queued_bytes = syscalls.queued_bytes(self._sock)
-            pace.note(monotonic() - began, max(before_bytes - queued_bytes, SOCKET_ROOM_BYTES if has_room else 0))
+            if (waited_s := monotonic() - began) > CACHED_S:
+                self._slice_left = 0
+            pace.note(waited_s, max(before_bytes - queued_bytes, SOCKET_ROOM_BYTES if has_room else 0))
 
     def _yield_if_due(self, sent: int) -> None:
         """Yield to the worker's other connections after every `yield_after_bytes`.
