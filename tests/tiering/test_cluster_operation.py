@@ -237,13 +237,16 @@ def test_a_backup_has_the_evicted_blobs_and_is_restored_into_a_tiered_cluster(si
 
 
 @pytest.mark.full
-def test_a_rebuild_while_the_service_is_away_names_it_and_can_be_repeated(site, settings, start):
+def test_a_rebuild_while_the_service_is_away_names_it_and_can_be_repeated(site, settings, tmp_path_factory, request):
     site.start(environ=settings)
     filled = fill(site.server)
     site.run("tier", "flush")
     site.server.kill9()
     site.proxy.go_away()
-    cluster = start(settings, 1)
+    cluster = Cluster(tmp_path_factory.mktemp("cluster"), 1, environ=settings)
+    request.addfinalizer(cluster.kill9)
+    cluster.nodes[0].start(wait=False)
+    wait_until(lambda: cluster.nodes[0].probe("/") == 403, "the S3 server, which is not ready", LONG_PATIENCE_S)
     assert "storage service" in command(cluster.nodes[0], "tier", "rebuild", code=1)
     site.proxy.come_back()
     rebuild(cluster, "--read-only")
