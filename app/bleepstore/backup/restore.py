@@ -263,7 +263,10 @@ def restored_notes(transfer: Transfer, notes: Mapping[str, str], *, is_held: boo
     return {
         name: _without_session(text) if properties.OWNERSHIP.covers(name) else text
         for name, text in restore_hold.in_properties(properties.kept(notes, transfer), is_held).items()
-    } | {properties.RESTORED_MS.name: str(runtime.now_ms())}
+    } | {
+        properties.RESTORED_MS.name: str(runtime.now_ms()),
+        properties.EVENT_EPOCH_S.name: str(runtime.now_ms() // 1_000),
+    }
 
 
 def _without_session(text: str) -> str:

@@ -50,6 +50,8 @@ FORMER_CLOCK = _declare("clock", _DATABASE, "the clock that earlier releases wri
 
 # Restores, rebuilds and imports set this, so that replication does not send outdated changes over newer ones.
 RESTORED_MS = _declare("restored", Transfer.CONVERSION, "the time of the last restore")
+# Releases up to 0.28 neither set nor use this, so that a rolling upgrade never moves a sequencer back.
+EVENT_EPOCH_S = _declare("event_epoch", _DATABASE, "the time that the sequencers of events begin with")
 RESTORE_HOLD = _declare("restore_hold", _DATABASE, "the hold of a restored store")  # see core/restore_hold.py
 SALVAGE = _declare("salvage", _DATABASE, "the report of a salvage that the operator has not accepted")
 # No S3 server starts while one of these three shows unfinished work.

@@ -85,6 +85,7 @@ def test_other_transfers_keep_only_these(transfer: Transfer, kept: str) -> None:
 def test_a_restore_records_its_time_and_forgets_who_used_the_storage() -> None:
     found = restored_notes(Transfer.REBUILD, {"restored": "1", "place:x": '{"place": "p", "session": "s"}'})
     assert int(found["restored"]) > 1
+    assert int(found["event_epoch"]) > 1
     assert json.loads(found["place:x"]) == {"place": "p", "session": "", "previous": ""}
 
 

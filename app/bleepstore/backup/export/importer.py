@@ -166,6 +166,7 @@ class Importer:
         """Register the replication consumers. Call this last, or the import itself would fill the change feed."""
         if self._file.buckets.keys() - self._state.kept:
             properties.RESTORED_MS.offer(self._metadata, str(runtime.now_ms()))
+            properties.EVENT_EPOCH_S.offer(self._metadata, str(runtime.now_ms() // 1_000))
         for name in self._file.buckets if self._metadata.replicates else ():
             for destination_id in replication.rules_of(self._metadata.bucket(name)).enabled:
                 subscriptions.register(self._metadata, replication.consumer_name(name, destination_id))

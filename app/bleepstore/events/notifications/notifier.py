@@ -46,7 +46,10 @@ class Notifier(Consumer):
         self._used_by = ""  # the last bucket that was found to use the target
 
     def deliver(self, events: Sequence[Event]) -> int:
-        self._built = {each.id: self._built.get(each.id) or [*self._messages(each)] for each in runtime.paced(events)}
+        built, epoch_s = self._built, records.current_epoch_s(self._store)
+        self._built = {
+            each.id: built.get(each.id) or [*self._messages(each, epoch_s)] for each in runtime.paced(events)
+        }
         waiting = [(at, message) for at, event in enumerate(events) for message in self._built[event.id]]
         if not waiting:
             return len(events)
@@ -87,7 +90,7 @@ class Notifier(Consumer):
                 self._target, self._accepted, self._refused_id = None, None, ""
             self._settings, self._revision = settings, revision
 
-    def _messages(self, event: Event) -> Iterator[Message]:
+    def _messages(self, event: Event, epoch_s: int) -> Iterator[Message]:
         """Yield the event once in each format that a rule asks for, even if several rules match."""
         formats = set()
         for rule in event.rules:
@@ -95,7 +98,7 @@ class Notifier(Consumer):
                 name = records.name_among(event, rule.events, is_minio=rule.is_minio)
                 if name:
                     formats.add(rule.is_minio)
-                    yield records.message(self._store, event, name, rule)
+                    yield records.message(self._store, event, epoch_s, name, rule)
 
     def _send(self, messages: Sequence[Message]) -> int:
         if self._target is None:

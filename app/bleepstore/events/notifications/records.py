@@ -22,6 +22,7 @@ from bleepstore.domain.names import HOST_ID, capitalised
 from bleepstore.domain.types import NULL_VERSION, Version
 from bleepstore.events.notifications import origin
 from bleepstore.events.targets.base import Message
+from bleepstore.metadata import properties
 
 SERVER: Final = "s3.amazonaws.com"  # the principal and the address that AWS shows for its own actions
 
@@ -56,15 +57,20 @@ def name_among(event: Event, events: Collection[str], *, is_minio: bool) -> str:
     return name if covers(events, name) else ""
 
 
-def message(store: Store, event: Event, name: str, rule: EventRule) -> Message:
+def current_epoch_s(store: Store) -> int:
+    """Return the time of the last restore, or 0. A restore reuses positions, so every sequencer begins with this."""
+    return int(properties.EVENT_EPOCH_S.read(store.metadata) or 0)
+
+
+def message(store: Store, event: Event, epoch_s: int, name: str, rule: EventRule) -> Message:
     """Return what a target receives for an event. `name` is the result of `name_among`."""
     key = event.key if _is_plain(event.key) else quote_plus(event.key, safe="/")
     body: Record
     if rule.is_minio:
-        record = minio_record(store, event, name, key.replace("/", "%2F"), rule.id)
+        record = minio_record(store, event, epoch_s, name, key.replace("/", "%2F"), rule.id)
         body = {"EventName": f"s3:{name}", "Key": f"{event.bucket}/{event.key}", "Records": [record]}
     else:
-        body = {"Records": [_aws_record(store, event, name, key, rule.id)]}
+        body = {"Records": [_aws_record(store, event, epoch_s, name, key, rule.id)]}
     # One target can receive an event in both formats, and must not take the second message for a duplicate.
     message_id = f"{event.id}-minio" if rule.is_minio else event.id
     return Message(message_id, encoded(body), event.bucket, f"s3:{name}", event.key)
@@ -83,10 +89,10 @@ def encoded(body: Record) -> bytes:
 
 
 def minio_record(
-    store: Store, event: Event, name: str, key: str, rule_id: str, permits: Permits = lambda *_: True
+    store: Store, event: Event, epoch_s: int, name: str, key: str, rule_id: str, permits: Permits = lambda *_: True
 ) -> Record:
     """Return an event's record in MinIO's format, with as much of the object's metadata as `permits` allows."""
-    record = _record(store, event, f"s3:{name}", key, rule_id)
+    record = _record(store, event, epoch_s, f"s3:{name}", key, rule_id)
     record["eventVersion"], record["eventSource"] = "2.0", "minio:s3"
     record["requestParameters"] |= {"principalId": record["userIdentity"]["principalId"], "region": store.region}
     record["source"] = {"host": event.source_ip, "port": "", "userAgent": event.user_agent}
@@ -124,8 +130,8 @@ def _metadata_name(name: str) -> str:
     return capitalised(f"x-amz-meta-{name}")
 
 
-def _aws_record(store: Store, event: Event, name: str, key: str, rule_id: str) -> Record:
-    record = _record(store, event, name, key, rule_id)
+def _aws_record(store: Store, event: Event, epoch_s: int, name: str, key: str, rule_id: str) -> Record:
+    record = _record(store, event, epoch_s, name, key, rule_id)
     if not name.startswith(_VERSION_2_1):
         record["eventVersion"] = "2.3"
     if name == "LifecycleTransition" and (version := _version(store, event)):
@@ -142,13 +148,13 @@ def _aws_record(store: Store, event: Event, name: str, key: str, rule_id: str) -
     return record
 
 
-def _record(store: Store, event: Event, name: str, key: str, rule_id: str) -> Record:
+def _record(store: Store, event: Event, epoch_s: int, name: str, key: str, rule_id: str) -> Record:
     stored: Record = {"key": key}
     if event.size_bytes is not None:
         stored["size"], stored["eTag"] = event.size_bytes, event.etag
     if event.version_id not in ("", NULL_VERSION):
         stored["versionId"] = event.version_id
-    stored["sequencer"] = f"{event.position:018X}"
+    stored["sequencer"] = f"{epoch_s:08X}{event.position:010X}"
     is_request = bool(event.request_id) and event.operation != LIFECYCLE
     return {
         "eventVersion": "2.1",

@@ -73,7 +73,8 @@ def _stream(request: S3Request, rule: EventRule, ping_s: int) -> Iterator[OpenBo
                     require_client(request.payload)
                     rights.refresh()
                 visible = (each for each in runtime.paced(wanted) if rights.cover(each[0]))
-                lines = b"".join(_line(request, *each, rule, rights) for each in visible)
+                epoch_s = records.current_epoch_s(store) if wanted else 0
+                lines = b"".join(_line(request, *each, epoch_s, rule, rights) for each in visible)
                 if lines or now_s >= ping_due_s:
                     ping_due_s = now_s + ping_s
                     yield OpenBody(lines or _KEEP_ALIVE)
@@ -93,9 +94,9 @@ def _wanted(events: Sequence[Event], rule: EventRule, bucket: str | None) -> tup
     return wanted, False
 
 
-def _line(request: S3Request, event: Event, name: str, rule: EventRule, rights: _Rights) -> bytes:
+def _line(request: S3Request, event: Event, name: str, epoch_s: int, rule: EventRule, rights: _Rights) -> bytes:
     """Return an event as a line of JSON. As in MinIO, the key is URL-encoded for targets but not for listeners."""
-    record = records.minio_record(request.store, event, name, event.key, rule.id, rights.may_read)
+    record = records.minio_record(request.store, event, epoch_s, name, event.key, rule.id, rights.may_read)
     return records.encoded({"Records": [record]}) + b"\n"
 
 
