@@ -97,17 +97,21 @@ class Evaluation(NamedTuple):
 def evaluate(rules: Configuration, versions: Iterable[Version], day_ms: int) -> Iterator[Evaluation]:
     """Evaluate the rules for each version of one key. `versions` must be ordered newest first."""
     remaining = iter(versions)
-    version, newer, newest, noncurrent = next(remaining, None), None, 0, 0
+    version, newer, newest = next(remaining, None), None, 0
+    noncurrent = noncurrent_objects = 0  # so far
     while version is not None:
         older = next(remaining, None)
         newest = newest or version.sequence
         standing = VersionPosition(
             superseded_ms=None if newer is None else written_here_ms(newer),
-            newer_noncurrent=max(noncurrent - 1, 0),
+            # Repeated deletes must not push out the data that a rule keeps.
+            newer_noncurrent=noncurrent if version.is_delete_marker else noncurrent_objects,
             is_alone=newer is None and older is None,
         )
         yield Evaluation(version, lifecycle.verdicts(rules, version, standing, day_ms), newest)
-        noncurrent += 1
+        if newer is not None:
+            noncurrent += 1
+            noncurrent_objects += not version.is_delete_marker
         newer, version = version, older
 
 

@@ -128,7 +128,8 @@ class VersionPosition(NamedTuple):
     """A version's position in the history of its object key. The fields are:
 
     * `superseded_ms`: when the next newer version was created, or None for the current version.
-    * `newer_noncurrent`: the number of noncurrent versions that are newer than this version.
+    * `newer_noncurrent`: the number of noncurrent versions that are newer than this version. Delete markers count only
+      if this version is one too.
     * `is_alone`: true if the key has no other version.
     """
 

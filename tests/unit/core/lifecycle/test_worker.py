@@ -249,6 +249,21 @@ def test_a_rule_without_days_expires_excess_noncurrent_versions_immediately(worl
     assert (ids("in/many"), ids("in/few"), ids("out")) == (many[-3:], few[-3:], out)
 
 
+@pytest.mark.parametrize("days", [None, 1])
+def test_delete_markers_do_not_take_the_place_of_versions_that_a_rule_keeps(world: World, days: int | None) -> None:
+    world.metadata.set_versioning(BUCKET, Versioning.ENABLED, world.op())
+    rules(world, Rule("two", True, noncurrent_days=days, newer_noncurrent=2))
+    for _ in range(3):
+        world.put_inline("k", b"x")
+    objects = rows(world)
+    for _ in range(5):  # as a client does that repeats its delete
+        remove(world, "k")
+    markers = rows(world)[3:]
+    world.later(3 * DAY_S)
+    run(world)
+    assert [each.version_id for each in rows(world)] == [each.version_id for each in (*objects[1:], *markers[2:])]
+
+
 ALL_RULES = (
     expire(3, "a"),
     Rule("old", True, Filter("a"), noncurrent_days=2),
