@@ -7,7 +7,9 @@ that snapshot. A run's name begins with its time.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
+from hashlib import sha256
 from typing import Final
 
 from bleepstore.backup.format import newest_manifest
@@ -18,6 +20,7 @@ from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 
 RUNS_MAX: Final = 100  # to all repositories together
+SNAPSHOTS_MAX: Final = 1_000  # of one repository
 
 
 def require_successor(store: Store, repository: Repository) -> None:
@@ -48,3 +51,19 @@ def record(metadata: MetadataStore, run: str) -> str:
         properties.BACKUP_RUNS.update(metadata, lambda runs: " ".join([*runs.split(), run][-RUNS_MAX:]))
         return run
     return ""
+
+
+def known_snapshots(metadata: MetadataStore, repository: Repository) -> list[str]:
+    """Return the snapshots that this store has made or seen in a repository. A listing must not omit them (I16)."""
+    return properties.BACKUP_SNAPSHOTS.of(_name_of(repository)).read(metadata).split()
+
+
+def remember_snapshots(metadata: MetadataStore, repository: Repository, snapshots: Iterable[str]) -> None:
+    """Replace the known snapshots, unless the metadata rejects writes."""
+    text = " ".join(sorted(snapshots)[-SNAPSHOTS_MAX:])
+    with suppress(S3Error):
+        properties.BACKUP_SNAPSHOTS.of(_name_of(repository)).update(metadata, lambda _: text)
+
+
+def _name_of(repository: Repository) -> str:
+    return sha256(repository.location.encode(errors="replace")).hexdigest()[:16]

@@ -10,7 +10,7 @@ their digests, and nothing is deleted if any list is unreadable.
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from functools import partial
 
@@ -32,6 +32,7 @@ class Pruned:
     files: int = 0
     size_bytes: int = 0
     must_wait: bool = False
+    kept: Collection[str] = ()  # the ids of the snapshots that remain
 
 
 def prune(
@@ -42,6 +43,7 @@ def prune(
     *,
     has_objects: bool = True,
     made: str = "",
+    known: Collection[str] = (),
     only_scheduled: bool = False,
 ) -> Pruned:
     """Keep the newest `keep` intact snapshots, and remove all older snapshots.
@@ -53,14 +55,15 @@ def prune(
 
     With `only_scheduled`, a snapshot that lacks the schedule's mark is neither counted nor removed.
 
-    `made` is the snapshot that this run has written. A listing without it is not trusted (I16). Raises: BackupError.
+    `made` is the snapshot that this run has written. A listing without it is not trusted (I16), nor is one that omits a
+    `known` snapshot whose manifest exists. Raises: BackupError.
     """
     assert keep > 0, "the newest backup is never removed"
     pruned = Pruned()
     if not repository_lock.may_delete():
         pruned.must_wait = True
         return pruned
-    files = _snapshot_files(repository, made)
+    files = _snapshot_files(repository, made, known)
     complete = [backup_format.read_manifest(repository, snapshot) for snapshot in backup_format.complete(files)]
     own = {
         each.id for each in complete if each.has_objects == has_objects and (each.is_scheduled or not only_scheduled)
@@ -68,7 +71,7 @@ def prune(
     whole = [each.id for each in complete if each.id in own and not each.damaged]
     oldest = whole[-keep:][0] if whole else ""
     manifests = [each for each in complete if each.id not in own or each.id >= oldest]
-    kept = {each.id for each in manifests}
+    kept = pruned.kept = {each.id for each in manifests}
     chunks = {
         backup_format.name_of_chunk(each)
         for one in manifests
@@ -100,13 +103,17 @@ def prune(
     return pruned
 
 
-def _snapshot_files(repository: Repository, made: str) -> dict[str, set[str]]:
+def _snapshot_files(repository: Repository, made: str, known: Collection[str]) -> dict[str, set[str]]:
     files = backup_format.snapshot_files(repository)
     for snapshot, names in files.items():
         if MANIFEST not in names and backup_format.size_of(repository, in_snapshot(snapshot, MANIFEST)) is not None:
             names.add(MANIFEST)  # the listing has left it out
     if made and MANIFEST not in files.get(made, ()):
         raise BackupError(f"Nothing was removed, because {repository.location} does not list the new snapshot {made}.")
+    for snapshot in sorted(set(known) - files.keys()):
+        if backup_format.size_of(repository, in_snapshot(snapshot, MANIFEST)) is not None:
+            reason = f"{repository.location} has the snapshot {snapshot}, but does not list it"
+            raise BackupError(f"Nothing was removed, because {reason}.")
     return files
 
 

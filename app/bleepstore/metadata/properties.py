@@ -34,6 +34,7 @@ TARGETS = _declare("notification_targets", _WITH_USERS | Transfer.REHEARSAL, "th
 MEMBERSHIPS = _declare("session_membership/*", _DATABASE, "the groups of sessions")
 
 BACKUP_RUNS = _declare("backup_runs", _EXPORTED, "the list of backups")
+BACKUP_SNAPSHOTS = _declare("backup_snapshots/*", _DATABASE, "the list of a repository's snapshots")
 BACKUP_SCHEDULE = _declare("schedule.backup", _DATABASE, "the schedule of backups")
 SAFETY_COPY_SCHEDULE = _declare("schedule.safety_copy", _NEVER, "the schedule of safety copies")
 KEY_CHECKS = _declare("master_keys", _EXPORTED, "the check values of the master keys")  # every import merges them

@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 
 from bleepstore import registry
-from bleepstore.backup import format as backup_format, schedule
+from bleepstore.backup import format as backup_format, lineage, schedule
 from bleepstore.backup.create import Backup
 from bleepstore.backup.format import Manifest
 from bleepstore.backup.prune import prune
@@ -121,6 +121,8 @@ def back_up(
             _warn_of_salvage("backup", bool(store.why_root_only()))
             if warning := shared_disk_warning(options.repository, config):
                 print(f"backup: warning: {warning}", file=sys.stderr)
+            known = [*lineage.known_snapshots(store.metadata, target), manifest.id]
+            lineage.remember_snapshots(store.metadata, target, known)
             if options.keep and store.awaits_review():
                 output.deletes_suspended()
             elif options.keep and not manifest.damaged:
@@ -132,8 +134,10 @@ def back_up(
                     run.tick,
                     has_objects=manifest.has_objects,
                     made=manifest.id,
+                    known=known,
                     only_scheduled=is_scheduled,
                 )
+                lineage.remember_snapshots(store.metadata, target, pruned.kept or known)
                 display.end()
                 output.pruned(pruned)
             if not manifest.damaged and _is_as_scheduled(options, config):
