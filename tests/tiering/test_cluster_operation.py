@@ -269,12 +269,14 @@ def test_a_rebuild_works_before_the_first_start_has_marked_the_disks(site, setti
     patiently(node.client().put_object, Bucket=BUCKET, Key="later", Body=bytes(100_000))
 
 
+@pytest.mark.full
 def test_a_range_from_the_cold_tier_is_verified(site, settings, start):
     """The pool's own checksums do not cover an evicted blob that is too large for a refill."""
     node = start(settings).nodes[0]
     s3, data = node.client(), random.Random(0).randbytes(5 << 20)
     patiently(s3.create_bucket, Bucket=BUCKET)
     patiently(s3.put_object, Bucket=BUCKET, Key="key", Body=data)
+    assert download(s3, BUCKET, "key", "1-9") == data[1:10]
     (ref,) = wait_until(lambda: evicted(node), "the eviction", LONG_PATIENCE_S)
     (name,) = [each for each in cold_names(site) if each.endswith(ref)]
     site.cold.put_object(Bucket=gateways.BUCKET, Key=name, Body=data[:-1] + bytes([data[-1] ^ 1]))

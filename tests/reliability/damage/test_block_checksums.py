@@ -26,6 +26,7 @@ from tests.support.releases import BEFORE_BLOCKS, unpack_release
 from tests.support.select import records, require_select, select
 from tests.support.servers import GUARD
 from tests.support.tiers import command
+from tests.support.waiting import wait_until
 
 MIB = 1 << 20
 DATA = random.Random(0).randbytes(9 * MIB)
@@ -38,6 +39,16 @@ def put(server, data=DATA):
     server.client().put_object(**AT, Body=data)
     (path,) = blob_files(server.data_dir)
     return path
+
+
+def exported_with_checksums(server, folder):
+    """An upload does not wait for the commit of its checksums."""
+
+    def attempt():
+        command(server, "export", str(export := folder / "export"))
+        return '"blocks/' in export.read_text() and export
+
+    return wait_until(attempt, "the checksums")
 
 
 def assert_has_checksums(server):
@@ -54,14 +65,14 @@ def test_an_upload_has_checksums_after_a_kill_and_after_an_export(start_server, 
             *BUCKET, environ=dict(stack.enter_context(engine.running(tmp_path)).environ) if engine else {}
         )
         path = put(server)
+        export = exported_with_checksums(server, tmp_path)
         server.restart()
         assert_has_checksums(server)
         flip(path, 5 * MIB)
-        server.terminate()
-        command(server, "export", export := str(tmp_path / "export"))
+        server.kill9()
     other = replace(server, data_dir=tmp_path / "other", args=(), environ={})
     shutil.copytree(server.data_dir / "objects/blobs", other.data_dir / "objects/blobs")
-    command(other, "import", export)
+    command(other, "import", str(export))
     assert_has_checksums(start_server(data_dir=other.data_dir))
 
 
@@ -72,6 +83,7 @@ def test_a_restored_blob_has_checksums(start_server, tmp_path, engine):
             *BUCKET, environ=dict(stack.enter_context(engine.running(tmp_path)).environ) if engine else {}
         )
         put(server)
+        exported_with_checksums(server, tmp_path)
         command(server, "backup", backups := str(tmp_path / "backups"))
         server.kill9()
     other = replace(server, data_dir=tmp_path / "other", environ={})

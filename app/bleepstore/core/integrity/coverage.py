@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
+from bleepstore import runtime
 from bleepstore.core.store import Store
 from bleepstore.domain.blocks import BlockHasher
 from bleepstore.domain.types import BlobRef
@@ -30,3 +32,12 @@ def record(store: Store, ref: BlobRef, blocks: BlockHasher, *, is_new: bool = Fa
     """Keep the block checksums of a blob that has matched its digest. A read-only store keeps them in memory."""
     metadata = None if store.why_read_only() else store.metadata
     store.verified.records.save(metadata, ref, blocks.checksums(), is_new=is_new)
+
+
+def record_upload(store: Store, ref: BlobRef, blocks: BlockHasher) -> None:
+    """Record a new blob's checksums. A worker does not wait, so that they can share a group commit with the publish."""
+    save = partial(record, store, ref, blocks, is_new=True)
+    if runtime.own_hub() is None:
+        save()
+    else:
+        runtime.spawn(save)

@@ -144,14 +144,13 @@ class StoredBlob:
     def _checksums(self, start: int, end: int) -> BlockChecksums:
         """Return the block checksums. A blob that has none gets them from one whole read, which other callers await."""
         ref, records = self._ref, self._store.verified.records
-        while True:
-            found = records.load(self._store.metadata, ref, start, end)
-            if found is not None:
-                return found
-            if ref not in records.in_progress:
-                break
-            while ref in records.in_progress:
-                runtime.sleep(WAIT_POLL_S)
+        while ref in records.in_progress:
+            runtime.sleep(WAIT_POLL_S)
+        found = records.load(self._store.metadata, ref, start, end)
+        if found is not None:
+            return found
+        if ref in records.in_progress:  # another caller has begun during the look-up
+            return self._checksums(start, end)
         records.in_progress.add(ref)
         try:
             body, threads = self._read(0, self._row.size_bytes, None)

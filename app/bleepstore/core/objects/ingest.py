@@ -98,7 +98,7 @@ def receive_body(
     with _counted(max_bytes if declared is None else declared, (sealed or storage).writer_bytes()):
         blob, checked = receiver.run()
     if blocks is not None and digests.size_bytes > coverage.WRITTEN_ABOVE_BYTES:
-        coverage.record(store, blob, blocks, is_new=True)
+        coverage.record_upload(store, blob, blocks)
     return _received_body(
         digests, Content(blob=blob), stored_algorithm, checked, None if sealed is None else sealed.seal
     )
