@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import suppress
 
 import pytest
@@ -119,3 +120,12 @@ def test_a_store_with_objects_becomes_tiered_during_an_outage(site):
     wait_until_ready(site)
     site.put("more", b"too")
     assert site.contents() == {"more": b"too", "state": b"own"}
+
+
+def test_a_new_store_is_not_ready_even_if_new_buckets_go_to_another_backend(site):
+    other = {"other": {"backend": "local", "default": True, "local": {"root_dir": str(site.folder / "other")}}}
+    start_new_during_outage(site, BLEEPSTORE_STORAGE_BACKENDS=json.dumps(other))
+    assert_serves_nothing(site.server, "has not yet read its cold tier")
+    assert ask(site.server.port, "/readyz")[0] == 503
+    site.proxy.clear()
+    wait_until_ready(site)

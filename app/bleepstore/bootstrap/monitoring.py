@@ -81,6 +81,9 @@ def health_checks(config: Config, store: Store) -> HealthChecks:
 
         checks["tier"] = partial(health_of_tier, store)
         optional.append("tier")  # the hot tier goes on serving
+        if needed != MAIN:  # until the cold tier has been read, all buckets are refused
+            why_unread = store.tiered.why_unread
+            checks["first_read"] = lambda: Health(not (reason := why_unread()), reason)
     if databases := databases_of(config):
         for name, check in checks.items():
             notice = store.why_root_only if name == "metadata" else str
