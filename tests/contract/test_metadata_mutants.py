@@ -15,10 +15,9 @@ import pytest
 from bleepstore.domain import quotas
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.appends import Append
-from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.renames import Rename
-from bleepstore.domain.types import Condition, ListQuery, NewVersion, Page, Published, Version, VersionQuery
+from bleepstore.domain.types import Condition, Content, ListQuery, NewVersion, Page, Published, Version, VersionQuery
 from bleepstore.metadata.engines.memory import MemoryKeyspace, MemoryStore
 from bleepstore.metadata.kv import annotations as keyed_annotations, layout, rename as renaming, shared_blobs
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
@@ -300,12 +299,8 @@ def renames_whatever_is_there(patch: Patch) -> None:
 
 
 def loses_small_objects_when_they_are_renamed(patch: Patch) -> None:
-    drop = History.drop
-
-    def dropping_all(self: History, version: Version, *, keeps_bytes: bool = False) -> None:
-        drop(self, version)
-
-    patch.setattr(History, "drop", dropping_all)
+    successor = Renames._successor
+    patch.setattr(Renames, "_successor", lambda *arguments: successor(*arguments)._replace(content=Content()))
 
 
 def appends_to_whatever_is_there(patch: Patch) -> None:
@@ -385,7 +380,7 @@ MUTANTS: dict[Seed, Finder] = {
     trusts_in_any_copy: Finder("test_a_copy_that_may_be_gone_is_taken_only_while_a_row_refers_to_it"),
     forgets_the_tokens_of_renames: Finder("test_a_token_makes_a_repeated_rename_harmless"),
     renames_whatever_is_there: Finder("test_only_the_object_that_the_caller_has_seen_is_renamed"),
-    loses_small_objects_when_they_are_renamed: Finder("test_everything_about_an_object_moves_to_its_new_key", SlowDown),
+    loses_small_objects_when_they_are_renamed: Finder("test_everything_about_an_object_moves_to_its_new_key"),
     appends_to_whatever_is_there: Finder("test_what_does_not_fit_is_refused"),
     annotates_versions_that_are_gone: Finder("test_a_new_object_has_none"),
     deletes_annotations_of_locked_versions: Finder("test_a_lock_protects_annotations"),

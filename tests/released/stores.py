@@ -36,7 +36,7 @@ WITHOUT_IDENTITIES = [name for name, schema in SCHEMAS.items() if schema < 8]
 DATABASES: dict[str, type[Database]] = {"postgres": Postgres, "redis": Redis, "rqlite": Rqlite}
 DATABASE_DUMP = "database.dump"
 # Python before 3.11.4 has no extraction filter, and Python 3.12 and later warn if none is given.
-SAFELY = {"filter": "data"} if hasattr(tarfile, "data_filter") else {}
+SAFELY: dict[str, Any] = {"filter": "data"} if hasattr(tarfile, "data_filter") else {}
 
 
 @dataclass

@@ -132,12 +132,17 @@ def check_master_keys(
 
     Raises: S3Error.
     """
+    from bleepstore.metadata import properties
+
+    settings, metadata = config.encryption, store.metadata
+    is_configured = settings.keys or settings.kms or settings.former_kms
+    if not (is_configured or properties.KEY_CHECKS.text(metadata) or properties.REMOVED_KEYS.text(metadata)):
+        return  # a store that has never had a key loads none of this code
     import socket
 
     from bleepstore import runtime
     from bleepstore.core.encryption import key_checks, removed_keys
 
-    settings, metadata = config.encryption, store.metadata
     ring = key_ring(settings) if settings.keys else None
     if ring is not None:
         key_checks.check(metadata, ring, may_read_all=may_read_all, records=records)

@@ -163,7 +163,7 @@ def suspension_gauges(why_suspended: Callable[[str], str], backends: Iterable[st
 
 
 def restore_gauges(is_on_hold: bool) -> list[Metric]:
-    return [gauge("restore_unconfirmed", "1 while a restored store waits for confirm-restore", {(): is_on_hold})]
+    return [gauge("restore_unconfirmed", "1 while a restored store waits for confirm-restore", {(): int(is_on_hold)})]
 
 
 class Damage(Protocol):
