@@ -44,18 +44,27 @@ def list_events() -> dict[str, Any]:
     head, positions = store.metadata.feed_positions()
     if not positions:
         raise NotFound("The change feed is off. The queue, a notification rule or a replication rule switches it on.")
-    after = _position(paging.after) if paging.after else min(positions.values())
+    offset = descriptions.position_offset(store)
+    asked = _position(paging.after) if paging.after else offset + min(positions.values())
+    after = asked - offset if asked else 0
+    if after < 0:
+        raise PositionNotKept(
+            f"Position {asked} is from before this store was restored or imported. "
+            f"The feed starts after {offset + min(positions.values())}."
+        )
     if after > head:
-        raise ValidationError(f"The feed ends at position {head}. Was {after} a position of another store?")
+        raise ValidationError(f"The feed ends at position {offset + head}. Was {asked} a position of another store?")
     changes = descriptions.read(store, after, paging.limit)
     # This check follows the read, because changes may be deleted at any moment.
     first = min(store.metadata.feed_positions().consumers.values(), default=head)
     if after < first and not (changes and changes[0].position == after + 1):
-        raise PositionNotKept(f"The changes after position {after} are no longer kept. The feed starts after {first}.")
+        raise PositionNotKept(
+            f"The changes after position {asked} are no longer kept. The feed starts after {offset + first}."
+        )
     source = source_of(store)
     return {
-        "events": [each.document(source) for each in envelopes(changes)],
-        "position": changes[-1].position if changes else after,
+        "events": [each.document(source, offset) for each in envelopes(changes)],
+        "position": offset + (changes[-1].position if changes else after),
         "more": len(changes) == paging.limit,
     }
 
@@ -65,12 +74,16 @@ def list_events() -> dict[str, Any]:
 def get_feed_status() -> dict[str, Any]:
     store = call().store
     head, positions = store.metadata.feed_positions()
+    offset = descriptions.position_offset(store)
     return {
-        "head": head if positions else None,
-        "kept_after": min(positions.values(), default=None),
+        "head": offset + head if positions else None,
+        "kept_after": offset + min(positions.values()) if positions else None,
         "backlog_max": store.feed.backlog_max,
         "dead_letters": sum(dead_letters.counts(store.metadata).values()),
-        "consumers": [each._asdict() | {"error": each.error or None} for each in status.consumers(store)],
+        "consumers": [
+            each._asdict() | {"position": offset + each.position, "error": each.error or None}
+            for each in status.consumers(store)
+        ],
     }
 
 

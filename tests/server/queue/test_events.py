@@ -118,7 +118,7 @@ def test_removals_form_one_event_unless_that_would_break_the_order_within_the_bu
 def test_the_size_of_an_event_is_limited() -> None:
     events = envelopes([removal(number, key="\x01" * 1_024) for number in range(1_000)])
     assert sum(len(each.changes) for each in events) == 1_000
-    assert max(len(encode(each.document("bleepstore/x"))) for each in events) < OBJECTS_MAX_BYTES + 1_000
+    assert max(len(encode(each.document("bleepstore/x", 0))) for each in events) < OBJECTS_MAX_BYTES + 1_000
 
 
 @pytest.mark.full

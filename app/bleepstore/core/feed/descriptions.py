@@ -24,6 +24,7 @@ from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.events import MIRROR_MARK, Event, EventRule, load_rules
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import NULL_VERSION, Attributes, Bucket, Change, NewBucket
+from bleepstore.metadata import properties
 
 if TYPE_CHECKING:
     from bleepstore.core.feed.state import Request
@@ -82,6 +83,14 @@ def _needs_minio_fields(store: Store, rules: Sequence[EventRule]) -> bool:
 
 def attributes_crc(attributes: Attributes) -> int:
     return crc32(ascii(sorted((*attributes.headers, *attributes.user_metadata))).encode())
+
+
+def position_offset(store: Store) -> int:
+    """Return what is added to every position that readers see: the time of the last restore in microseconds, or 0.
+
+    A restore reuses positions, but no feed grows by a million changes a second. The sum stays below 2**53, for JSON.
+    """
+    return int(properties.EVENT_EPOCH_S.read(store.metadata) or 0) * 1_000_000
 
 
 def read(store: Store, after: int, limit: int) -> list[Event]:

@@ -152,7 +152,8 @@ class Runner:
         self._acknowledge()
         self._observer.dropped(self._name, count)
         if self._name != HISTORY:
-            _log.error("feed.dropped", extra={"consumer": self._name, "changes": count, "up_to": last})
+            up_to = descriptions.position_offset(self._store) + last
+            _log.error("feed.dropped", extra={"consumer": self._name, "changes": count, "up_to": up_to})
 
     def _retire_if_unused(self, consumer: Consumer) -> None:
         """Unregister the consumer if nothing needs it and nobody has subscribed for RETIRE_AFTER_S."""

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.core.feed import status
+from bleepstore.core.feed import descriptions, status
 from bleepstore.core.feed.consumer import FeedObserver
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
@@ -59,4 +59,5 @@ def _limit(store: Store, observer: FeedObserver) -> None:
         losses.record(store.metadata, losses.ANY_REQUEST)
         store.metadata.acknowledge(CONSUMER, last)
         observer.dropped(CONSUMER, count)
-        _log.error("feed.dropped", extra={"consumer": CONSUMER, "changes": count, "up_to": last})
+        up_to = descriptions.position_offset(store) + last
+        _log.error("feed.dropped", extra={"consumer": CONSUMER, "changes": count, "up_to": up_to})

@@ -64,7 +64,7 @@ class Envelope:
             return self.first.id
         return hashlib.sha256(f"{self.first.id} {self.changes[-1].id}".encode()).hexdigest()[:32]
 
-    def document(self, source: str) -> dict[str, Any]:
+    def document(self, source: str, position_offset: int) -> dict[str, Any]:
         first = self.first
         data = {"bucket": first.bucket, "operation": first.operation, "principal": first.principal}
         details = {"objects": list(map(_subject, self.changes))} if self.type == DELETIONS else _subject(first)
@@ -74,7 +74,7 @@ class Envelope:
             "timestamp": exact_time(first.committed_ms),
             "source": source,
             "request_id": first.request_id or None,
-            "position": first.position,
+            "position": position_offset + first.position,
             "data": _known(data) | details,
         }
 

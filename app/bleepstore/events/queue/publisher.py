@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.values.queue_target import target_of
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed
-from bleepstore.core.feed.descriptions import with_content
+from bleepstore.core.feed.descriptions import position_offset, with_content
 from bleepstore.events.queue import dead_letters, losses
 from bleepstore.events.queue.broker import Broker
 from bleepstore.events.queue.envelope import DELETIONS, Envelope, envelopes, source_of, type_of
@@ -107,9 +107,9 @@ class Publisher(Consumer):
         """Publish events, and return how many leading ones are confirmed or dead letters. Raises: DeliveryFailed."""
         for each in ready:
             each.changes[0] = with_content(self._store, each.first)
-        began_s = self._store.monotonic()
+        began_s, offset = self._store.monotonic(), position_offset(self._store)
         try:
-            count = self._broker.send([each.document(self._source) for each in paced(ready)])
+            count = self._broker.send([each.document(self._source, offset) for each in paced(ready)])
         except Refused as error:
             self._on_refusal(ready[0], error)
             return 1
@@ -134,10 +134,11 @@ class Publisher(Consumer):
         self._refusals = first.position, count
         if count <= self._retries_max:
             raise DeliveryFailed(error.reason, self.retry_min_s)
-        letter = dead_letters.DeadLetter(envelope.document(self._source), error.reason, self._store.now_ms())
+        document = envelope.document(self._source, position_offset(self._store))
+        letter = dead_letters.DeadLetter(document, error.reason, self._store.now_ms())
         if not dead_letters.add(metadata, letter):
             raise DeliveryFailed(f"there is no room for another dead letter, and {error.reason}")
         losses.record(metadata, first.request_id)
         _log.error(
-            "queue.dead_letter", extra={"position": first.position, "type": envelope.type, "reason": error.reason}
+            "queue.dead_letter", extra={"position": letter.position, "type": envelope.type, "reason": error.reason}
         )
