@@ -126,7 +126,7 @@ class StoredBlob:
             if length < size_bytes:
                 checksums = checksums or self._checksums(first, end)
             elif not is_short:
-                checksums = self._store.verified.records.load(self._store.metadata, self._ref, first, end)
+                checksums = self._checksums_for_whole(size_bytes, threads, is_copy)
             if checksums is not None:
                 body = BlockReader(body, checksums, (first, end), (start, start + length), None if is_short else file)
                 body = _finished(body, threads) if is_short else body
@@ -141,6 +141,21 @@ class StoredBlob:
             file.add(first, end)
         return OpenBody(body, threads, self._storage.reads_ahead, self._repair_or_report)
 
+    def _checksums_for_whole(self, size_bytes: int, threads: runtime.Threads, is_copy: bool) -> BlockChecksums | None:
+        """Return the checksums for a long read of the whole blob, or None if that read is to compute them.
+
+        A client keeps what it has received before an error, so a local blob is read twice instead. On a service that
+        costs money, and is done only if the blob is known to be damaged.
+        """
+        store, storage = self._store, self._storage
+        if not coverage.lacks_checksums(store, storage):
+            return None
+        found = store.verified.records.load(store.metadata, self._ref, 0, size_bytes)
+        if found is not None or is_copy:
+            return found
+        is_local = store.needs_scrub(storage) and threads is storage.threads
+        return self._checksums(0, size_bytes) if is_local or damage.is_listed(store.metadata, self._ref) else None
+
     def _checksums(self, start: int, end: int) -> BlockChecksums:
         """Return the block checksums. A blob that has none gets them from one whole read, which other callers await."""
         ref, records = self._ref, self._store.verified.records
@@ -153,7 +168,7 @@ class StoredBlob:
             return self._checksums(start, end)
         records.in_progress.add(ref)
         try:
-            body, threads = self._read(0, self._row.size_bytes, None)
+            body, threads = self._read(0, expected_of(self._row).size_bytes, None)
             _drain(OpenBody(self._recording_reader(body, blocks := BlockHasher()), threads))
             return blocks.checksums()
         finally:

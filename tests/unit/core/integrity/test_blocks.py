@@ -118,6 +118,12 @@ def test_damage_never_gets_block_checksums(world, data):
     assert recorded(world) == set()
 
 
+def test_a_long_download_of_a_damaged_file_without_checksums_fails_before_its_first_byte(world):
+    flip(file_of(world, "key", DATA))
+    with pytest.raises(DamagedData):
+        open_content(world.store, world.version("key"), 0, len(DATA))
+
+
 @pytest.mark.parametrize("start", [0, 9])
 def test_a_long_download_releases_no_byte_of_a_damaged_block(world, start):
     """A client may resume behind what it has received, so an error at the end would come too late."""
