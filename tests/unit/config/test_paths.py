@@ -191,6 +191,15 @@ def test_a_store_in_the_working_directory_is_neither_opened_nor_ignored(conf: Pa
         assert config.storage.local.root_dir == f"{folder}/data/objects"
 
 
+def test_the_advice_names_each_section_once(conf: Path, away: Path) -> None:
+    leave_data(away)
+    with pytest.raises(ConfigError, match="the working directory has a store") as refused:
+        loaded(conf / "b.yaml", "storage: {backends: {cold: {backend: local, local: {root_dir: cold}}}}")
+    advice = "\n".join(str(refused.value).splitlines()[2:4]).replace("cold: {", "cold: {backend: local, ")
+    config = loaded(conf / "b.yaml", advice)
+    assert (config.storage.local.root_dir, config.metadata.path) == (f"{away}/data/objects", f"{away}/data/metadata.db")
+
+
 def test_a_link_above_the_file_does_not_select_the_working_directory(conf: Path, away: Path, tmp_path: Path) -> None:
     leave_data(away)
     (tmp_path / "alias").symlink_to(conf)

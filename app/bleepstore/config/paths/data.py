@@ -28,6 +28,7 @@ from bleepstore.config.paths.relative import (
     SearchDirs,
     is_relative,
     joined,
+    yaml_lines,
 )
 from bleepstore.config.sections.cluster import STATE_FILE
 from bleepstore.config.sources.readers import FILE
@@ -144,8 +145,8 @@ def _ambiguity_message(filled: list[str], paths: list[DataPath], search_dirs: Se
 def _working_directory_message(directory: str, paths: list[DataPath], search_dirs: SearchDirs) -> str:
     lines = [f"{search_dirs.file}: its relative paths lead to no data, but the working directory has a store"]
     for choice, base in (("use the store", directory), ("create a new store", search_dirs.home)):
-        lines.append(f"to {choice} in {base}, set these values in the file:")
-        lines += [f"  {each.below(base).line}" for each in paths]
+        lines.append(f"to {choice} in {base}, merge these lines into the file:")
+        lines += yaml_lines({each.setting: each.below(base).path for each in paths})
     return "\n".join(lines)
 
 

@@ -150,11 +150,7 @@ class DataPath:
     @property
     def line(self) -> str:
         """The line of YAML that would set this path in a configuration file."""
-        *sections, name = self.setting.split(".")
-        text = f"{name}: {json.dumps(self.path, ensure_ascii=False)}"
-        for section in reversed(sections):
-            text = f"{section}: {{{text}}}"
-        return text
+        return yaml_lines({self.setting: self.path})[0]
 
     def below(self, directory: str) -> DataPath:
         return replace(self, path=joined(directory, self.path))
@@ -166,3 +162,17 @@ class DataPath:
         if self.setting.endswith("root_dir"):
             return os.path.isdir(os.path.join(self.path, "blobs"))
         return os.path.isfile(self.path)
+
+
+def yaml_lines(paths: dict[str, str]) -> list[str]:
+    """Return the lines of YAML that set these settings, with one line for each section, which a file may have only once."""
+    sections: dict[str, dict[str, str]] = {}
+    for setting, path in paths.items():
+        name, _, rest = setting.partition(".")
+        sections.setdefault(name, {})[rest] = path
+    return [
+        f"{name}: {json.dumps(inner[''], ensure_ascii=False)}"
+        if "" in inner
+        else f"{name}: {{{', '.join(yaml_lines(inner))}}}"
+        for name, inner in sections.items()
+    ]
