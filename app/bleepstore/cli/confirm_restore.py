@@ -13,6 +13,7 @@ from bleepstore.cli.exclusive import exclusive_use, require_servers_settings
 from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.config import ConfigError
+from bleepstore.config.paths.description import describe_locations
 from bleepstore.core import restore_hold
 from bleepstore.domain.errors import S3Error
 from bleepstore.server.locks import DataLocked
@@ -41,7 +42,8 @@ def run(invocation: Invocation) -> int:
     except (DataLocked, OSError) as error:
         return print_error(error)
     done = "replication, events and scheduled backups are released"
-    print(f"confirm-restore: {done if was_held else 'nothing was changed, because this store needs no confirmation'}")
+    outcome = done if was_held else "nothing was changed, because this store needs no confirmation"
+    print(f"confirm-restore: {describe_locations(config)['metadata']}: {outcome}")
     return OK
 
 

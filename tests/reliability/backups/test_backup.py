@@ -263,7 +263,7 @@ def test_backup_and_restore_failures_name_the_problem(start_server: StartServer,
     assert "Is its disk mounted?" in command.run("backup", missing, status=1)
     assert "does not exist" in command.run("restore", missing, data=tmp_path / "new", status=1)
     away = Place(("--endpoint-url", f"http://{nowhere.ADDRESS}", "s3://bucket"), AWS_KEYS)
-    assert "s3://bucket: " in command.run("backup", away, "--list", status=1)
+    assert "s3://bucket at http://127.0.0.1:" in command.run("backup", away, "--list", status=1)
     no_bucket = Place(("--endpoint-url", server.endpoint, "s3://no-such-bucket"), AWS_KEYS)
     assert "NoSuchBucket: check the repository's bucket" in command.run("backup", no_bucket, status=1)
     assert "where the store keeps its data" in command.run("backup", Place((str(server.data_dir),)), status=2)

@@ -148,7 +148,7 @@ def test_damaged_inline_data_passes_no_read_and_no_tool(start_server, tmp_path, 
         server.terminate()
         command(server, "export", str(export))
         export.write_bytes(export.read_bytes().replace(base64.b64encode(b"right"), base64.b64encode(b"sight")))
-        command(server, "import", "--replace", str(export))
+        command(server, "import", "--replace", "--confirm", str(export))
         server.start()
 
         s3.head_object(**at)
@@ -218,6 +218,16 @@ def move_bucket(site, at):
     assert "key" in command(site.server, "move-bucket", at["Bucket"], "cold", code=1)
 
 
+def move_part(site, at):
+    upload = at | {"Key": "parts"}
+    upload["UploadId"] = site.s3.create_multipart_upload(**upload)["UploadId"]
+    before = blob_files(site.server.data_dir)
+    site.s3.upload_part(**upload, PartNumber=1, Body=SHORT)
+    flip(*blob_files(site.server.data_dir) - before)
+    assert f"{at['Bucket']}/parts upload" in command(site.server, "move-bucket", at["Bucket"], "cold", code=1)
+    site.s3.abort_multipart_upload(**upload)
+
+
 def transition(site, at):
     rule = {"Status": "Enabled", "Filter": {}, "Transitions": [{"Days": 1, "StorageClass": "GLACIER_IR"}]}
     site.s3.put_bucket_lifecycle_configuration(Bucket=at["Bucket"], LifecycleConfiguration={"Rules": [rule]})
@@ -252,8 +262,8 @@ def backup(site, at):
 
 
 COPIERS = (
-    shared_copy, rewriting_copy, part_copy, range_copy, append, zip_download, move_bucket, transition,
-    local_replication, remote_replication, batch_copy, backup,
+    shared_copy, rewriting_copy, part_copy, range_copy, append, zip_download, move_bucket, move_part,
+    transition, local_replication, remote_replication, batch_copy, backup,
 )  # fmt: skip
 
 

@@ -70,14 +70,16 @@ class Rows:
         if version.content.blob is not None:
             yield self._row_of(version, version.content.blob)
         elif version.content.manifest is not None:
-            yield from self._rows_of_parts(version.content.manifest.upload_id, version.content.manifest.runs)
+            yield from self._rows_of_parts(
+                version.key, version.content.manifest.upload_id, version.content.manifest.runs
+            )
 
     def of_uploads(self) -> Iterator[Row]:
         for upload in iterate.uploads_of(self._metadata, self._bucket):
             if upload.attributes.storage_class not in self._own_classes:
-                yield from self._rows_of_parts(upload.upload_id, [PartRun(1, PART_NUMBER_MAX, 0)])
+                yield from self._rows_of_parts(upload.key, upload.upload_id, [PartRun(1, PART_NUMBER_MAX, 0)])
 
-    def _rows_of_parts(self, upload_id: str, runs: Iterable[PartRun]) -> Iterator[Row]:
+    def _rows_of_parts(self, key: str, upload_id: str, runs: Iterable[PartRun]) -> Iterator[Row]:
         """Yield a `Row` for each of the given parts of an upload. `runs` lists them as ranges of part numbers.
 
         Appending to an object creates versions that share one upload, so several calls may ask for the same part. Parts
@@ -92,7 +94,7 @@ class Rows:
             first, last = (unseen & -unseen).bit_length() - 1, unseen.bit_length() - 1
             for part in iterate.parts_of(self._metadata, upload_id, first, last):
                 if unseen >> part.number & 1:
-                    yield self._row_of_part(upload_id, part)
+                    yield self._row_of_part(key, upload_id, part)
 
     def _row_of(self, version: Version, blob: BlobRef) -> Row:
         metadata = self._metadata
@@ -109,7 +111,7 @@ class Rows:
         name = f"{version.bucket}/{version.key} version {version.version_id}"
         return Row(name, blob, expected_of(version), exchange, is_unchanged)
 
-    def _row_of_part(self, upload_id: str, part: Part) -> Row:
+    def _row_of_part(self, key: str, upload_id: str, part: Part) -> Row:
         metadata = self._metadata
 
         def is_unchanged() -> bool:
@@ -126,7 +128,7 @@ class Rows:
                 return metadata.move_part(upload_id, part, new, now_ms)
             return metadata.move_part(upload_id, part, new, now_ms, sure_until_s=sure_until_s)
 
-        name = f"upload {upload_id} part {part.number}"
+        name = f"{self._bucket}/{key} upload {upload_id} part {part.number}"
         return Row(name, part.blob, expected_of(part), exchange, is_unchanged, is_shared)
 
 
