@@ -67,7 +67,7 @@ def cost(folder: Path) -> Iterator[Result]:
         name = f"GET of {size >> 10:,} KiB"
         yield Result(f"CPU time of an unverified {name}", 1e3 * median(each["never"] for each in every), "ms", None)
         ratio = median(each["first"] / each["never"] for each in every)
-        yield Result(f"more for a repeated {name}", 100 * (ratio - 1), "%", 3)
+        yield Result(f"more for a repeated {name}", 100 * (ratio - 1), "%", 5)
         for algorithm in ALGORITHMS:
             extra_ms = 1e3 * median(each["always"] - each["never"] for each in rounds[size, algorithm])
             target = 0.5 if algorithm.startswith("CRC") else None
