@@ -129,7 +129,7 @@ def _start(
     name: str, file: Path, flags: Sequence[str], ended: queue.SimpleQueue[tuple[str, int]]
 ) -> subprocess.Popen[bytes]:
     """Start a server. A thread prints its log, and then puts its name and exit status in `ended`."""
-    environ = None
+    environ = {**os.environ, "XDG_STATE_HOME": str(file.parent.absolute())}  # deleting the data must leave no trace
     if name == COLD:  # the user's settings are meant for the nodes
         flags = ()
         environ = {key: value for key, value in os.environ.items() if not key.startswith(("BLEEPSTORE_", "MINIO_"))}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from contextlib import closing
 
 import pytest
 
@@ -19,15 +18,12 @@ SIZE = 64 * BLOCK_BYTES
 
 
 class Rig:
-    def __init__(self, path):
+    def __init__(self, file):
         self.now_s = 0.0
         self.blobs = VerifiedBlobs(monotonic=lambda: self.now_s)
-        self.fd = os.open(path, os.O_RDWR | os.O_CREAT)
+        self.fd = file.fileno()
         os.write(self.fd, bytes(SIZE))
         os.fsync(self.fd)
-
-    def close(self):
-        os.close(self.fd)
 
     def file(self, ref):
         return self.blobs.file_of(ref, FileSpan(self.fd, 0, SIZE), 0)
@@ -48,11 +44,12 @@ class Rig:
 
 
 @pytest.fixture
-def rig(tmp_path):
+def rig(request, tmp_path):
+    """The file is in memory, so that the kernel cannot drop its pages, unless the test wants it on a disk."""
     if not syscalls.IS_LINUX:
         pytest.skip("only Linux tells what is in the page cache")
-    with closing(Rig(tmp_path / "blob")) as rig:
-        yield rig
+    with (tmp_path / "blob").open("w+b") if hasattr(request, "param") else syscalls.anonymous_file("blob") as file:
+        yield Rig(file)
 
 
 def test_only_the_verified_blocks_are_trusted(rig):
@@ -63,9 +60,8 @@ def test_only_the_verified_blocks_are_trusted(rig):
 
 
 def test_a_range_across_two_sections_needs_both(rig):
-    os.truncate(rig.fd, SECTION_BYTES + BLOCK_BYTES)
     start, end = SECTION_BYTES - BLOCK_BYTES, SECTION_BYTES + BLOCK_BYTES
-    os.pread(rig.fd, end - start, start)
+    os.pwrite(rig.fd, bytes(end - start), start)
     rig.verify(start, SECTION_BYTES)
     assert not rig.trusts(start, end)
     rig.verify(SECTION_BYTES, end)
@@ -87,6 +83,7 @@ def test_trust_ends_when_the_file_changes(rig, change):
     assert not rig.trusts(BLOCK_BYTES, 2 * BLOCK_BYTES)
 
 
+@pytest.mark.parametrize("rig", ["on a disk"], indirect=True)
 def test_trust_ends_when_a_page_has_left_the_cache_even_if_it_comes_back(rig):
     rig.verify()
     os.posix_fadvise(rig.fd, 0, 0, os.POSIX_FADV_DONTNEED)
