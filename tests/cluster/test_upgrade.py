@@ -23,7 +23,7 @@ from tests.support.bucket_jobs import BucketJobs
 from tests.support.cluster import SAMPLE, Cluster, RunningNode
 from tests.support.components import require_stock_rqlited
 from tests.support.ports import free_port
-from tests.support.releases import BEFORE_ARRIVALS, RQLITED, unpack_release
+from tests.support.releases import BEFORE_ARRIVALS, BEFORE_BLOCKS, RQLITED, unpack_release
 from tests.support.servers import GUARD
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
 from tests.support.webhooks import Receiver
@@ -31,12 +31,18 @@ from tests.support.webhooks import Receiver
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1_200)]
 
 PREVIOUS_RELEASE = "a76e71e15fe5731909ae9f4f1a7594debeae9dab"  # see "Rules for releases" in specs/cluster.md
-COMMITS = {"0.11.2": BEFORE_ARRIVALS, "0.20.7": PREVIOUS_RELEASE, "0.27.1": "7db3fde3c2b9b80c4a8623b47aaad9f6b6bac2e6"}
+COMMITS = {
+    "0.11.2": BEFORE_ARRIVALS,
+    "0.20.7": PREVIOUS_RELEASE,
+    "0.27.1": "7db3fde3c2b9b80c4a8623b47aaad9f6b6bac2e6",
+    "0.28.1": BEFORE_BLOCKS,
+}
 NEW_RECORDS = {"arrivals", "origins", "forks", "findings"}
 KNOWN_RECORDS = {
     "0.11.2": set(),
     "0.20.7": {"arrivals", "origins", "forks"},
     "0.27.1": {"arrivals", "origins", "forks", "findings"},
+    "0.28.1": NEW_RECORDS,
 }
 CLIENTS, WRITES_EACH = 3, 2
 RECENT_WRITES = 20  # that are read through each node after each step
@@ -47,6 +53,7 @@ RECENT_WRITES = 20  # that are read through each node after each step
     [
         ("0.20.7", "copies"),
         ("0.11.2", "2+1"),
+        ("0.28.1", "2+1"),
         pytest.param("0.20.7", "2+1", marks=pytest.mark.nightly),
         pytest.param("0.11.2", "copies", marks=pytest.mark.nightly),
         pytest.param("0.27.1", "2+1", marks=pytest.mark.nightly),
