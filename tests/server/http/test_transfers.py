@@ -154,10 +154,11 @@ def test_broken_bodies_are_logged_and_counted(start_server: StartServer, tmp_pat
     audit = tmp_path / "audit.log"
     server = start_server("--server.short_way", short_way, "--observability.audit_file", str(audit))
     s3 = filled(server)
-    for path in blob_files(server.data_dir):
-        flip(path)
     for key in ("parts", "whole"):
         begin(server, s3, key, "GET", f"Range: bytes=0-{PART_BYTES - 2}").close()
+    wait_until(lambda: audit.exists() and audit.read_text().count("broken_by") == 2, "the abandoned downloads")
+    for path in blob_files(server.data_dir):
+        flip(path, -1)  # behind the bytes that are verified before the headers are sent
     assert download(s3, "films", "parts") is download(s3, "films", "whole") is None
     wait_until(lambda: audit.read_text().count("broken_by") == 4, "the audit log")
     lines = [json.loads(line) for line in audit.read_text().splitlines() if "broken_by" in line]
