@@ -26,7 +26,7 @@ NAMED = (
     FROM versions JOIN buckets ON id = bucket_id LEFT JOIN inline_data USING (sequence)""",
     "SELECT 'bucket ' || name || ':', id, owner_id, versioning, created_ms FROM buckets",
     "SELECT 'bucket ' || name || ':', kind, body FROM bucket_documents JOIN buckets ON id = bucket_id",
-    "SELECT kind || ' ' || name || ':', body FROM identities",
+    "SELECT kind || ' ' || name || ':', body FROM identities WHERE kind <> 'blocks'",
     """SELECT name || '/' || key || ':', upload_id, parts_count FROM uploads JOIN buckets ON id = bucket_id
     WHERE state = 'open'""",
     "SELECT 'system property ' || name, body FROM notes WHERE name IN ('store', 'identity_key')",
