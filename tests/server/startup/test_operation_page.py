@@ -34,10 +34,10 @@ def server(start_server: StartServer, tmp_path: Path) -> RunningServer:
     (command,) = re.findall(r"^ExecStart=(.+)$", block("ini"), re.MULTILINE)
     words = shlex.split(command)
     assert words[:2] == ["/opt/bleepstore/bin/bleepstore", "serve"]
-    settings = block("yaml").replace("/var/lib/bleepstore", str(tmp_path))
+    settings = block("yaml").replace("/var/lib/bleepstore", str(tmp_path / "store"))
     (tmp_path / "bleepstore.yaml").write_text(settings)
     arguments = [word.replace("/etc/bleepstore", str(tmp_path)) for word in words[2:]]
-    return start_server(*arguments)
+    return start_server(*arguments, data_dir=tmp_path / "store")
 
 
 @pytest.fixture

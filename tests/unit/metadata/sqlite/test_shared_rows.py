@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 
 import apsw
@@ -31,18 +31,16 @@ class Steps:
         return False
 
 
-@pytest.fixture
-def steps() -> Iterator[Steps]:
-    counter = Steps()
-    apsw.connection_hooks.append(counter.watch)
-    yield counter
-    apsw.connection_hooks.remove(counter.watch)
-
-
-def work(path: Path, steps: Steps, kind: GarbageKind, copies: int) -> dict[str, int]:
+def work(path: Path, kind: GarbageKind, copies: int) -> dict[str, int]:
     """Return the steps of each operation on content with so many live copies, deleted copies and part rows."""
     path.mkdir()
-    scene = Scene(opened(path / "metadata.db"))
+    steps = Steps()
+    # Only the writer and the reader are watched. Later connections check the files at moments of their own.
+    apsw.connection_hooks.append(steps.watch)
+    try:
+        scene = Scene(opened(path / "metadata.db"))
+    finally:
+        apsw.connection_hooks.remove(steps.watch)
     store, bucket = scene.store, scene.bucket()
     manifest, blobs = scene.multipart(bucket, "template")
     content, ref = Content(manifest=manifest), manifest.upload_id
@@ -77,7 +75,7 @@ def work(path: Path, steps: Steps, kind: GarbageKind, copies: int) -> dict[str, 
 
 
 @pytest.mark.parametrize("kind", [GarbageKind.BLOB, GarbageKind.MANIFEST])
-def test_ten_times_as_many_copies_make_no_commit_longer(tmp_path: Path, steps: Steps, kind: GarbageKind) -> None:
-    few, many = (work(tmp_path / str(copies), steps, kind, copies) for copies in (FEW, MANY))
+def test_ten_times_as_many_copies_make_no_commit_longer(tmp_path: Path, kind: GarbageKind) -> None:
+    few, many = (work(tmp_path / str(copies), kind, copies) for copies in (FEW, MANY))
     assert all(few.values())
     assert {name: (few[name], many[name]) for name in few if many[name] > few[name] + MANY} == {}
