@@ -20,17 +20,19 @@ trap 'rm -rf "$work" "$target.$$"' EXIT
 trap 'exit 1' HUP INT TERM
 
 # Go's copy of a module is read-only, so the patches go into a second one.
-module=github.com/rqlite/rqlite/v8
+module=github.com/rqlite/rqlite/v8 raft=github.com/hashicorp/raft
 export GOTOOLCHAIN="${GOTOOLCHAIN:-auto}" GOWORK=off CC="${CC:-cc}" CGO_ENABLED=1 CGO_CFLAGS=-O2 GOGC=400
 cp "$here/go.mod" "$here/go.sum" "$work"
 cd "$work"
-go mod download "$module"
+go mod download "$module" "$raft"
 cp -R "$(go list -m -f '{{.Dir}}' "$module")" source
 chmod -R u+w source
+cp -R "$(go list -m -f '{{.Dir}}' "$raft")" source/raft
+chmod -R u+w source/raft
 find "$here/patches" -name '*.patch' | sort | while read -r file; do
   patch -s -t -F 0 -p 1 -d source <"$file"
 done
-go mod edit -replace "$module=./source"
+go mod edit -replace "$module=./source" -replace "$raft=./source/raft"
 go build -trimpath -buildvcs=false -gcflags=all=-dwarf=false -ldflags='-s -w' -o rqlited "$module/cmd/rqlited"
 
 # A running rqlited keeps its old file, and a power cut leaves either program whole.

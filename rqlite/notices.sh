@@ -19,6 +19,7 @@ echo "$modules" | sort -u | while read -r name source; do copy "$name" "$source"
 cp -R patches "$out"
 cat >"$out/README" <<'END'
 rqlited is built from the Go modules that the directories here are named after. The command
-`go mod download MODULE@VERSION` fetches the source code of each. BleepStore changes only rqlite's own module, with the
-files in patches/, which are under the MIT licence. SQLite, which rqlited includes, is in the public domain.
+`go mod download MODULE@VERSION` fetches the source code of each. BleepStore changes rqlite's own module and
+hashicorp/raft with the files in patches/. Each is under the licence of the module that it changes: MIT for rqlite, and
+MPL-2.0 for raft. SQLite, which rqlited includes, is in the public domain.
 END

@@ -20,7 +20,7 @@ from tests.support.waiting import PATIENCE_S, wait_until
 
 ROWS = 20
 FLAGS = "-raft-timeout 50ms -raft-election-timeout 50ms -raft-leader-lease-timeout 50ms -raft-snap-int 1h"
-APPEND_ENTRIES, REQUEST_VOTE = 0, 1
+APPEND_ENTRIES, REQUEST_VOTE, TIMEOUT_NOW = 0, 1, 3
 
 _FILL = (
     "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c LIMIT {rows}) "
@@ -55,8 +55,8 @@ class Lone:
         with self._log.open("wb") as log:
             self._process = self.gate.submit(lambda: subprocess.Popen(command, stdout=log, stderr=log)).result()
 
-    def start(self, ready: str = "/readyz") -> Self:
-        self.launch()
+    def start(self, ready: str = "/readyz", *flags: str) -> Self:
+        self.launch(*flags)
         wait_until(lambda: self.has_exited() or self.call(ready)[0] == 200, "rqlited to start")
         assert not self.has_exited(), f"does not start: {self.log()[-500:]}"
         return self
@@ -94,6 +94,15 @@ class Lone:
         status, reply = self.call("/db/execute", [f"CREATE TABLE {table} (x)", _FILL.format(rows=ROWS, table=table)])
         assert (status, b"error" in reply) == (200, False), f"cannot write: {reply!r}"
         self.tables.append(table)
+
+    def force_members(self, *voters: str, non_voter: str = "") -> None:
+        """Make the stopped node a member of a cluster with the nodes at these addresses."""
+        others = [
+            {"id": each, "address": each, "non_voter": each == non_voter} for each in (*voters, non_voter) if each
+        ]
+        peers = self.directory / "raft/peers.json"
+        peers.write_text(json.dumps([{"id": self.name, "address": self.address}, *others]))
+        subprocess.run(["sync", "--file-system", peers], check=True)
 
     def snapshot(self) -> int:
         """Take a snapshot that leaves almost no log, and return the HTTP status."""

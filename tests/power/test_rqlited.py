@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests import ROOT
-from tests.power import rqlited_savings as savings
+from tests.power import rqlited_reads as reads, rqlited_savings as savings
 from tests.power.disks import Kept
 from tests.power.gate import HOLD, PASS, Call, nth
 from tests.power.lone_rqlited import APPEND_ENTRIES, REQUEST_VOTE, ROWS, Lone
@@ -141,7 +141,7 @@ def cuts_in_a_vote(lone: Lone) -> None:
     first, second = (f"127.0.0.1:{free_port()}" for _ in range(2))
     lone.start().write()
     lone.kill()
-    _force_members(lone, first, second)
+    lone.force_members(first, second)
     lone.start("/readyz?noleader")
     for step in itertools.count():
         term = 100 + 2 * step
@@ -182,6 +182,8 @@ PATCHES: dict[str, tuple[Check, str]] = {
     "failed-swap": (errors_in_a_swap, "cannot write"),
     "vote-order": (cuts_in_a_vote, "without its commits"),
     "heartbeat-term": (a_heartbeat_during_a_write, "deposed in mid-write"),
+    "voters-confirm": (reads.a_non_voter_confirms_no_read, "without a voter"),
+    "fresh-confirm": (reads.a_delayed_answer_confirms_no_read, "answer to an earlier heartbeat"),
     "statement-cache": (savings.statements_are_compiled_once, "compiled again"),
     "sqlite-memory": (savings.a_large_statement_needs_no_file, "temporary file"),
     "log-free-pages": (savings.the_log_stores_no_free_pages, "writes its free pages"),
@@ -227,12 +229,6 @@ def test_the_fault_of_a_missing_patch_is_found(tmp_path: Path, patch: str) -> No
     check, failure = PATCHES[patch]
     with Lone.on_new_disk(str(tmp_path / "rqlited"), tmp_path) as lone, pytest.raises(AssertionError, match=failure):
         check(lone)
-
-
-def _force_members(lone: Lone, *others: str) -> None:
-    members = [{"id": lone.name, "address": lone.address}, *({"id": each, "address": each} for each in others)]
-    (peers := lone.directory / "raft/peers.json").write_text(json.dumps(members))
-    subprocess.run(["sync", "--file-system", peers], check=True)
 
 
 def _status(lone: Lone) -> dict[str, dict[str, object]]:

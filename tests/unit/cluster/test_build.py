@@ -8,7 +8,7 @@ from tests import ROOT
 PATCHES = ROOT / "rqlite/patches"
 
 
-def test_only_a_build_with_all_our_fixes_counts() -> None:
+def test_only_a_build_that_loses_no_commit_counts() -> None:
     ours = [build.VERSION, f"rqlited {build.VERSION}", "v8.43.4-bleepstore.1", "v8.43.4-bleepstore.100"]
     others = ["", "8", "v8.43.4", "v8.43.4-rc1", "v8.43.4-bleepstore", "v8.43.4-bleepstore.0", "v9.4.1"]
     assert [each for each in ours + others if build.is_patched(each)] == ours

@@ -12,8 +12,8 @@ import shutil
 from typing import Final
 
 RELEASE: Final = "8.43.4"
-PATCH_LEVEL: Final = 2  # as in rqlite/patches/version.patch
-SAFE_LEVEL: Final = 1  # the first with every fix. Later builds are only faster
+PATCH_LEVEL: Final = 3  # as in rqlite/patches/version.patch
+SAFE_LEVEL: Final = 1  # the first that loses no commit
 VERSION: Final = f"v{RELEASE}-bleepstore.{PATCH_LEVEL}"
 NAME: Final = "rqlited"  # the default of cluster.rqlited
 
@@ -41,7 +41,7 @@ def advice(name: str) -> str:
 
 
 def is_patched(version: str) -> bool:
-    """Return whether an rqlited with this version has all the fixes that this release knows."""
+    """Return whether an rqlited with this version has all the fixes against the loss of commits."""
     found = _LEVEL.search(version)
     return found is not None and int(found[1]) >= SAFE_LEVEL
 
