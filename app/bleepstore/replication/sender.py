@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Collection, Container, Iterator
 from contextlib import closing, suppress
 from functools import partial
 from typing import Final, TypeVar
@@ -37,6 +37,8 @@ from bleepstore.s3_client.errors import Rejected, Unavailable
 
 KEYS_AT_ONCE: Final = 32  # for each destination
 INTERNAL_ERRORS_MAX: Final = 5  # attempts for a version that gets the status 500, here or at the destination
+CROSSINGS_MAX: Final = 5
+CROSSING_PAUSE_S: Final = 0.5
 TROUBLED_MAX: Final = 1_000  # versions whose attempts are counted
 
 R = TypeVar("R")
@@ -187,7 +189,7 @@ class Sender:
             if copy or rule.existing_objects or rule.replica_modifications:
                 self._attempt(version, partial(self._update_from_replica, version, rule, subject))
         elif copy is not None:
-            self._attempt(version, partial(self.destination.update, version, copy.version_id, rule, (subject,)))
+            self._attempt(version, partial(self._update, version, copy.version_id, rule, (subject,)))
         elif rule.existing_objects and not state.is_replica:  # new tags have brought the version under the rule
             self.send(version, rule)
 
@@ -241,9 +243,24 @@ class Sender:
                 raise Rejected(f"the replica differs in its {defect}; delete it at the destination")
             subjects = self._outdated(version, copy_id, found, is_forced, changed)
             if subjects and (now := version if subjects == {changed} else self._uncontested(version)):
-                destination.update(now, copy_id, rule, subjects)
+                self._update(now, copy_id, rule, subjects)
         self._record(version, Copy(COMPLETED, copy_id))
         return False
+
+    def _update(self, version: Version, copy_id: str, rule: Rule, subjects: Collection[str]) -> None:
+        """Send some of a version's SUBJECTS, and again if they have changed meanwhile.
+
+        Changes from two sites may cross, which leaves each with the other's. At least one of them sees that here. The
+        replica's site pauses before it repeats, so that the changes do not cross again.
+        """
+        for attempt in range(1, CROSSINGS_MAX + 1):
+            self.destination.update(version, copy_id, rule, subjects)
+            now = self.find(version.key, version.version_id) if self.destination.keeps_ids else None
+            if now is None or _values(now, subjects) == _values(version, subjects):
+                return
+            if State.of(now).is_replica:
+                runtime.sleep(attempt * CROSSING_PAUSE_S)
+            version = self.find(version.key, version.version_id) or now
 
     def _uncontested(self, version: Version) -> Version | None:
         """Return a version that differs from its replica as it is now, or None if it is gone.
@@ -291,7 +308,7 @@ class Sender:
         if found is None and self.copy_of(replica):
             raise Rejected("the replica no longer exists")
         if found is not None and self._may_change(replica, rule, found):
-            self.destination.update(replica, "", rule, (subject,))
+            self._update(replica, "", rule, (subject,))
 
     def _refuse_to_hide(self, version: Version) -> None:
         """Raise Rejected if a version would arrive above a newer object that this store does not have."""
@@ -390,6 +407,10 @@ class Sender:
                 )
                 return
             now = self.find(version.key, version.version_id)
+
+
+def _values(version: Version, subjects: Collection[str]) -> list[object]:
+    return [{"tags": version.tags, "acl": version.acl}.get(each, version.lock) for each in subjects]
 
 
 def is_eligible(bucket: Bucket, version: Version) -> bool:

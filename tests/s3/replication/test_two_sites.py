@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from typing import Any
 
 import pytest
@@ -9,8 +10,9 @@ import pytest
 from tests.admin.conftest import user_with
 from tests.s3.replication.links import link
 from tests.support.comparer import snapshot
+from tests.support.fault_proxy import Exchange, Fault, FaultProxy, passing
 from tests.support.replication import ON, Site, keys, listing, put_rules, rule, versioned
-from tests.support.waiting import wait_until
+from tests.support.waiting import PATIENCE_S, wait_until
 
 pytestmark = pytest.mark.full
 
@@ -122,3 +124,39 @@ def test_a_resync_waits_for_the_backlog_of_a_local_destination(here: Site) -> No
     pair.empty()
     assert here.resync(pair.source)["failed"] == 1
     assert keys(pair.far, pair.replica) == []
+
+
+@pytest.mark.parametrize("subject", ["tags", "acl"])
+def test_changes_that_cross_leave_both_sites_alike(here: Site, there: Site, subject: str) -> None:
+    near, far = sites = [(site, versioned(site.s3)) for site in (here, there)]
+    both_on_their_way = threading.Barrier(2)
+
+    def cross(exchange: Exchange) -> None:
+        both_on_their_way.wait(PATIENCE_S)
+        passing(exchange)
+
+    def change(site: Site, bucket: str, value: str) -> None:
+        if subject == "acl":
+            site.s3.put_object_acl(Bucket=bucket, Key="k", ACL=value)
+        else:
+            site.s3.put_object_tagging(Bucket=bucket, Key="k", Tagging={"TagSet": [{"Key": "a", "Value": value}]})
+
+    def values() -> list[object]:
+        for site, bucket in sites:
+            site.settle(bucket)
+        if subject == "acl":
+            return [len(site.s3.get_object_acl(Bucket=bucket, Key="k")["Grants"]) for site, bucket in sites]
+        return [site.s3.get_object_tagging(Bucket=bucket, Key="k")["TagSet"] for site, bucket in sites]
+
+    with FaultProxy(here.server.endpoint) as to_here, FaultProxy(there.server.endpoint) as to_there:
+        for (site, bucket), other, proxy in ((near, far, to_there), (far, near, to_here)):
+            arn = site.add_target(bucket, *other, endpoint=proxy.url)
+            put_rules(site.s3, bucket, rule(arn, SourceSelectionCriteria={"ReplicaModifications": ON}))
+        here.s3.put_object(Bucket=near[1], Key="k")
+        values()
+        faults = [proxy.add(Fault(cross, "PUT", ("/k?",))) for proxy in (to_here, to_there)]
+        change(*near, "private")
+        change(*far, "public-read")
+        ours, theirs = values()
+        assert [each.met for each in faults] == [1, 1]
+        assert ours == theirs
