@@ -450,6 +450,8 @@ def _page_cache_test() -> Callable[[int, int, int], bool]:
         pages, counts = -(-length // mmap.PAGESIZE), new_counts()
         if syscall(_CACHESTAT, fd, as_range(offset, length), counts, 0) == 0 and counts[0] == pages:
             return True
+        if os.fstat(fd).st_uid != os.geteuid():  # mincore may then report every page as cached
+            return False
         if (address := map_file(None, length, mmap.PROT_READ, mmap.MAP_SHARED, fd, offset)) == -1:
             return False
         mincore(address, length, flags := ctypes.create_string_buffer(pages))  # a failure leaves zeros

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import subprocess
+import sys
 
 import pytest
 
@@ -47,7 +49,7 @@ class Rig:
 def rig(request, tmp_path):
     """The file is in memory, so that the kernel cannot drop its pages, unless the test wants it on a disk."""
     if not syscalls.IS_LINUX:
-        pytest.skip("only Linux tells what is in the page cache")
+        pytest.skip("run this on Linux, because only it tells what is in the page cache")
     with (tmp_path / "blob").open("w+b") if hasattr(request, "param") else syscalls.anonymous_file("blob") as file:
         yield Rig(file)
 
@@ -88,12 +90,29 @@ def test_trust_ends_when_a_page_has_left_the_cache_even_if_it_comes_back(rig):
     rig.verify()
     os.posix_fadvise(rig.fd, 0, 0, os.POSIX_FADV_DONTNEED)
     if syscalls.is_in_page_cache(rig.fd, 0, SIZE):
-        pytest.skip("this file system lives in memory")
+        pytest.skip("set TMPDIR to a directory on a disk, because this one is in memory")
     for at in (0, SIZE - 1):
         os.pread(rig.fd, 1, at)
     assert not rig.trusts()
     os.pread(rig.fd, SIZE, 0)
     assert not rig.trusts()
+
+
+@pytest.mark.parametrize("rig", ["on a disk"], indirect=True)
+def test_the_pages_of_another_users_file_do_not_pass_for_cached(rig):
+    if os.geteuid():
+        pytest.skip("run this as root, who can become another user")
+    os.ftruncate(rig.fd, 2 * SIZE)  # a hole has no pages
+    fd = os.open(f"/proc/self/fd/{rig.fd}", os.O_RDONLY)
+    os.fchmod(fd, 0o644)
+    program = (
+        "import os; from bleepstore.util.syscalls import is_in_page_cache as test; "
+        f"test({fd}, 0, 1); os.setuid(65534); print(test({fd}, {SIZE}, {SIZE}))"
+    )
+    try:
+        assert subprocess.check_output([sys.executable, "-c", program], pass_fds=[fd], text=True) == "False\n"
+    finally:
+        os.close(fd)
 
 
 @pytest.mark.parametrize("mode", ["always", "never"])
