@@ -85,12 +85,17 @@ def attributes_crc(attributes: Attributes) -> int:
     return crc32(ascii(sorted((*attributes.headers, *attributes.user_metadata))).encode())
 
 
+def current_epoch_s(store: Store) -> int:
+    """Return the time of the last restore, or 0. A restore reuses positions, so every sequencer begins with this."""
+    return int(properties.EVENT_EPOCH_S.read(store.metadata) or 0)
+
+
 def position_offset(store: Store) -> int:
     """Return what is added to every position that readers see: the time of the last restore in microseconds, or 0.
 
     A restore reuses positions, but no feed grows by a million changes a second. The sum stays below 2**53, for JSON.
     """
-    return int(properties.EVENT_EPOCH_S.read(store.metadata) or 0) * 1_000_000
+    return current_epoch_s(store) * 1_000_000
 
 
 def read(store: Store, after: int, limit: int) -> list[Event]:

@@ -59,9 +59,9 @@ def put_configuration(store: Store, bucket: Bucket, rules: Sequence[Rule], reque
         stored.append(rule._replace(target=target_id, id=rule.id or str(uuid.uuid4())))
     if validates:
         test_event = records.test_event(bucket.name, request_id, store.now_ms())
+        is_held = restore_hold.is_on(store.metadata)
         for rule, target in unchecked.values():
-            sends = _gets_test_event(rule) and not restore_hold.is_on(store.metadata)
-            _THREADS.offload(_validate, rule, target, test_event if sends else None)
+            _THREADS.offload(_validate, rule, target, test_event if _gets_test_event(rule) and not is_held else None)
     for target_id in dict.fromkeys(rule.target for rule in stored):
         subscriptions.subscribe(store, consumer_name(target_id))
     store.metadata.put_document(bucket.name, NOTIFICATION, notifications.dump(stored) if stored else None, new_op_id())

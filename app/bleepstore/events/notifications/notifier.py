@@ -10,6 +10,7 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed, NotConfigured
+from bleepstore.core.feed.descriptions import current_epoch_s
 from bleepstore.core.iterate import bucket_names
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import NoSuchBucket
@@ -46,7 +47,7 @@ class Notifier(Consumer):
         self._used_by = ""  # the last bucket that was found to use the target
 
     def deliver(self, events: Sequence[Event]) -> int:
-        built, epoch_s = self._built, records.current_epoch_s(self._store)
+        built, epoch_s = self._built, current_epoch_s(self._store)
         self._built = {
             each.id: built.get(each.id) or [*self._messages(each, epoch_s)] for each in runtime.paced(events)
         }

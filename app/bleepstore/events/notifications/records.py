@@ -22,7 +22,6 @@ from bleepstore.domain.names import HOST_ID, capitalised
 from bleepstore.domain.types import NULL_VERSION, Version
 from bleepstore.events.notifications import origin
 from bleepstore.events.targets.base import Message
-from bleepstore.metadata import properties
 
 SERVER: Final = "s3.amazonaws.com"  # the principal and the address that AWS shows for its own actions
 
@@ -55,11 +54,6 @@ def name_among(event: Event, events: Collection[str], *, is_minio: bool) -> str:
         if covers(events, minio_name):
             return minio_name
     return name if covers(events, name) else ""
-
-
-def current_epoch_s(store: Store) -> int:
-    """Return the time of the last restore, or 0. A restore reuses positions, so every sequencer begins with this."""
-    return int(properties.EVENT_EPOCH_S.read(store.metadata) or 0)
 
 
 def message(store: Store, event: Event, epoch_s: int, name: str, rule: EventRule) -> Message:

@@ -11,6 +11,7 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import lookup
+from bleepstore.core.feed.descriptions import current_epoch_s
 from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.core.objects.read import Chunks
 from bleepstore.domain.config.notifications import MINIO_EVENTS, check_pattern, event_names
@@ -73,7 +74,7 @@ def _stream(request: S3Request, rule: EventRule, ping_s: int) -> Iterator[OpenBo
                     require_client(request.payload)
                     rights.refresh()
                 visible = (each for each in runtime.paced(wanted) if rights.cover(each[0]))
-                epoch_s = records.current_epoch_s(store) if wanted else 0
+                epoch_s = current_epoch_s(store) if wanted else 0
                 lines = b"".join(_line(request, *each, epoch_s, rule, rights) for each in visible)
                 if lines or now_s >= ping_due_s:
                     ping_due_s = now_s + ping_s
