@@ -1,4 +1,4 @@
-"""Iterates over all buckets, a bucket's versions or unfinished uploads, or an upload's parts, one page at a time."""
+"""Iterates over all buckets, a bucket's versions or unfinished uploads, an upload's parts, or records, one page at a time."""
 
 from __future__ import annotations
 
@@ -46,6 +46,16 @@ def bucket_names(metadata: MetadataStore) -> Iterator[str]:
     while page.is_truncated:
         page = metadata.list_buckets(BucketQuery(None, after=page.last, limit=PAGE_ROWS))
         yield from (each.name for each in page.entries)
+
+
+def identities_of(metadata: MetadataStore, kind: str, page_rows: int, after: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the name and the text of every record of one kind, in name order."""
+    while True:
+        page = metadata.identities(kind, after, page_rows)
+        yield from page
+        if len(page) < page_rows:
+            return
+        after = page[-1][0]
 
 
 def versions_of(metadata: MetadataStore, bucket: str, prefix: str = "") -> Iterator[Version]:

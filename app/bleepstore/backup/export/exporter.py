@@ -13,9 +13,8 @@ import os
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, Final
 
-from bleepstore.core.integrity.block_records import all_records
 from bleepstore.core.integrity.expected import is_intact
-from bleepstore.core.iterate import bucket_names, parts_of, uploads_of
+from bleepstore.core.iterate import bucket_names, identities_of, parts_of, uploads_of
 from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.config.names import REMOTE_TARGETS
@@ -27,6 +26,7 @@ from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.features.identities import BLOCKS_KIND
 from bleepstore.metadata.system_property import Transfer
 
 FORMAT: Final = 1
@@ -88,19 +88,16 @@ class Exporter:
             yield _text(line)
         yield from self._buckets()
         yield from map(_text, self._limits(users))
-        for name, text in all_records(self._metadata):
+        for name, text in identities_of(self._metadata, BLOCKS_KIND, PAGE):
             yield _text({"kind": "note", "name": BLOCKS_NOTE + name, "text": text})
 
     def _identities(self) -> Iterator[Line]:
         for kind in sorted(Kind):
-            after = ""
-            while found := self._metadata.identities(kind, after, PAGE):
-                for name, text in found:
-                    record = json.loads(text)
-                    if not self._has_secrets:
-                        record.pop("sealed", None)
-                    yield {"kind": "identity", "of": kind.value, "name": name, "record": record}
-                after = found[-1][0]
+            for name, text in identities_of(self._metadata, kind, PAGE):
+                record = json.loads(text)
+                if not self._has_secrets:
+                    record.pop("sealed", None)
+                yield {"kind": "identity", "of": kind.value, "name": name, "record": record}
 
     def _limits(self, users: Collection[str]) -> Iterator[Line]:
         for user in sorted(users) if self._metadata.has_quotas else ():

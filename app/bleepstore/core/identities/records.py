@@ -9,6 +9,7 @@ from typing import Final, TypeVar
 
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities.sealing_key import IdentityKey
+from bleepstore.core.iterate import identities_of
 from bleepstore.domain.identities import (
     ALL_OPENID_ID,
     ROOT,
@@ -67,14 +68,9 @@ class Records:
         The parameter `containing` is a quick filter: a record whose stored text lacks that substring is skipped without
         being parsed.
         """
-        while True:
-            page = self.metadata.identities(of.kind, after, PAGE)
-            for _, text in paced(page):
-                if containing in text:
-                    yield of.load(text)
-            if len(page) < PAGE:
-                return
-            after = page[-1][0]
+        for _, text in paced(identities_of(self.metadata, of.kind, PAGE, after)):
+            if containing in text:
+                yield of.load(text)
 
     def policy(self, name: str) -> ManagedPolicy | None:
         """Return the stored managed policy with this name, falling back to the built-in policy, or None."""

@@ -7,7 +7,6 @@ A record has the checksums of one *section* of a blob, including those of both i
 from __future__ import annotations
 
 import binascii
-from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
@@ -86,14 +85,6 @@ class UnusedRecords:
             _commit(self._metadata, [IdentityEdit(BLOCKS_KIND, name, text, None) for name, text in found])
         self._after = page[-1][0] if page else ""
         return bool(page)
-
-
-def all_records(metadata: MetadataStore) -> Iterator[tuple[str, str]]:
-    """Yield the name and the text of every record, in name order."""
-    after = ""
-    while page := metadata.identities(BLOCKS_KIND, after, PAGE):
-        yield from page
-        after = page[-1][0]
 
 
 def _commit(metadata: MetadataStore, edits: list[IdentityEdit]) -> None:

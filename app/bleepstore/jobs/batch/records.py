@@ -17,6 +17,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
+from bleepstore.core.iterate import identities_of
 from bleepstore.domain.batch import ENDING, Job, JobStatus, NoSuchJob, TokenReused, TooManyJobs, WrongJobStatus
 from bleepstore.domain.errors import OperationAborted, S3Error
 from bleepstore.domain.serialize import from_plain, to_plain
@@ -126,13 +127,7 @@ def _text(metadata: MetadataStore, job_id: str) -> str | None:
 
 
 def _of_kind(metadata: MetadataStore, kind: str) -> Iterator[Job]:
-    after = ""
-    while True:
-        page = metadata.identities(kind, after, PAGE)
-        yield from (_load(text) for _, text in paced(page))
-        if len(page) < PAGE:
-            return
-        after = page[-1][0]
+    return (_load(text) for _, text in paced(identities_of(metadata, kind, PAGE)))
 
 
 def _kind(job: Job) -> str:
