@@ -45,6 +45,7 @@ class TwoTiers(Wrapper):
 
     def __init__(self, config: Config, cold: RemoteStorage, hot: HotTier) -> None:
         super().__init__(hot.storage)
+        self.has_checksums = False  # even a pool may pass on damaged bytes of the cold tier
         self.settings = config.storage.tiered
         self.is_read_only = config.server.read_only
         database = config.metadata.path or f"the cluster of {config.cluster.node_id}"

@@ -16,10 +16,8 @@ WRITTEN_ABOVE_BYTES: Final = 4 << 20
 
 
 def lacks_checksums(store: Store, storage: ObjectStorage) -> bool:
-    """Return whether a backend may return damaged bytes. A cluster's pool may pass on those of its cold tier."""
-    if not storage.has_checksums:
-        return True
-    return store.needs_scrub(storage) or (store.tiered is not None and storage.name == "erasure")
+    """Return whether a backend may return damaged bytes."""
+    return not storage.has_checksums or store.needs_scrub(storage)
 
 
 def hasher_for(store: Store, storage: ObjectStorage, size_bytes: int | None) -> BlockHasher | None:

@@ -66,11 +66,13 @@ class Verifier:
     """Hashes a blob's chunks, and compares the result with the blob's row. It also feeds `blocks`."""
 
     def __init__(self, expected: ExpectedContent, blocks: BlockHasher | None = None) -> None:
-        self._blocks = blocks
         self.size_bytes = 0
         self._expected_bytes = expected.size_bytes
         self._digest = digest = expected.digest
         self._computed = None if digest is None else digests.new_digest(digest.algorithm)
+        self._blocks = blocks
+        if blocks is not None and digest is not None and digest.algorithm == "CRC32":
+            self._computed, self._blocks = blocks, None  # one pass gives both
 
     def update(self, chunk: digests.Chunk) -> None:
         self.size_bytes += len(chunk)

@@ -126,12 +126,12 @@ def verify(body: Body, expected: ExpectedContent) -> None:
             reader.advance()
 
 
-def verifying(body: Body, expected: ExpectedContent, on_intact: Callable[[], object] = lambda: None) -> Body:
+def verifying(body: Body, expected: ExpectedContent) -> Body:
     """Return a whole blob's body: already verified if it is short, and otherwise as a `VerifyingReader`.
 
     Raises: DamagedData, after closing `body`.
     """
-    reader = VerifyingReader(body, expected, on_intact)
+    reader = VerifyingReader(body, expected)
     if expected.size_bytes > (CHUNK_MAX_BYTES if reader.span is None else STEP_BYTES):
         return reader
     if reader.span is None:

@@ -153,7 +153,7 @@ class Scrub:
         try:
             body = self._open(ref)
             if body is not None:
-                blocks = BlockHasher() if row.size_bytes > BLOCK_BYTES and seal_of(row) is None else None
+                blocks = BlockHasher() if self._keeps_block_checksums(ref, row) else None
                 with closing(VerifyingReader(body, expected_of(row), blocks=blocks)) as reader:
                     yield from self._read(reader)
                 if blocks is not None:
@@ -170,6 +170,12 @@ class Scrub:
                 raise
             return error.message
         return ""
+
+    def _keeps_block_checksums(self, ref: BlobRef, row: Version | Part) -> bool:
+        """An encrypted blob needs none. If a read has recorded some anyway, they are corrected like all others."""
+        if seal_of(row) is None:
+            return row.size_bytes > BLOCK_BYTES
+        return self._store.verified.records.load(self._store.metadata, ref, 0, 1) is not None
 
     def _open(self, ref: BlobRef) -> Body | None:
         """Open a blob, or return None if the scrub skips it. A blob that was reported as damaged is never skipped."""

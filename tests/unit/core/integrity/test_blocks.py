@@ -13,22 +13,25 @@ import pytest
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.block_reader import BlockReader
-from bleepstore.core.integrity.block_records import SECTION_BLOCKS, SECTION_BYTES, BlockRecords, all_records
+from bleepstore.core.integrity.block_records import SECTION_BLOCKS, SECTION_BYTES, BlockRecords
 from bleepstore.core.integrity.coverage import WRITTEN_ABOVE_BYTES
 from bleepstore.core.integrity.expected import expected_of
 from bleepstore.core.integrity.readers import STEP_BYTES
 from bleepstore.core.integrity.recent import VerifiedBlobs
+from bleepstore.core.iterate import identities_of
 from bleepstore.core.maintenance.move_copy import copy_blob
 from bleepstore.core.maintenance.scrub import Scrub, ScrubReport
 from bleepstore.core.objects.read import chunks, open_content
 from bleepstore.domain.blocks import BLOCK_BYTES, BlockChecksums, BlockHasher, blocks_around
+from bleepstore.domain.digests import checksum_of
+from bleepstore.domain.encryption import CRC, SSE_S3, Encryption, Seal, sealed_bytes
 from bleepstore.domain.errors import DamagedData
-from bleepstore.domain.types import FileSpan
+from bleepstore.domain.types import Content, FileSpan, NewVersion
 from bleepstore.metadata.features.identities import BLOCKS_KIND, IDENTITY_EDITS_MAX, IdentityEdit
 from bleepstore.storage.local.backend import LocalStorage
 from tests.contract.storage_contract import iter_span
 from tests.support.damage import flip
-from tests.unit.core.world import World
+from tests.unit.core.world import BUCKET, OWNER, World
 
 DATA = random.Random(0).randbytes(STEP_BYTES + 3 * BLOCK_BYTES + 5)
 SHORT = DATA[: 5 * BLOCK_BYTES + 5]
@@ -55,7 +58,7 @@ def read(world, key, start, length):
 
 
 def recorded(world):
-    return {name.rpartition("/")[0] for name, _ in all_records(world.metadata)}
+    return {name.rpartition("/")[0] for name, _ in identities_of(world.metadata, BLOCKS_KIND, 2)}
 
 
 def scrub(world):
@@ -156,7 +159,7 @@ def test_a_verified_file_is_verified_again_once_it_has_been_damaged(world):
 def test_the_scrub_adds_missing_checksums_and_corrects_wrong_ones(world):
     ref = world.put("key", SHORT)
     scrub(world)
-    ((name, text),) = all_records(world.metadata)
+    ((name, text),) = identities_of(world.metadata, BLOCKS_KIND, 2)
     assert name == f"{ref}/0"
     world.metadata.change_identities([IdentityEdit(BLOCKS_KIND, name, text, "A" * len(text))])
     assert read(world, "key", 0, 1) is None
@@ -197,6 +200,20 @@ def test_the_checksums_of_a_huge_blob_take_several_commits_and_any_range_finds_i
     for start, end in ((0, SECTION_BYTES), (SECTION_BYTES - BLOCK_BYTES, 3 * SECTION_BYTES), (size - 1, size)):
         found = BlockRecords().load(metadata, "blob", start, end)
         assert (found.at(start), found.at(end)) == (start // BLOCK_BYTES, -(-end // BLOCK_BYTES))
-    name, text = list(all_records(metadata))[1]
+    name, text = list(identities_of(metadata, BLOCKS_KIND, 2))[1]
     metadata.change_identities([IdentityEdit(BLOCKS_KIND, name, text, None)])
     assert BlockRecords().load(metadata, "blob", 0, size) is None
+
+
+def test_the_scrub_corrects_the_checksums_of_an_encrypted_blob_but_adds_none(world):
+    sealed = DATA[: sealed_bytes(len(SHORT))]
+    ref, encryption = world.blob(sealed), Encryption(SSE_S3, "", "", "", Seal("", checksum_of(CRC, sealed)))
+    new = NewVersion(BUCKET, "key", "v", OWNER, 0, len(SHORT), "", Content(blob=ref), encryption=encryption)
+    world.metadata.publish(new, None, world.op())
+    scrub(world)
+    assert recorded(world) == set()
+    world.metadata.change_identities([IdentityEdit(BLOCKS_KIND, f"{ref}/0", None, "AAAA")])
+    scrub(world)
+    hasher = BlockHasher()
+    hasher.update(sealed)
+    assert BlockRecords().load(world.metadata, ref, 0, len(sealed)) == hasher.checksums()
