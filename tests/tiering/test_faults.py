@@ -44,11 +44,11 @@ pytestmark = pytest.mark.full
 @pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.nightly) for each in range(1, 20))])
 def test_a_kill_at_any_request_of_the_shipper_loses_nothing(site, seed):
     """T-02."""
-    site.proxy.go_away()
-    site.start(hot_max_bytes=2 * MIB)
+    site.start(environ={})  # a store with an object accepts writes before it has read its cold tier
+    written = {"first": body("first")}
+    site.put("first", written["first"])
     site.server.kill9()
-    site.proxy.come_back()
-    written = {}
+    site.server.environ = tiers.tiered(site.gateway, hot_max_bytes=2 * MIB)
     for number, (method, target) in enumerate(KILL_POINTS):
         if number >= FIRST_RUN:
             site.server.start()

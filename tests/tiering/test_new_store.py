@@ -9,12 +9,13 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.support import tiered_cluster, tiers
-from tests.support.fault_proxy import ALWAYS, Fault, answer
+from tests.support.fault_proxy import ALWAYS, Fault, answer, swallow_and_hang
 from tests.support.jobs import client
 from tests.support.plain_http import ask
 from tests.support.servers import RunningServer
 from tests.support.waiting import wait_until
 from tests.tiering.conftest import BUCKET, ClusterSite, in_both_modes
+from tests.tiering.kill_points import FIRST_RUN, KILL_POINTS
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(600)]
 
@@ -109,6 +110,22 @@ def test_a_new_read_only_server_keeps_asking_although_it_ships_nothing(site):
     site.proxy.clear()
     wait_until_ready(site)
     assert site.s3.list_buckets()["Buckets"] == []
+
+
+def test_a_new_store_opens_after_kills_during_its_first_requests(site):
+    start_new_during_outage(site)
+    for method, target in KILL_POINTS[:FIRST_RUN]:
+        site.server.kill9()
+        site.proxy.clear()
+        fault = site.proxy.add(Fault(swallow_and_hang, method, (target,), ALWAYS))
+        site.server.start(wait=False)
+        wait_until(lambda fault=fault: fault.met, f"{method} {target}")
+    site.server.kill9()
+    site.proxy.clear()
+    site.server.start()
+    wait_until(lambda: has_bucket(site.s3, BUCKET), "the default bucket")
+    site.put("state", b"new")
+    site.assert_rebuilds_exactly()
 
 
 def test_a_store_with_objects_becomes_tiered_during_an_outage(site):
