@@ -5,6 +5,7 @@ The system property "removed_master_keys" keeps the result, so that later starts
 
     {"services": ["kms:vault"],                  the services that have ever been configured
      "unused": {NAME: [FIRST_MS, [SERVER, …]]},  when and by whom no object was found for a removed key
+     "holders": {SERVER: [NAME, …]},             the keys that each server has had since its last search for them
      "needed_at": SEQUENCE}                      the version at which the last search failed
 
 Source: specs/encryption.md.
@@ -28,8 +29,8 @@ from bleepstore.metadata.base import MetadataStore
 if TYPE_CHECKING:
     from bleepstore.keys.ring import KeyRing
 
-# Servers that share a store lose a key one by one, and the others may still encrypt with it. For this long after the
-# first search, each server therefore makes its own.
+# Servers that share a store lose a key one by one, and the others may still encrypt with it. Each server that has had
+# the key therefore makes its own search. Their names may change, so for this long after the first search, all others do.
 ROLLOUT_MS: Final = 86_400_000
 SERVERS_MAX: Final = 100
 RING_WRAPPED_CHARS: Final = 80  # see keys/ring.py
@@ -81,6 +82,9 @@ def check(
     removed = (removed | set(record.get("services", ()))) - {*keys.services, *keys.lost}
     if records and (record or keys.services):
         record = _RECORD.update(metadata, lambda old: _brought_up_to_date(old, keys, removed))
+    if records and keys.server:
+        with suppress(S3Error):
+            record = _RECORD.update(metadata, lambda old: _with_holder(old, keys))
     names = sorted(name for name in removed if not _is_settled(record, name, keys.server, now_ms))
     if not names:
         return
@@ -100,9 +104,16 @@ def _brought_up_to_date(record: dict[str, Any], keys: Configured, removed: set[s
     }
 
 
+def _with_holder(record: dict[str, Any], keys: Configured) -> dict[str, Any]:
+    holders = record.get("holders", {})
+    names = sorted({*holders.get(keys.server, ()), *(keys.ring.names if keys.ring else ()), *keys.services})
+    return record | {"holders": dict(list((holders | {keys.server: names}).items())[-SERVERS_MAX:])}
+
+
 def _is_settled(record: dict[str, Any], name: str, server: str, now_ms: int) -> bool:
     first_ms, servers = record.get("unused", {}).get(name, (now_ms, ()))
-    return server in servers or now_ms - first_ms > ROLLOUT_MS
+    holders = [each for each, names in record.get("holders", {}).items() if name in names]
+    return server not in holders and ((server in servers and not holders) or now_ms - first_ms > ROLLOUT_MS)
 
 
 def _search(
@@ -139,7 +150,9 @@ def _with_result(
     unused = dict(record.get("unused", {}))
     for name in names:
         first_ms, servers = unused.get(name, (now_ms, []))
-        unused[name] = [first_ms, [*servers, server][-SERVERS_MAX:]]
+        unused[name] = [first_ms, list(dict.fromkeys([*servers, server]))[-SERVERS_MAX:]]
+    if held := record.get("holders", {}).get(server):
+        record = record | {"holders": record["holders"] | {server: [each for each in held if each not in names]}}
     # With "services", the record is already up to date at the next start, which then writes nothing.
     return {"services": []} | record | {"unused": unused, "needed_at": None}
 

@@ -106,6 +106,27 @@ def test_a_search_does_not_count_while_others_may_encrypt_with_the_key(scene: Sc
         start(scene, "new", now_ms=ROLLOUT_MS)
 
 
+def test_a_server_that_had_the_key_searches_however_late_it_loses_it(scene: Scene) -> None:
+    start(scene, "new", "old", server="late")
+    start(scene, "new", server="early")
+    put(scene, by("old"))
+    with pytest.raises(MasterKeyNeeded):
+        start(scene, "new", server="late", now_ms=7 * ROLLOUT_MS)
+
+
+def test_a_result_holds_only_once_no_other_server_has_the_key(scene: Scene) -> None:
+    start(scene, "new", "old", server="late")
+    start(scene, "new", server="early")
+    put(scene, by("old"), "k")
+    with pytest.raises(MasterKeyNeeded):
+        start(scene, "new", server="early", records=False)
+    put(scene, None, "k")
+    start(scene, "new", server="late")
+    put(scene, by("old"))  # only another search would find it
+    for server in ("early", "late"):
+        start(scene, "new", server=server)
+
+
 def test_servers_that_come_after_the_rollout_do_not_search(scene: Scene) -> None:
     start(scene, "new", server="first")
     put(scene, by("old"))
