@@ -75,6 +75,18 @@ def test_server_refuses_to_start_on_another_servers_storage_location(
     assert read(first, "a") == LARGE + b"a"
 
 
+def test_the_refusal_of_another_servers_empty_location_claims_no_blobs(start_server: StartServer) -> None:
+    first, second = start_server(), start_server()
+    put(first, "a")
+    put(second, "a")
+    for server in (first, second):
+        server.terminate()
+    shutil.rmtree(first.data_dir / "objects")
+    shutil.rmtree(second.data_dir / "objects/blobs")
+    shutil.move(second.data_dir / "objects", first.data_dir)
+    assert "belongs to other metadata, and has none of the blobs" in refusal(start_server, data_dir=first.data_dir)
+
+
 def test_blobs_can_be_recovered_into_lost_and_found_after_the_database_is_lost(
     start_server: StartServer, place: list[str]
 ) -> None:

@@ -316,9 +316,12 @@ def missing_error(location: StorageLocation, token: str) -> PlaceMissing:
 
 
 def foreign_error(location: StorageLocation, token: str, last_seen: str) -> PlaceForeign:
+    found = "holds blobs that this metadata does not know"
+    if not first_blobs(location.storage, 1):
+        found = "belongs to other metadata, and has none of the blobs that this metadata refers to"
     return PlaceForeign(
         f"The storage{_named(location)} belongs to other metadata.",
-        f"{location} holds blobs that this metadata does not know{last_seen}. Nothing was changed. What to do:\n"
+        f"{location} {found}{last_seen}. Nothing was changed. What to do:\n"
         "  * If the directory or configuration is wrong, start with the metadata and the storage that belong "
         "together.\n"
         "  * If the metadata is lost, restore it from a backup. If you have none, start the server once with "
