@@ -107,8 +107,9 @@ class ClusterSite(Site):
         return [path for node in nodes or self.servers for path in node.disk.glob("fragments/*/*/*/*")]
 
     def export(self):
+        """Return the lines of an export, without the block checksums, which reads add and the sweep removes."""
         self.run("export", "--with-secrets", str(file := self.folder / secrets.token_hex(4)))
-        return file.read_text().splitlines()
+        return [line for line in file.read_text().splitlines() if '"name":"blocks/' not in line]
 
     def wipe(self):
         self.cluster.kill9()
