@@ -39,7 +39,7 @@ _RECEIVE, _SEND, _CONTINUE = 0xC0502100, 0xC0182101, 1
 _LOAD_NUMBER, _JUMP_IF_EQUAL, _RETURN, _ALLOW, _NOTIFY = 0x20, 0x15, 0x06, 0x7FFF0000, 0x7FC00000
 _NOTIFICATION = struct.Struct("QIIiIQ6Q")
 _AT_FDCWD = -100
-_VARYING = re.compile(r"(?<=\.pem\.)\w+|(?<=/)[0-9a-f]{1,2}(?=/|$)|[0-9a-f]{6,}|\d+")
+_VARYING = re.compile(r"(?<=\.pem\.)\w+|(?<=restore-trial-)\w+|(?<=/)[0-9a-f]{1,2}(?=/|$)|[0-9a-f]{6,}|\d+")
 
 T = TypeVar("T")
 
