@@ -106,10 +106,10 @@ class ClusterSite(Site):
     def hot_files(self, *nodes):
         return [path for node in nodes or self.servers for path in node.disk.glob("fragments/*/*/*/*")]
 
-    def export(self):
-        """Return the lines of an export, without the block checksums, which reads add and the sweep removes."""
+    def export(self, of_checksums=False):
+        """Return an export's block checksums, which reads add and the sweep removes, or else all its other lines."""
         self.run("export", "--with-secrets", str(file := self.folder / secrets.token_hex(4)))
-        return [line for line in file.read_text().splitlines() if '"name":"blocks/' not in line]
+        return [line for line in file.read_text().splitlines() if ('"name":"blocks/' in line) == of_checksums]
 
     def wipe(self):
         self.cluster.kill9()

@@ -77,6 +77,17 @@ def test_requests_go_on_while_the_service_hangs_and_a_rebuild_gives_the_state_at
         assert_serves(site.servers[-1], shipped)
 
 
+def test_rebuilds_keep_the_block_checksums(site):
+    site.start()
+    site.put("large", bytes(range(256)) * (5 * MIB // 256))
+    checksums = wait_until(lambda: site.export(of_checksums=True), "the block checksums")
+    site.settle()
+    site.wipe()
+    for rebuild in (site.rebuild_machine, site.rebuild_cluster):
+        rebuild()
+        assert site.export(of_checksums=True) == checksums
+
+
 def test_a_segment_that_arrives_after_the_takeover_changes_nothing(site):
     """T-07."""
     site.gateway |= real_timeouts("core.leases")
