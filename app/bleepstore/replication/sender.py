@@ -33,12 +33,13 @@ from bleepstore.replication.destination import Destination, Found, Unfit
 from bleepstore.replication.local import LocalBucket
 from bleepstore.replication.ordinary import OrdinaryBucket
 from bleepstore.replication.remote import BleepStoreBucket
+from bleepstore.runtime.back_off import pause_after
 from bleepstore.s3_client.errors import Rejected, Unavailable
 
 KEYS_AT_ONCE: Final = 32  # for each destination
 INTERNAL_ERRORS_MAX: Final = 5  # attempts for a version that gets the status 500, here or at the destination
 CROSSINGS_MAX: Final = 5
-CROSSING_PAUSE_S: Final = 0.5
+CROSSING_PAUSES_S: Final = (0.5, 2.0)  # the first and the longest
 TROUBLED_MAX: Final = 1_000  # versions whose attempts are counted
 
 R = TypeVar("R")
@@ -251,7 +252,8 @@ class Sender:
         """Send some of a version's SUBJECTS, and again if they have changed meanwhile.
 
         Changes from two sites may cross, which leaves each with the other's. At least one of them sees that here. The
-        replica's site pauses before it repeats, so that the changes do not cross again.
+        replica's site pauses before it repeats, so that the changes do not cross again. If a value still changes after
+        CROSSINGS_MAX rounds, a client is changing it, and each of those changes is sent in its turn.
         """
         for attempt in range(1, CROSSINGS_MAX + 1):
             self.destination.update(version, copy_id, rule, subjects)
@@ -259,8 +261,9 @@ class Sender:
             if now is None or _values(now, subjects) == _values(version, subjects):
                 return
             if State.of(now).is_replica:
-                runtime.sleep(attempt * CROSSING_PAUSE_S)
-            version = self.find(version.key, version.version_id) or now
+                runtime.sleep(pause_after(attempt, *CROSSING_PAUSES_S))
+                now = self.find(version.key, version.version_id) or now
+            version = now
 
     def _uncontested(self, version: Version) -> Version | None:
         """Return a version that differs from its replica as it is now, or None if it is gone.
