@@ -1,4 +1,4 @@
-"""Iterates over all buckets, a bucket's versions or unfinished uploads, an upload's parts, or records, one page at a time."""
+"""Iterates over buckets, versions, unfinished uploads, parts and records, one page at a time."""
 
 from __future__ import annotations
 

@@ -57,7 +57,7 @@ def put_configuration(store: Store, bucket: Bucket, rules: Sequence[Rule], reque
             else:
                 unchecked[target_id, _gets_test_event(rule)] = rule, target
         stored.append(rule._replace(target=target_id, id=rule.id or str(uuid.uuid4())))
-    if validates:
+    if validates and unchecked:
         test_event = records.test_event(bucket.name, request_id, store.now_ms())
         is_held = restore_hold.is_on(store.metadata)
         for rule, target in unchecked.values():

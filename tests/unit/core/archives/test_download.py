@@ -59,7 +59,7 @@ def test_a_zip_with_more_than_65535_members_is_readable(monkeypatch: pytest.Monk
         assert archive.read("69999") == b"x"
 
 
-@pytest.mark.skipif(shutil.which("unzip") is None, reason="needs unzip")
+@pytest.mark.skipif(shutil.which("unzip") is None, reason="install unzip")
 def test_unzip_accepts_a_crc_written_after_the_data(tmp_path: Path) -> None:
     writer, member, path = Zip(), ArchiveMember("dir/late", 4, AT_S), tmp_path / "late.zip"
     crc = zlib.crc32(b"late")
