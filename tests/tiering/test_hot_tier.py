@@ -43,9 +43,12 @@ def test_a_hot_tier_of_64_mib_keeps_its_size_while_far_more_passes_through(site,
         assert next(clients).get_object(Bucket=BUCKET, Key=str(number))["Body"].read() == block[number : number + MIB]
         return hot_bytes() if number % 8 == 0 else 0
 
+    # The limit omits the four requests in progress and a blob that is being evicted. Each worker may also admit one
+    # upload before it learns that the tier is full.
+    allowed_mib = 64 + 4 + 1 + 2 * len(site.servers)
     with ThreadPoolExecutor(4) as pool:
         for action in (write, read):
-            assert 32 * MIB < max(pool.map(action, range(total_mib))) <= 1.1 * 64 * MIB
+            assert 32 * MIB < max(pool.map(action, range(total_mib))) <= allowed_mib * MIB
 
 
 def test_an_upload_that_does_not_fit_on_the_disk_causes_evictions(site):
