@@ -46,8 +46,7 @@ class Site:
             self.s3.rename_object(Bucket=bucket, Key=f"{FOLDER}origin/copied", RenameSource="renamed")
         kinds.fill(self.s3)
         self.expected: Held = kinds.read_all(self.s3)
-        if self.is_erasure:
-            (folder / "data-disk1").rename(folder / "unplugged")
+        self._move_disk("data-disk1", "unplugged")
         if self.service:
             tiers.command(self.server, "tier", "flush")
             for path in folder.glob("data/objects/blobs/*/*/*"):
@@ -85,18 +84,24 @@ class Site:
     def _set(self, variables: dict[str, str]) -> None:
         self.server.environ = {**self.server.environ, **variables}
 
+    def _move_disk(self, old: str, new: str) -> None:
+        if self.is_erasure:
+            (self.folder / old).rename(self.folder / new)
+
     def run(self, *words: str) -> str:
         return run(self.server, *words)
 
     def start_on_other_metadata(self) -> None:
         """Start the server and let deletes resume, so that the sweep has an effect.
 
-        A store suspends deletes while it suspects that its metadata is incomplete.
+        A store suspends deletes while it suspects that its metadata is incomplete, and resumes them only with all disks.
         """
+        self._move_disk("unplugged", "data-disk1")
         self.server.start()
         if self.service and "--storage.adopt" in (fence := tiers.command(self.server, "tier", "flush", code=None)):
             tiers.adopt(self.server, fence)
         self.run("fsck", "--adopt", *NO_GRACE)
+        self._move_disk("data-disk1", "unplugged")
 
     def check_rebuild(self) -> None:
         """Replay the whole log, which must give the same rows. Then delete all that the cold tier no longer needs."""
