@@ -35,8 +35,8 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.server.locks import DataLocked
 
 ABANDONED = (
-    "import: given up. The blobs of objects that were not imported are now orphans. This store's server will delete "
-    "them, even if another store needs them. To keep them, run `bleepstore fsck --adopt`."
+    "import: given up. The blobs of objects that were not imported are now orphans. If this store has already used "
+    "their storage, its sweep will delete them. To keep them, run `bleepstore fsck --adopt`."
 )
 
 _UNACCEPTED = (

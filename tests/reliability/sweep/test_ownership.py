@@ -136,6 +136,21 @@ def test_restoring_old_metadata_suspends_deletes_and_keeps_newer_blobs(start_ser
     assert read(server, "old") == LARGE + b"old"
 
 
+def test_importing_an_old_export_keeps_blobs_that_were_written_just_before_a_kill(
+    start_server: StartServer, place: list[str], tmp_path: Path
+) -> None:
+    """No heartbeat has copied the counter of the newer write into the marker."""
+    first = start_server(*place, *AT_ONCE)
+    put(first, "old")
+    assert command(first, "export", export := str(tmp_path / "export"))[0] == 0
+    put(first, "new")
+    first.kill9()
+    shutil.rmtree(first.data_dir)
+    assert command(first, "import", export)[0] == 0
+    first.start()
+    assert "restored or imported" in command(first, "sweep")[1]
+
+
 def test_unmounted_disk_is_treated_as_unavailable_rather_than_empty(start_server: StartServer, tmp_path: Path) -> None:
     """The disk is missing both while serving and at start-up.
 

@@ -28,9 +28,17 @@ from typing import Final, NamedTuple
 
 from bleepstore.core import bodies
 from bleepstore.core.clock.ticks import Ticks
-from bleepstore.core.ownership.marker import OwnershipMarker, OwnershipRecord, UnreadableMark, parse_marker
+from bleepstore.core.ownership.marker import (
+    OwnershipMarker,
+    OwnershipRecord,
+    ServerRun,
+    UnreadableMark,
+    load,
+    parse_marker,
+)
 from bleepstore.domain.errors import BlobMissing
 from bleepstore.domain.types import BlobRef
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import MAIN, ObjectStorage, PlaceGone, PlaceUnavailable
 
@@ -207,9 +215,11 @@ class OwnershipCheck:
 
         This can happen after an import, for example.
         """
-        # The location's marker holds a copy of the metadata's progress counter, which only ever increases. If the
-        # counter is now lower than that copy, the metadata is out of date.
-        if not Ticks(self._metadata).is_behind(marker):
+        # Ticks are counted for each session, so they always reveal another database. SQLite's counter does not: an
+        # import counts from 0 again, and may pass the marker's copy. Then only a marker of this session is current.
+        run = properties.SESSION.text(self._metadata)
+        is_comparable = marker.ticks or (run is not None and load(ServerRun, run).session == marker.session)
+        if is_comparable and not Ticks(self._metadata).is_behind(marker):
             return False
         return len(first_blobs(location.storage, SCANNED)) == SCANNED or not self._has_only_known_blobs(location)
 
