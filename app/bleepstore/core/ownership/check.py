@@ -156,10 +156,10 @@ class OwnershipCheck:
         if marker.store == self._store:
             self._require_its_name(location, marker)
             # The marker is ours, but there is no record. Either a server was killed between writing the two, or the
-            # metadata is older than both.
+            # metadata is older than both. In the first case, only the marker knows that deletes were suspended.
             is_behind = marker.progress > self._metadata.progress() or self._may_lack_blobs(location, marker)
             doubt = "the metadata may be older than the storage location, because it was restored or imported"
-            return Claim(marker.place, doubt if is_behind else "")
+            return Claim(marker.place, doubt if is_behind or marker.is_unsettled else "")
         if self._has_only_known_blobs(location):
             return Claim(self._new_id(location, None))
         if marker.is_volatile:

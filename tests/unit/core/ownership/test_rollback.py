@@ -153,6 +153,8 @@ def test_imported_metadata_allows_deletes_only_if_it_refers_to_every_blob(
     new.metadata.publish(NewVersion("bucket", "k", "v", OWNER, 0, 5, "", Content(blob=exported)), None, "import")
     assert new.start() is None
     assert (new.rejection() is None) == is_complete
+    new.metadata.delete_note("place:main", str(new.metadata.note("place:main")))  # as after a kill before this write
+    assert (started(database, blobs).rejection() is None) == is_complete
 
 
 # -- reused ids --------------------------------------------------------------------------------------------------------
