@@ -217,5 +217,5 @@ class Backup:
         if damaged and not skips_damaged:
             raise BackupError(
                 f"There is no new backup: {len(damaged)} objects of the store cannot be read. "
-                "With --skip-damaged a backup is made without them."
+                "Check each one's reason first. With --skip-damaged a backup is made without them."
             )

@@ -147,7 +147,8 @@ def import_(invocation: Invocation) -> int:
 
 def _confirm_or_announce(metadata: MetadataStore, options: Namespace) -> None:
     if options.confirms:
-        restore_hold.confirm(metadata)
+        if restore_hold.confirm(metadata):
+            print("import: replication, events and scheduled backups are released")
     elif restore_hold.is_on(metadata):
         confirm_restore.announce("import", options)
 

@@ -89,6 +89,8 @@ def test_only_an_unconfirmed_restore_or_import_starts_the_hold(start_server: Sta
     assert not was_held(real)
     command(real, "import", "--replace", tmp_path / "export")
     assert was_held(real)
+    command(real, "import", "--replace", tmp_path / "export")
+    assert "released" in command(real, "import", "--confirm", tmp_path / "export", status=1)[0]
 
     held = RunningServer(tmp_path / "held")
     command(held, "restore", tmp_path / "first")

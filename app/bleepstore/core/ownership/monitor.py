@@ -30,6 +30,7 @@ from logging import getLogger
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.core import import_state
 from bleepstore.core.clock.ticks import TICK_S, Ticks
 from bleepstore.core.ownership.check import Claim, OwnershipCheck, PlaceMissing, StorageLocation, advice_for, token_of
 from bleepstore.core.ownership.marker import OwnershipMarker, OwnershipRecord, ServerRun, UnreadableMark
@@ -221,7 +222,8 @@ class OwnershipMonitor:
             raise PlaceUnavailable(
                 f"The storage backend {name} is not the one that the server uses.",
                 f"no server has used {location.address} as the backend {name} with this metadata. After an import or a "
-                "change of storage, start the server once. Otherwise use the server's configuration.",
+                "change of storage, start the server once. Otherwise use the server's configuration."
+                + (f" But first: {import_state.UNFINISHED}." if import_state.is_unfinished(self._metadata) else ""),
             )
         self._claim(location, record, claim)
 
@@ -276,7 +278,7 @@ class OwnershipMonitor:
         if marker.beats < HEARTBEATS_MIN:
             return (
                 "the server that previously used the storage location may still be running elsewhere; this will be "
-                "known in a few minutes"
+                "known once this store's server has run for a few minutes"
             )
         return None
 
@@ -481,7 +483,8 @@ class OwnershipMonitor:
 
     def _log_suspension(self, location: StorageLocation, record: OwnershipRecord) -> None:
         fields = {"backend": location.name, "location": location.address, "reason": record.unsettled}
-        _log.error("place.unsettled", extra={**fields, "advice": advice_for(record)})
+        mismatch = ". The token that was given is for something else" if self._adopt not in ("", record.token) else ""
+        _log.error("place.unsettled", extra={**fields, "advice": advice_for(record) + mismatch})
 
 
 def _is_dead(before: OwnershipMarker, run: ServerRun) -> bool:

@@ -56,6 +56,17 @@ def test_a_restored_dump_suspends_deletes_across_restarts_until_adopted(database
     assert started(database, blobs, adopt=reason.rpartition(" ")[2]).rejection() is None
 
 
+def test_the_log_says_that_a_token_does_not_fit(database: Database, blobs: Path, caplog) -> None:
+    server = started(database, blobs)
+    database.dump("night")
+    server.put()
+    server.later()
+    database.restore("night")
+    for token in ("", "wrong"):
+        started(database, blobs, adopt=token)
+        assert ("for something else" in caplog.records[-1].advice) == bool(token)
+
+
 def test_a_restore_is_detected_when_an_unavailable_location_returns(database: Database, blobs: Path) -> None:
     """Fails if all sessions share one counter."""
     server = started(database, blobs)
