@@ -40,6 +40,7 @@ SAFETY_COPY_SCHEDULE = _declare("schedule.safety_copy", _NEVER, "the schedule of
 KEY_CHECKS = _declare("master_keys", _EXPORTED, "the check values of the master keys")  # every import merges them
 REMOVED_KEYS = _declare("removed_master_keys", _NEVER, "the searches for objects of removed master keys")
 STORE_ID = _declare(STORE_NOTE, _EXPORTED, "the store's id")
+SLASHES = _declare("slashes", _EXPORTED | Transfer.REHEARSAL, "the rule for slashes")  # see core/buckets/slashes.py
 
 # A store recognises new storage by its blobs, and a rebuild has a new hot tier. Kept records lose their sessions.
 _declare("place:main", Transfer.METADATA_RESTORE, "the main backend's ownership record")
