@@ -31,6 +31,7 @@ IDENTITY_KEY = _declare("identity_key", _WITH_USERS | Transfer.REHEARSAL, "the i
 KEY_EPOCHS = _declare("configured_key_epochs", _WITH_USERS, "the epochs of the configured keys")
 LOGOUTS = _declare("console_logouts", _WITH_USERS, "the console's sessions")
 TARGETS = _declare("notification_targets", _WITH_USERS | Transfer.REHEARSAL, "the notification targets")
+POLICIES_BOUND = _declare("policies_bound", _DATABASE | Transfer.REHEARSAL, "the sign that old policies have ids")
 MEMBERSHIPS = _declare("session_membership/*", _DATABASE, "the groups of sessions")
 
 BACKUP_RUNS = _declare("backup_runs", _EXPORTED, "the list of backups")
