@@ -13,6 +13,7 @@ from bleepstore.admin.server import Server
 from bleepstore.auth import payload_mode
 from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
+from bleepstore.auth.public_secret import PublicSecret
 from bleepstore.config.state_file.schema import SEED_MAX_BYTES
 from bleepstore.domain.errors import InvalidRequest, MaxMessageLengthExceeded
 from bleepstore.domain.principals import Principal
@@ -67,6 +68,7 @@ class AdminAuthenticator:
         authenticated = self._server.authenticator.authenticate_for(SERVICES, method, path, query, headers.values)
         if authenticated.principal.is_anonymous:
             raise Unauthorized
+        self._server.store.features[PublicSecret].require_direct(authenticated.principal, headers.values)
         require_served(self._server.store, authenticated.principal)
         is_checked = self._server.config.auth.enabled
         if is_checked and not authenticated.payload.sha256 and (wire.length or wire.is_chunked):

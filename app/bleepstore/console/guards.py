@@ -9,8 +9,9 @@ from urllib.parse import urlsplit
 import flask
 from werkzeug import Response
 
+from bleepstore.auth.public_secret import PublicSecret
 from bleepstore.config.values.addresses import is_loopback
-from bleepstore.console.context import config
+from bleepstore.console.context import browser_request, config, store
 from bleepstore.console.errors import Failure
 from bleepstore.console.login import sessions
 
@@ -40,6 +41,7 @@ def admit() -> Response | None:
         return None
     found = sessions.resume()
     if found is not None:
+        store().features[PublicSecret].require_direct(found.credential.principal, browser_request().headers.values)
         flask.g.visitor = found
     if request.routing_exception is not None:
         raise Failure("The console has no such page. S3 clients must use the S3 port.", 404)

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 from urllib.parse import quote, urlencode, urlsplit
 
+from bleepstore.auth.public_secret import PublicSecret
 from bleepstore.core.objects import write as objects
 from bleepstore.domain.errors import InvalidArgument, S3NotImplemented
 from bleepstore.domain.names import check_key, shown
@@ -116,6 +117,7 @@ def _authenticate(request: S3Request, form: Form) -> Principal:
     if request.authenticate_form is None:
         raise InvalidArgument("This server does not accept signed forms.", ArgumentName="policy")
     principal = request.authenticate_form(fields)
+    request.store.features[PublicSecret].require_direct(principal, request.headers.values)
     lengths = post_policy.check(
         fields["policy"], {**fields, "bucket": request.bucket.name}, request.store.form_clock_s()
     )
