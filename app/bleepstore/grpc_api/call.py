@@ -16,6 +16,7 @@ from lxml import etree
 
 from bleepstore.auth import payload_mode
 from bleepstore.auth.credentials import Credential
+from bleepstore.auth.public_secret import is_forwarding_header
 from bleepstore.auth.signing import sign_headers
 from bleepstore.config.values.addresses import is_loopback
 from bleepstore.domain.errors import (
@@ -40,7 +41,7 @@ ACCESS_KEY, SECRET_KEY, SESSION_TOKEN = "x-access-key", "x-secret-key", "x-sessi
 # Metadata that becomes an S3 header. None of these selects another operation or changes the framing of the body. The
 # workers believe x-forwarded-* only if the caller is one of `server.trusted_proxies`.
 _is_forwarded = re.compile(
-    r"user-agent|traceparent|x-forwarded-(for|proto)|cache-control|content-(disposition|language)|expires"
+    r"user-agent|traceparent|cache-control|content-(disposition|language)|expires"
     r"|x-amz-(acl|storage-class|tagging(-directive)?|object-ownership|(source-)?expected-bucket-owner"
     r"|grant-(full-control|(read|write)(-acp)?)|bucket-object-lock-enabled|bypass-governance-retention"
     r"|object-lock-(mode|retain-until-date|legal-hold|event-hold(-duration-(days|years))?)"
@@ -155,7 +156,7 @@ def _headers_in(metadata: Iterable[tuple[str, str | bytes]]) -> Iterable[tuple[s
     for name, value in metadata:
         if isinstance(value, str) and name == SESSION_TOKEN:
             yield "x-amz-security-token", value
-        elif isinstance(value, str) and _is_forwarded(name):
+        elif isinstance(value, str) and (_is_forwarded(name) or is_forwarding_header(name)):
             yield name, value
         elif _is_s3_header(name):  # ignoring it could drop a protection that the caller relies on
             raise InvalidArgument(f"The metadata {shown(name)} is not supported.")

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 from bleepstore.auth import payload_mode
 from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
+from bleepstore.auth.public_secret import PublicSecret
 from bleepstore.core.feed.describe import REQUEST
 from bleepstore.core.lookup import NEEDS_CURRENT, last_seen_bucket, require_writable, store_id, version_at_once
 from bleepstore.core.store import Store
@@ -101,6 +102,8 @@ class Pipeline:
         self._limits = limits
         self._failures = failures
         self._errors = ErrorResponder(store, failures)
+        public_secret = store.features[PublicSecret]
+        self._public_secret = public_secret if public_secret.users else None
         self._authenticate_form = authenticator.authenticate_form
         if limits is not None:
             self._authenticate_form = partial(limits.authenticate_and_count, authenticator.authenticate_form)
@@ -343,6 +346,8 @@ class Pipeline:
         principal = authenticated.principal
         require_served(self._store, principal)
         outcome.principal = principal
+        if self._public_secret is not None:
+            self._public_secret.require_direct(principal, headers.values)
         if self._limits is not None:
             self._limits.check_user(principal)
         if not headers.is_ordinary:

@@ -11,6 +11,7 @@ import flask
 from werkzeug import Response
 
 from bleepstore.auth.credentials import Credential
+from bleepstore.auth.public_secret import PublicSecret
 from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY
 from bleepstore.config.values.addresses import printable
 from bleepstore.console import forms
@@ -84,6 +85,7 @@ def welcome(credential: Credential, wanted: str, token: str | None = None) -> Re
     """Begin a session, and go to the page that the visitor wanted if it is on this host."""
     try:
         require_served(store(), credential.principal)
+        store().features[PublicSecret].require_direct(credential.principal, browser_request().headers.values)
     except S3Error as error:
         _record("ConsoleLogin", credential.principal, error)
         return login_page(error.message, error.status)
