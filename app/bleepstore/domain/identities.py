@@ -23,6 +23,8 @@ ALL_OPENID_ID = "openid"  # the name of their `UserSessions` record
 ARN_PREFIX = f"arn:aws:iam::{ACCOUNT_ID}:"
 SESSION_ARN_PREFIX = f"arn:aws:sts::{ACCOUNT_ID}:"
 _ID_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
+# Earlier releases cannot load a record with an unknown field, so the field `sent` is stored after the description.
+_BEFORE_SENT = "\n\nThe policy as MinIO's API received it: "
 
 
 class Kind(enum.StrEnum):
@@ -54,6 +56,8 @@ class IdentityRecord:
     def dump(self) -> str:
         """Return the record as JSON for storage."""
         found = {each.name: getattr(self, each.name) for each in fields(self)}
+        if sent := found.pop("sent", ""):
+            found["description"] += _BEFORE_SENT + sent
         defaults = {each.name: each.default for each in fields(self)}
         return json.dumps(
             {name: value for name, value in found.items() if value != defaults[name] and value != {}},
@@ -64,6 +68,11 @@ class IdentityRecord:
     @classmethod
     def load(cls, text: str) -> Self:
         return cls(**{name: frozen(value) for name, value in json.loads(text).items()})
+
+
+def _with_sent(found: dict[str, Any]) -> dict[str, Any]:
+    found["description"], _, found["sent"] = found.get("description", "").partition(_BEFORE_SENT)
+    return found
 
 
 def frozen(value: Any) -> Any:
@@ -150,6 +159,7 @@ class ManagedPolicy(IdentityRecord):
     uses: int = 0
     boundaries: int = 0
     is_builtin: bool = False
+    sent: str = ""  # the text that MinIO's API has rewritten into `document`; it never decides a request
 
     @property
     def document(self) -> str:
@@ -165,7 +175,7 @@ class ManagedPolicy(IdentityRecord):
     def load(cls, text: str) -> Self:
         found: dict[str, Any] = {name: frozen(value) for name, value in json.loads(text).items()}
         found["versions"] = tuple(PolicyVersion(*each) for each in found["versions"])
-        return cls(**found)
+        return cls(**_with_sent(found))
 
 
 def replacement_warning(name: str) -> str:
@@ -198,6 +208,7 @@ class AccessKey(IdentityRecord):
     description: str = ""
     policy: str = ""
     inherited: PolicyLimits = ()
+    sent: str = ""  # the text that MinIO's API has rewritten into `policy`; it never decides a request
 
     @property
     def limits(self) -> PolicyLimits:
@@ -216,7 +227,7 @@ class AccessKey(IdentityRecord):
         found: dict[str, Any] = json.loads(text)
         if found.get("policy", "").startswith("["):
             *found["inherited"], found["policy"] = json.loads(found["policy"])
-        return cls(**{name: frozen(value) for name, value in found.items()})
+        return cls(**{name: frozen(value) for name, value in _with_sent(found).items()})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
