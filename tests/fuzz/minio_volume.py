@@ -109,6 +109,13 @@ def _plain(key: str) -> bytes:
     return _catalog().system_document(key)
 
 
+def _backdated(layout: str) -> bytes:
+    file = _volume() / "objects/small" / xl_meta.NAME
+    file.write_bytes(sample_files()["objects/small/xl.meta"])
+    editing.backdate(file, layout)
+    return file.read_bytes()
+
+
 def _seeds() -> dict[str, list[bytes]]:
     files, catalog = sample_files(), _catalog()
     packed = files["objects/packed/xl.meta"]
@@ -121,7 +128,8 @@ def _seeds() -> dict[str, list[bytes]]:
     }
     return {
         "xl-meta": [bytes([n]) + files[f"objects/{key}/xl.meta"] for n, key in enumerate(_OBJECTS)]
-        + [b"\0" + files[f"{bucket}/k/xl.meta"] for bucket in ("locked", "history")],
+        + [b"\0" + files[f"{bucket}/k/xl.meta"] for bucket in ("locked", "history")]
+        + [b"\0" + _backdated(layout) for layout in ("1.0", "1.1", "1.2")],
         "s2": [packed, packed[10 + 8 :], bytes.fromhex("ca01 046162 fe0200 150080")],
         "dare": [catalog.system_object(_DOCUMENT), system + b"\n" + files["objects/sse-kms/xl.meta"][-35:]],
         "minio-settings": [

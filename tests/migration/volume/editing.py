@@ -34,6 +34,26 @@ def edit(folder, change, index=0):
     (folder / "xl.meta").write_bytes(joined(b"".join(map(msgpack.packb, items)), rest))
 
 
+def backdate(file, layout):
+    """Rewrite an xl.meta in an earlier layout: "1.0" to "1.2", or "1.3" with its two formats, as in "1.3/2/1"."""
+    described, rest = split(file.read_bytes())
+    _, _, count, *items = msgpack.Unpacker(io.BytesIO(described))
+    number, *formats = layout.split("/")
+    if formats:
+        # A summary has an id, a time, a signature from format 2 on, a type, flags, and the code from format 3 on.
+        kept = {"1": (0, 1, 3, 4), "2": range(5)}[formats[0]]
+        items[::2] = [msgpack.packb([msgpack.unpackb(each)[n] for n in kept]) for each in items[::2]]
+        file.write_bytes(joined(b"".join(map(msgpack.packb, (*map(int, formats), count, *items))), rest))
+        return
+    listed = b"\x81\xa8Versions" + msgpack.Packer().pack_array_header(count) + b"".join(items[::-2])
+    content = {
+        "1.0": b"XL2 1   " + listed,
+        "1.1": b"XL2 \1\0\1\0" + msgpack.packb(listed) + rest,
+        "1.2": b"XL2 \1\0\2\0" + joined(listed, rest)[len(HEAD) :],
+    }
+    file.write_bytes(content[number])
+
+
 def mark(folder, name, value, index=0):
     """Add system metadata to a version."""
     edit(folder, lambda entry: entry["V2Obj"]["MetaSys"].update({f"x-minio-internal-{name}": value}), index)

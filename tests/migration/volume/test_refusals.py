@@ -11,7 +11,7 @@ import pytest
 
 from loadtests.support.setups import certificate
 from tests.migration.volume import sample
-from tests.migration.volume.editing import edit, flip, mark, write_object
+from tests.migration.volume.editing import flip, mark, write_object
 from tests.migration.volume.lab import SSE_S3, Minio, OnVolume, files, view
 from tests.support.commands import MASTER_KEY
 from tests.support.components import require_root
@@ -47,11 +47,6 @@ def change_format(volume, change):
     (volume / ".minio.sys/format.json").write_text(json.dumps(fields))
 
 
-def patch(file, offset, content):
-    stored = file.read_bytes()
-    file.write_bytes(stored[:offset] + content + stored[offset + len(content) :])
-
-
 NEVER = {
     "file system mode": (lambda at: change_format(at, lambda it: it.update(format="fs")), "--origin BUCKET="),
     "several drives": (lambda at: change_format(at, lambda it: it.update(format="xl")), "bleepstore migrate DIR…"),
@@ -61,30 +56,17 @@ NEVER = {
         lambda at: write_object(at / ".minio.sys/pool.bin", b"\1\0\1\0" + msgpack.packb({"pls": [{}, {}]})),
         "several pools",
     ),
-    "xl.json": (lambda at: (at / "objects/small/xl.json").touch(), "objects/small/xl.json has the format"),
-    "newer xl.meta": (
-        lambda at: patch(at / "objects/small/xl.meta", 6, b"\4"),
-        "objects/small: xl.meta has the unknown",
-    ),
-    "legacy version": (lambda at: edit(at / "objects/small", lambda it: it.update(Type=3)), "the unknown type 3"),
-    "other compression": (lambda at: mark(at / "objects/packed", "compression", b"zstd"), "compressed in an unknown"),
     "linked key": (lambda at: (at / "objects/link").symlink_to("small"), "objects/link is a symbolic link"),
     "linked bucket": (lambda at: (at / "link").symlink_to("objects"), "volume/link is a symbolic link"),
     "pipe": (lambda at: ((at / "objects/p").mkdir(), os.mkfifo(at / "objects/p/xl.meta")), "is not a regular file"),
-    "unknown bucket setting": (
-        lambda at: write_object(
-            at / ".minio.sys/buckets/objects/.metadata.bin", b"\1\0\1\0" + msgpack.packb({"FirewallXML": b"<x/>"})
-        ),
-        "bucket objects: it has the unknown setting FirewallXML",
-    ),
 }
 
 
 @pytest.mark.parametrize("name", NEVER)
-def test_an_unknown_format_or_a_link_is_refused_whatever_is_skipped(ours, name):
+def test_an_unknown_drive_or_a_link_is_refused_whatever_is_skipped(ours, name):
     change, words = NEVER[name]
     change(ours.data_dir)
-    ours.environ[SKIP] = "damaged,etags,sse-c,tiered,undecryptable,identities"
+    ours.environ[SKIP] = "damaged,etags,sse-c,tiered,undecryptable,unknown-formats,identities"
     refused(ours, words)
 
 

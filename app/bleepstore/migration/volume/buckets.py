@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from bleepstore.migration.volume.documents import from_msgpack
-from bleepstore.migration.volume.obstacles import Obstacle, parsing
+from bleepstore.migration.volume.obstacles import UNKNOWN_FORMATS, Obstacle, parsing
 
 QUOTA: Final = "quota"
 
@@ -43,12 +43,12 @@ def key_of_settings(bucket: str) -> str:
 def parse(stored: bytes) -> Bucket:
     """Raises: Obstacle, also for an unknown setting, which could be a restriction."""
     if not stored.startswith(_FORMAT):
-        raise Obstacle("its settings have an unknown format")
+        raise Obstacle("its settings have an unknown format", UNKNOWN_FORMATS)
     with parsing("the file with its settings"):
         fields = from_msgpack(stored[len(_FORMAT) :])
         given = {name: value for name, value in fields.items() if isinstance(value, bytes) and value}
         if unknown := [name for name in given if name not in _SUBRESOURCES and not name.startswith(_TARGETS)]:
-            raise Obstacle(f"it has the unknown setting {unknown[0]}")
+            raise Obstacle(f"it has the unknown setting {unknown[0]}", UNKNOWN_FORMATS)
         documents = {_SUBRESOURCES[name]: value for name, value in given.items() if name in _SUBRESOURCES}
         time = fields["Created"].data  # seconds in eight bytes, and nanoseconds in four
         created_ms = max(int.from_bytes(time[:8], signed=True), 0) * 1_000 + int.from_bytes(time[8:12]) // 1_000_000

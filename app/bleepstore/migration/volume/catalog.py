@@ -18,7 +18,7 @@ from bleepstore.migration.volume import decryption, xl_meta
 from bleepstore.migration.volume.buckets import Bucket, key_of_settings, parse
 from bleepstore.migration.volume.drives import Drives, Stored
 from bleepstore.migration.volume.objects import Object, key_of, path_of
-from bleepstore.migration.volume.obstacles import BUCKET_NAMES, DAMAGED, OBJECT_TAGS, Obstacle
+from bleepstore.migration.volume.obstacles import BUCKET_NAMES, DAMAGED, OBJECT_TAGS, UNKNOWN_FORMATS, Obstacle
 from bleepstore.util.sized_cache import ENTRY_BYTES, SizedCache
 
 CACHE_MAX_BYTES: Final = 128 << 20  # without a cache, each of a key's versions would parse all the others
@@ -37,15 +37,17 @@ class Catalog:
         self._settings = SizedCache[str, Bucket](CACHE_MAX_BYTES)
 
     def buckets(self) -> list[str]:
-        return [each for each in self.drives.folders() if not _why_no_bucket(each)]
+        return [each for each in self.drives.folders() if not _why_no_bucket(each) and not self._why_skipped(each)]
 
     def report_other_folders(self) -> None:
-        """Name the folders whose names no bucket here can have. MinIO allows some that AWS reserves."""
+        """Name the folders that do not become buckets. MinIO allows some names that AWS reserves."""
         for name, reason in ((each, _why_no_bucket(each)) for each in self.drives.folders()):
             if reason and self._may_have_objects(name):
                 self._leave_out(name, f"bucket {name}", Obstacle(reason.rstrip("."), BUCKET_NAMES))
             elif reason:
                 self.report.note("An empty folder is left out, because no bucket can have its name", _readable(name))
+            elif obstacle := self._why_skipped(name):
+                self._leave_out(name, f"bucket {name}", obstacle)
 
     def settings(self, bucket: str) -> Bucket:
         """A bucket that was made with `mkdir` may have none."""
@@ -159,6 +161,15 @@ class Catalog:
         else:
             self.report.buckets[bucket].missing += 1
             self.report.fail(_readable(subject), _readable(obstacle.advice))
+
+    def _why_skipped(self, bucket: str) -> Obstacle | None:
+        """Unknown settings could restrict access, so they are only left out together with their bucket."""
+        if UNKNOWN_FORMATS in self.skipped:
+            try:
+                self.settings(bucket)
+            except Obstacle as error:
+                return error if error.kind == UNKNOWN_FORMATS else None
+        return None
 
     def _may_have_objects(self, folder: str) -> bool:
         obstacles: list[Obstacle] = []

@@ -18,7 +18,7 @@ from bleepstore.config import ConfigError
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
 from bleepstore.migration.volume import xl_meta
 from bleepstore.migration.volume.documents import from_json
-from bleepstore.migration.volume.obstacles import DAMAGED, Obstacle, parsing
+from bleepstore.migration.volume.obstacles import DAMAGED, UNKNOWN_FORMATS, Obstacle, parsing
 from bleepstore.migration.volume.shards import Shard, shard_bytes
 from bleepstore.migration.volume.xl_meta import Meta, Part, Span, Version
 
@@ -26,6 +26,7 @@ FORMAT_MAX_BYTES: Final = 1 << 20
 DEPTH_MAX: Final = 513  # a key of 1,024 bytes has up to 512 levels, and its parts are in a directory below it
 SINGLE: Final = "xl-single"
 
+_XL_JSON: Final = "xl.json"  # what MinIO wrote instead of xl.meta until 2020
 _FORMAT_FIELDS: Final = {"version", "format", "id", "xl", "this", "sets", "distributionAlgo"}
 _ABSENT: Final = (errno.ENOENT, errno.ENOTDIR, errno.ENAMETOOLONG)
 
@@ -108,7 +109,7 @@ class Drives:
         return sorted(name for name, count in counts.items() if count and 2 * count >= len(self.roots))
 
     def walk(self, top: str, complain: Complain, visit: Visit = lambda _: None) -> Iterator[str]:
-        """Yield each path below `top` that has an xl.meta on any drive, once and in no order.
+        """Yield each path below `top` that has an xl.meta or an xl.json on any drive, once and in no order.
 
         `visit` gets every file.
         """
@@ -118,7 +119,7 @@ class Drives:
                     complain(top, _link(start))
                     continue
                 for path in _walk(drive.root, top, complain, visit):
-                    if not any(os.path.isfile(f"{each.root}/{path}/{xl_meta.NAME}") for each in drives[:index]):
+                    if not any(_is_key(f"{each.root}/{path}") for each in drives[:index]):
                         yield path
 
     def versions(self, path: str) -> list[Stored]:
@@ -146,7 +147,7 @@ class Drives:
         metas, obstacle = {}, None
         for drive in drives:
             try:
-                metas[drive] = _meta(f"{drive.root}/{path}/{xl_meta.NAME}")
+                metas[drive] = _meta(f"{drive.root}/{path}")
             except Obstacle as error:
                 obstacle = error
         candidates: dict[str, list[Stored]] = {}
@@ -187,6 +188,10 @@ def read_file(path: str, read: Callable[[IO[bytes]], T]) -> T:
     raise _Absent(f"{path} is missing", DAMAGED) if stat.S_ISDIR(mode) else Obstacle(f"{path} is not a regular file")
 
 
+def has_meta(folder: str) -> bool:
+    return os.path.isfile(f"{folder}/{xl_meta.NAME}")
+
+
 class _Absent(Obstacle):
     pass
 
@@ -223,21 +228,25 @@ def _walk(root: str, path: str, complain: Complain, visit: Visit) -> Iterator[st
                     complain(path, _link(entry.path))
                 elif entry.is_dir():
                     yield from _walk(root, f"{path}/{entry.name}", complain, visit)
-                elif entry.name == "xl.json":
-                    complain(path, Obstacle(f"{entry.path} has the format that MinIO used until 2020"))
                 else:
                     visit(entry)
-                    if entry.name == xl_meta.NAME:
+                    if entry.name == xl_meta.NAME or (entry.name == _XL_JSON and not has_meta(f"{root}/{path}")):
                         yield path
     except OSError as error:
         if error.errno not in _ABSENT:
             complain(path, _explained(f"{root}/{path}", error))
 
 
-def _meta(path: str) -> Meta:
+def _is_key(folder: str) -> bool:
+    return has_meta(folder) or os.path.isfile(f"{folder}/{_XL_JSON}")
+
+
+def _meta(folder: str) -> Meta:
     try:
-        return read_file(path, xl_meta.parse)
+        return read_file(f"{folder}/{xl_meta.NAME}", xl_meta.parse)
     except _Absent:
+        if os.path.isfile(f"{folder}/{_XL_JSON}"):
+            raise Obstacle(f"{_XL_JSON} has the format that MinIO used until 2020", UNKNOWN_FORMATS) from None
         return Meta([], {})
 
 

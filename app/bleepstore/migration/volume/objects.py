@@ -20,7 +20,7 @@ from bleepstore.migration.versions import METADATA, Listed, Properties, encoded_
 from bleepstore.migration.volume import decryption, s2, shards
 from bleepstore.migration.volume.decryption import OVERHEAD_BYTES, PACKAGE_BYTES, PLAIN_BYTES, PREFIX, derived
 from bleepstore.migration.volume.drives import Drives, Stored
-from bleepstore.migration.volume.obstacles import DAMAGED, TIERED, Obstacle, parsing
+from bleepstore.migration.volume.obstacles import DAMAGED, TIERED, UNKNOWN_FORMATS, Obstacle, parsing
 from bleepstore.migration.volume.streams import sliced, varint
 from bleepstore.migration.volume.xl_meta import Part
 from bleepstore.replication.headers import ENCRYPTION
@@ -66,7 +66,7 @@ class Object:
             raise Obstacle("MinIO has moved it to a remote tier; copy it from the running MinIO", TIERED)
         self._is_compressed = "compression" in self._system
         if self._is_compressed and self._system["compression"] != _S2:
-            raise Obstacle("it is compressed in an unknown format")
+            raise Obstacle("it is compressed in an unknown format", UNKNOWN_FORMATS)
         self.scheme = decryption.scheme_of(self._system)
         self._secret = decryption.object_key(self._system, bucket, key, masters) if self.scheme else b""
         with parsing("its description"):

@@ -14,7 +14,8 @@ SSE_C: Final = "sse-c"
 TIERED: Final = "tiered"
 BUCKET_NAMES: Final = "bucket-names"
 OBJECT_TAGS: Final = "object-tags"
-OBJECT_KINDS: Final = (BUCKET_NAMES, DAMAGED, OBJECT_TAGS, SSE_C, TIERED, UNDECRYPTABLE)
+UNKNOWN_FORMATS: Final = "unknown-formats"
+OBJECT_KINDS: Final = (BUCKET_NAMES, DAMAGED, OBJECT_TAGS, SSE_C, TIERED, UNDECRYPTABLE, UNKNOWN_FORMATS)
 
 _OF_PARSERS: Final = (
     ValueError,

@@ -14,7 +14,7 @@ from bleepstore.config.minio.options import with_env_file
 from bleepstore.migration.volume import buckets, identities, server_settings, xl_meta
 from bleepstore.migration.volume.catalog import Catalog
 from bleepstore.migration.volume.drives import Drives, Visit, read_file
-from bleepstore.migration.volume.obstacles import Obstacle
+from bleepstore.migration.volume.obstacles import UNKNOWN_FORMATS, Obstacle
 from bleepstore.migration.volume.server_settings import CORS, OPENID, OPENID_ROLES, RESTRICTS, ROOT_ACCESS, Unsupported
 
 BLOCK_BYTES: Final = 4_096  # of a file system
@@ -113,7 +113,8 @@ def _check_settings(catalog: Catalog, bucket: str) -> None:
     try:
         documents = catalog.settings(bucket).documents
     except Obstacle as error:
-        catalog.report.fail(f"bucket {bucket}", error.message)
+        advice = f"; --skip {error.kind} leaves out the whole bucket" if error.kind == UNKNOWN_FORMATS else ""
+        catalog.report.fail(f"bucket {bucket}", error.message + advice)
         return
     if "replication" not in documents:
         return

@@ -5,11 +5,18 @@
 
 Everything after the first eight bytes is MessagePack, and the last two fields are optional. The checksum is the low 32
 bits of the XXH64 of `versions`, which are in order from the newest.
+
+MinIO rewrites the file only when its key changes, so the earlier layouts remain in use. In those, `versions` is the map
+{"Versions": [map, …]}, in order from the oldest:
+
+    | "XL2 " | 1 | 2 | bin: versions | uint: checksum | 1, one byte | map: version id to inline data |
+    | "XL2 " | 1 | 1 | bin: versions | 1, one byte | map: version id to inline data |
+    | "XL2 " | "1   " | versions |
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import IO, Any, Final, NamedTuple
 
 import msgpack
@@ -17,7 +24,7 @@ from awscrt.checksums import XXHash
 
 from bleepstore.domain.types import NULL_VERSION
 from bleepstore.migration.volume.documents import VALUE_BYTES, from_msgpack
-from bleepstore.migration.volume.obstacles import Obstacle, parsing
+from bleepstore.migration.volume.obstacles import UNKNOWN_FORMATS, Obstacle, parsing
 
 NAME: Final = "xl.meta"
 ITEM_MAX_BYTES: Final = 64 << 20  # the description of all versions, or the inline data of one
@@ -28,8 +35,10 @@ BLOCK_MAX_BYTES: Final = 16 << 20
 READ_BYTES: Final = 64 << 10
 
 _MAGIC: Final = b"XL2 "
-_FILE_FORMAT: Final = b"\1\0\3\0"
-_FORMATS: Final = (2, 3)
+_HEAD_BYTES: Final = 8
+_BARE, _UNCHECKED, _CHECKED, _INDEXED = range(4)  # the minor number of each layout
+_LAYOUTS: Final = {b"1   ": _BARE, b"\1\0\1\0": _UNCHECKED, b"\1\0\2\0": _CHECKED, b"\1\0\3\0": _INDEXED}
+_FORMATS: Final = (1, 2, 3)
 _OBJECT, _MARKER = 1, 2
 _INTERNAL: Final = "x-minio-internal-"
 _TIME_MAX_NS: Final = 1 << 63
@@ -77,21 +86,22 @@ class Meta(NamedTuple):
 def parse(file: IO[bytes]) -> Meta:
     """Read a whole xl.meta, without keeping its inline data. Raises: Obstacle, OSError."""
     with parsing(NAME):
-        items = _items_of(file)
-        versions, inline = _versions(_checked(items)), {}
+        layout, items = _layout_of(file), _unpacker(file)
+        described, inline = _described(layout, items), {}
+        versions = _versions(_indexed(described)) if layout == _INDEXED else _versions(_listed(described))[::-1]
         ids = {each.id for each in versions}
         for _ in range(_count(items.read_map_header()) if items.read_bytes(1) else 0):
             version_id, start = _bytes(items.unpack()).decode(), items.tell()
             items.unpack()  # `skip` would follow a container through a file of any size
             if version_id in ids:
-                inline[version_id] = len(_MAGIC + _FILE_FORMAT) + start, items.tell() - start
+                inline[version_id] = _HEAD_BYTES + start, items.tell() - start
         return Meta(versions, inline)
 
 
 def description(file: IO[bytes]) -> bytes:
     """Return the bytes that describe the versions, which change with every change of the key. Raises as `parse`."""
     with parsing(NAME):
-        return _checked(_items_of(file))
+        return _described(_layout_of(file), _unpacker(file))
 
 
 def inline_data(item: bytes) -> bytes:
@@ -99,12 +109,14 @@ def inline_data(item: bytes) -> bytes:
         return _bytes(from_msgpack(item) or b"")
 
 
-def _items_of(file: IO[bytes]) -> msgpack.Unpacker:
+def _layout_of(file: IO[bytes]) -> int:
     if file.read(len(_MAGIC)) != _MAGIC:
         raise ValueError("it does not begin as such a file does")
-    if (found := file.read(len(_FILE_FORMAT))) != _FILE_FORMAT:
-        raise Obstacle(f"{NAME} has the unknown format {found.hex()}")
-    return _unpacker(file)
+    if len(found := file.read(_HEAD_BYTES - len(_MAGIC))) < _HEAD_BYTES - len(_MAGIC):
+        raise msgpack.OutOfData
+    if found not in _LAYOUTS:
+        raise Obstacle(f"{NAME} has the unknown format {found.hex()}", UNKNOWN_FORMATS)
+    return _LAYOUTS[found]
 
 
 def _unpacker(file: IO[bytes] | None) -> msgpack.Unpacker:
@@ -114,22 +126,44 @@ def _unpacker(file: IO[bytes] | None) -> msgpack.Unpacker:
     )
 
 
-def _checked(items: msgpack.Unpacker) -> bytes:
+def _described(layout: int, items: msgpack.Unpacker) -> bytes:
+    if layout == _BARE:
+        return _bytes(items.read_bytes(ITEM_MAX_BYTES))
     described = _bytes(items.unpack())
-    if items.unpack() != int.from_bytes(XXHash.compute_xxhash64(described)[-4:]):
+    if layout != _UNCHECKED and items.unpack() != int.from_bytes(XXHash.compute_xxhash64(described)[-4:]):
         raise ValueError("its checksum is wrong")
     return described
 
 
-def _versions(described: bytes) -> list[Version]:
+def _indexed(described: bytes) -> Iterator[bytes]:
+    """Yield each version's map. The formats differ in the summaries, which are not needed."""
     items = _unpacker(None)
     items.feed(described)
     if any(each not in _FORMATS for each in (items.unpack(), items.unpack())):
-        raise Obstacle(f"{NAME} describes its versions in an unknown format")
-    versions, memory_bytes = [], 0
+        raise Obstacle(f"{NAME} describes its versions in an unknown format", UNKNOWN_FORMATS)
     for _ in range(_count(items.unpack())):
         items.unpack()
-        versions.append(_version(from_msgpack(_bytes(items.unpack()), raw=True)))
+        yield _bytes(items.unpack())
+
+
+def _listed(described: bytes) -> Iterator[bytes]:
+    """Yield each version's map, from one of the earlier layouts."""
+    items = _unpacker(None)
+    items.feed(described)
+    if (items.read_map_header(), items.unpack()) != (1, b"Versions"):
+        raise ValueError("it has no list of versions")
+    for _ in range(_count(items.read_array_header())):
+        start = items.tell()
+        items.skip()
+        yield described[start : items.tell()]
+    if items.tell() < len(described):
+        raise ValueError("it has bytes after its end")
+
+
+def _versions(maps: Iterator[bytes]) -> list[Version]:
+    versions, memory_bytes = [], 0
+    for packed in maps:
+        versions.append(_version(from_msgpack(packed, raw=True)))
         memory_bytes += versions[-1].memory_bytes
         if memory_bytes > VERSIONS_MAX_BYTES:
             raise ValueError(f"its versions would take more than {VERSIONS_MAX_BYTES >> 20} MiB of memory")
@@ -144,7 +178,8 @@ def _count(declared: object) -> int:
 
 def _version(entry: dict[bytes, Any]) -> Version:
     if entry[b"Type"] not in (_OBJECT, _MARKER):
-        raise Obstacle(f"a version has the unknown type {entry[b'Type']!r}, as after an upgrade from xl.json")
+        reason = f"a version has the unknown type {entry[b'Type']!r}, as after an upgrade from xl.json"
+        raise Obstacle(reason, UNKNOWN_FORMATS)
     is_marker = entry[b"Type"] == _MARKER
     fields = entry[b"DelObj" if is_marker else b"V2Obj"]
     user = {_name(name): text.decode("latin-1") for name, text in (fields.get(b"MetaUsr") or {}).items()}
