@@ -22,6 +22,7 @@ from bleepstore.domain.policy.model import Policy, Verdict
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.runtime import paced
 from bleepstore.s3.access.authorize import PolicyContext
+from bleepstore.s3.slashes import stored_key
 
 bp = flask.Blueprint("access", __name__)
 
@@ -54,7 +55,7 @@ def check_user_access(name: str) -> dict[str, Any]:
         return {"allowed": False, "reason": "The user is disabled.", "statements": []}
 
     bucket = lookup.bucket(call().store, query.need("bucket"))
-    key = None if action == LIST else query.need("key")
+    key = None if action == LIST else stored_key(call().store, bucket.name, query.need("key"))
     version = _version(bucket, key) if key and action == "s3:GetObject" else None
     listing = {"s3:prefix": (query.text("key") or "",), "s3:delimiter": ("/",)} if key is None else {}
     context = access.ContextOverride(PolicyContext(replace(call().permissions.request, principal=principal)), listing)

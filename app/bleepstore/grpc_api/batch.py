@@ -46,18 +46,25 @@ async def batch_get(call: Call, request: pb.BatchGetRequest) -> None:
 def _unambiguous_runs(keys: Sequence[str]) -> list[list[str]]:
     """Split the keys so that, within a run, each file name stands for one key. Nearly every batch is a single run.
 
-    The keys "/a" and "%2Fa" have the same name in an archive. If one were skipped, nothing would show which.
+    The keys "/a" and "%2Fa" have the same name in an archive. If one were skipped, nothing would show which. In a
+    bucket that treats slashes as MinIO does, the same goes for "/a" and "a".
     """
     runs: list[list[str]] = [[]]
     owners: dict[str, str] = {}
     for key in keys:
         check_key(key)
-        name = member_name(key, size_bytes=1)
-        if owners.setdefault(name, key) != key:
+        names = _names_of(key, size_bytes=1)
+        if any(owners.get(name, key) != key for name in names):
             runs.append([])
-            owners = {name: key}
+            owners = {}
+        owners |= dict.fromkeys(names, key)
         runs[-1].append(key)
     return runs
+
+
+def _names_of(key: str, size_bytes: int) -> list[str]:
+    """Return the names that a key's file can have, depending on the bucket's rule for slashes."""
+    return [member_name(each, size_bytes) for each in {key, key.lstrip("/") or key}]
 
 
 class Repacker:
@@ -99,7 +106,7 @@ class Repacker:
     def _key_of(self, name: str, size_bytes: int) -> str:
         """Return the key of the next file, passing over the keys that the worker has skipped."""
         for key in self._keys:
-            if key == name or member_name(key, size_bytes) == name:
+            if key == name or name in _names_of(key, size_bytes):
                 return key
         raise AssertionError("the archive has a file that was not requested")
 

@@ -28,6 +28,10 @@ def read_further_keys(path: str, buckets: Collection[str]) -> dict[str, list[str
         if quoted := _QUOTED.fullmatch(line):
             line = quoted[1].replace('""', '"')
         bucket, _, key = line.removeprefix("s3://").removeprefix("/").partition("/")
+        if (
+            key.startswith("/") and bucket in buckets
+        ):  # MinIO would answer for another key, whose copy would get this one
+            raise ConfigError(f"--keys: {path}, line {number}: name {key!r} as it is stored, without a leading slash")
         if key.strip() and bucket in buckets:
             keys.setdefault(bucket, []).append(key)
         elif line and not line.startswith("#"):

@@ -11,7 +11,7 @@ from bleepstore.core.encryption.selection import choose_encryption, is_md5
 from bleepstore.core.maintenance.move_rows import Rows
 from bleepstore.core.objects import copies, read, replicas, write
 from bleepstore.core.store import Store
-from bleepstore.domain import object_lock
+from bleepstore.domain import object_lock, slashes
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.config.names import LIFECYCLE
 from bleepstore.domain.config.replication import Rule, rules_of
@@ -38,6 +38,8 @@ class LocalBucket(Destination):
 
     def put(self, version: Version, rule: Rule) -> str:
         store, bucket = self._store, self._bucket()
+        if slashes.affects(bucket, version.key):
+            raise Rejected(slashes.refusal(bucket, version.key).message)
         if version.is_delete_marker:
             replicas.add_marker(store, bucket, version.key, version.version_id, version.modified_ms, bucket.owner_id)
         elif self._find(version) is None:

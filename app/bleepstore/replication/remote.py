@@ -119,10 +119,11 @@ class RemoteBucket(Destination):
         self.created = created
 
     def _head(self, key: str, version_id: str) -> Found | None:
+        query = [("versionId", version_id)] if version_id else []
+        # This header keeps a BleepStore from describing the key without the slash instead (specs/slashes.md).
+        exact = REPLICATING if self.keeps_ids and (key[:1] == "/" or "//" in key) else []
         try:
-            return _described(
-                self._client.request("HEAD", key, [("versionId", version_id)] if version_id else ()).headers
-            )
+            return _described(self._client.request("HEAD", key, query, exact).headers)
         except Rejected as error:
             if error.answer == 405 or error.is_marker:
                 return Found(version_id, is_marker=True)

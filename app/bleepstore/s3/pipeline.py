@@ -33,8 +33,9 @@ from bleepstore.domain.errors import (
     S3Error,
 )
 from bleepstore.domain.names import READER_HEADER, bucket_of_host, check_key, new_request_id
+from bleepstore.domain.slashes import DOCUMENT as SLASHES
 from bleepstore.domain.types import Bucket, Lookup
-from bleepstore.s3 import awaited_rebuild
+from bleepstore.s3 import awaited_rebuild, slashes
 from bleepstore.s3.access.authorize import authorise, look_up_target, require_served
 from bleepstore.s3.error_responses import ErrorResponder, with_admin_hint
 from bleepstore.s3.outcome import Counts, Outcome, Recorder, RequestTracker
@@ -265,6 +266,10 @@ class Pipeline:
         """Raises: InvalidURI."""
         return parse_target(incoming.raw_target, incoming.headers.get("host") or "", self._settings.domains)
 
+    def stored_key(self, bucket: str, key: str) -> str:
+        """Return the key that `handle` will use for the one in a request's path. Raises: S3Error."""
+        return slashes.stored_key(self._store, bucket, key)
+
     def _dispatch(
         self,
         incoming: Incoming,
@@ -302,7 +307,12 @@ class Pipeline:
         if found is None:
             found = request.looked_up = look_up_target(request)
         if found is not None:
-            self._on_bucket(outcome, found.bucket, incoming, page, request)
+            try:
+                if rule.copies or (SLASHES in found.bucket.documents and _may_have_slashes(request)):
+                    slashes.apply(request)
+                    outcome.key = request.target.key or ""
+            finally:  # a refusal belongs in the bucket's access log too
+                self._on_bucket(outcome, found.bucket, incoming, page, request)
         if incoming.on_authorised is None:
             _admit(request)
         else:
@@ -420,6 +430,11 @@ class Pipeline:
             return self.router.match(method, target, query, headers), None
         except S3Error as error:
             return None, error
+
+
+def _may_have_slashes(request: S3Request) -> bool:
+    name = request.target.key or request.query.get("prefix") or ""
+    return name[:1] == "/" or "//" in name
 
 
 def _admit(request: S3Request) -> None:

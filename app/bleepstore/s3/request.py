@@ -285,6 +285,7 @@ class S3Request:
     is_replica: bool = False  # set by views for a write that another server replicates to this one
     on_authorised: Callable[[S3Request], None] | None = None  # for PostObject, whose view authorises; see `Incoming`
     _payload: CountedPayload | None = None
+    is_prefix_trimmed: bool = False  # `query` lacks the leading slash that the client sent; see slashes.py
 
     @property
     def operation_name(self) -> str:

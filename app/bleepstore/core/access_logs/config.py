@@ -24,6 +24,7 @@ from bleepstore.domain.errors import (
     S3NotImplemented,
 )
 from bleepstore.domain.names import HOST_ID, check_key, new_op_id, new_request_id
+from bleepstore.domain.slashes import require_exact
 from bleepstore.domain.types import Bucket, Version
 
 UNIQUE_LENGTH = 16
@@ -64,6 +65,7 @@ def put_configuration(
         key = access_logs.object_key(source, new, now_ms, now_ms, "0" * UNIQUE_LENGTH)
         check_key(key)
         target = target_for(store, source, new)
+        require_exact(target, key)
         if new.grants and access.is_enforced(target):
             raise AccessControlListNotSupported(
                 "The target bucket does not allow ACLs, so TargetGrants cannot be used."

@@ -26,6 +26,7 @@ from bleepstore.domain.errors import (
     SlowDown,
 )
 from bleepstore.domain.names import check_key
+from bleepstore.domain.slashes import require_exact
 from bleepstore.domain.types import Condition, ListQuery, Version
 
 BATCH_INLINE_MAX_BYTES = 16 << 20  # inline data that one commit may have to rewrite
@@ -158,6 +159,7 @@ class PrefixRenamer:
     def _checked(self, pair: Pair) -> Pair | None:
         try:
             check_key(pair.key)
+            require_exact(self._bucket, pair.key)
         except S3Error as error:
             self._skip(pair, f"is not a valid key: {error.message}")
             return None

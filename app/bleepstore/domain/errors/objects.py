@@ -25,6 +25,10 @@ class IdempotencyParameterMismatch(S3Error):
     )
 
 
+class InvalidObjectName(S3Error):
+    code, status, default = "XMinioInvalidObjectName", 400, "The key has a leading or doubled slash."
+
+
 class InvalidWriteOffset(S3Error):
     code, status, default = (
         "InvalidWriteOffset",

@@ -25,6 +25,7 @@ from bleepstore.domain.errors import (
     TooManyConfigurations,
 )
 from bleepstore.domain.names import check_key, new_op_id
+from bleepstore.domain.slashes import require_exact
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.jobs.reports import destinations, status
 
@@ -117,6 +118,7 @@ def _check_destination(
     described = None if spec is None else Encryption(spec.kind, "", spec.key_id)
     for key in destinations.Layout.of(source, new.id, destination).examples(kind, now_ms):
         check_key(key)
+        require_exact(bucket, key)
         permit(bucket, Version(bucket.name, key, "", 0, True, False, bucket.owner_id, now_ms, encryption=described))
     if spec is not None:
         store.keys.make(spec)  # raises if the master key cannot be used

@@ -18,7 +18,7 @@ from bleepstore.domain.errors import NoSuchKey, NoSuchVersion, S3Error
 from bleepstore.domain.principals import Principal
 from bleepstore.jobs.batch import roles
 from bleepstore.jobs.batch.session import Block, RequestFailed, Target
-from bleepstore.s3 import internal_client
+from bleepstore.s3 import internal_client, slashes
 from bleepstore.s3.batch import definitions
 from bleepstore.s3.batch.operations import Header
 from bleepstore.s3.outcome import Recorder
@@ -59,12 +59,14 @@ class RoleSession:
 
     def run(self, task: Task) -> TaskResult:
         template, headers = self._template, self._template.headers
-        target = _target(*task, template.subresource)
-        if template.target_bucket is not None:
-            headers += (("x-amz-copy-source", target),)
-            target = _target(template.target_bucket, template.target_prefix + task.key)
         rule = _REPLICATE if self._job.operation == REPLICATE else None
         try:
+            # A copy gets the key that its source is stored under, however the manifest spells that.
+            task = task._replace(key=slashes.stored_key(self._server.store, task.bucket, task.key))
+            target = _target(*task, template.subresource)
+            if template.target_bucket is not None:
+                headers += (("x-amz-copy-source", target),)
+                target = _target(template.target_bucket, template.target_prefix + task.key)
             self._send(template.method, target, (*headers, *self._precondition(task)), template.body, rule)
         except RequestFailed as error:
             return error.result

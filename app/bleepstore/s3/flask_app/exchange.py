@@ -75,6 +75,12 @@ class Exchange:
         self.operation, self.view_args = (
             identify(backing.pipeline, incoming, self._routed) if website is None else identify_page(website, incoming)
         )
+        self._failure: S3Error | None = None
+        if "key" in (names := self.view_args):
+            try:
+                names["key"] = backing.pipeline.stored_key(names["bucket"], names["key"])
+            except S3Error as error:  # the hooks may see another key than the pipeline would, so that must not run
+                self._failure = error.with_traceback(None)
 
     def __enter__(self) -> None:
         environ, wire = self._environ, self._incoming.wire
@@ -94,6 +100,8 @@ class Exchange:
         """Run the request through the pipeline, and return what a Flask view does."""
         if self._tracker is not None:
             raise RuntimeError("the view of an S3 request can run only once")
+        if self._failure is not None:
+            return self.refuse(self._failure)
         if self._website is None or self._backing.websites is None:
             response, self._tracker = self._backing.pipeline.handle(self._incoming, self._routed)
         else:

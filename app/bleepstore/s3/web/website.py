@@ -9,12 +9,14 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final, NoReturn
 
 from bleepstore.core import lookup
 from bleepstore.core.buckets import website
+from bleepstore.core.buckets.slashes import resolve
 from bleepstore.core.store import Store
+from bleepstore.domain import slashes
 from bleepstore.domain.config import cors
 from bleepstore.domain.config.access_logs import DOCUMENT as LOGGING_DOCUMENT
 from bleepstore.domain.config.names import METRICS
@@ -40,6 +42,7 @@ from bleepstore.s3.response import VARY, finalise
 from bleepstore.s3.routing.service_paths import LISTENER, WEBSITE
 from bleepstore.s3.routing.target import parse_target
 from bleepstore.s3.settings import Settings
+from bleepstore.s3.slashes import stored_key
 from bleepstore.s3.views.objects.object import bp as object_blueprint
 from bleepstore.s3.web.cors_headers import CrossOriginRequest
 from bleepstore.s3.web.error_page import error_page
@@ -176,6 +179,9 @@ class Websites:
         )
         bucket = lookup.bucket(self._store, bucket_name)
         outcome.has_bucket = True
+        if slashes.affects(bucket, key):  # before the routing rules, which test its prefix
+            outcome.key = resolve(self._store, bucket, key) or key.lstrip("/")
+            visit = replace(visit, visited=visited._replace(key=outcome.key))
         self._observe(visit, bucket)
         if page is not None:
             page.enter(bucket)
@@ -272,7 +278,7 @@ class Websites:
         if not headers.asks_for_all:
             headers = Headers((name, value) for name, value in headers if name not in _PAGE_CONDITIONS)
         try:
-            request = self._request(visit, key, headers)
+            request = self._request(visit, stored_key(self._store, visit.outcome.bucket, key), headers)
             response: S3Response = request.rule.view(request)
         except S3Error as other:
             if other.status >= 500:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.domain import conditions
+from bleepstore.domain import conditions, slashes
 from bleepstore.domain.errors import InvalidRequest, InvalidURI, S3Error, S3NotImplemented
 from bleepstore.domain.names import check_key, shown
 from bleepstore.domain.types import Condition
@@ -85,6 +86,8 @@ class _ObjectMapper:
                 return None  # the archive's root directory
             name += "/"
         key = self._prefix + name
+        if slashes.affects(self._request.bucket, key):  # MinIO merges the slashes in an archive's names
+            key = re.sub("//+", "/", key).lstrip("/")
         try:
             _check_file(file, name)
             check_key(key)

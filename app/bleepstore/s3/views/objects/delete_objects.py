@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bleepstore.auth.authz.resource import ContextOverride
+from bleepstore.core.buckets.slashes import resolve_all
 from bleepstore.core.objects import write as objects
 from bleepstore.core.objects.write import DeleteTarget
+from bleepstore.domain import slashes
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, NoSuchVersion, S3Error
 from bleepstore.domain.names import check_key, is_version_id
@@ -42,22 +45,36 @@ def delete_objects(request: S3Request) -> S3Response:
     document = xml.read.read_delete(read_all(request.payload, xml.read.DELETE_MAX_BYTES))
     permissions = _ItemPermissions(request)
 
-    errors = [_item_error(item, permissions) for item in paced(document.items)]
+    items, refused = _resolved(request, document.items)
+    errors = [_item_error(item, permissions, refused) for item in paced(items)]
     targets = [
         DeleteTarget(item.key, item.version_id, _condition(item), permissions.may_bypass(item))
-        for item, error in zip(document.items, errors, strict=True)
+        for item, error in zip(items, errors, strict=True)
         if error is None
     ]
     owner_id = request.principal.id or request.bucket.owner_id
     removed = iter(objects.delete_objects(request.store, request.bucket.name, owner_id, targets))
     outcomes = [
-        _outcome(item, next(removed) if error is None else error)
-        for item, error in zip(document.items, errors, strict=True)
+        _outcome(item, next(removed) if error is None else error) for item, error in zip(items, errors, strict=True)
     ]
     if documents.ACCESS_LOG in request.bucket.documents:
         access_logs.log_deletions(request, outcomes)
     shown = [outcome for outcome in outcomes if isinstance(outcome, xml.results.NotDeleted) or not document.quiet]
     return xml_response(xml.results.delete_result(shown))
+
+
+def _resolved(
+    request: S3Request, items: Sequence[xml.read.DeleteItem]
+) -> tuple[Sequence[xml.read.DeleteItem], dict[str, S3Error]]:
+    """Return the items with the keys that they mean, and the error for each key whose slashes the bucket refuses."""
+    bucket = request.bucket
+    if slashes.DOCUMENT not in bucket.documents:
+        return items, {}
+    changed = resolve_all(request.store, bucket, [item.key for item in items])
+    return (
+        [replace(item, key=key) if (key := changed.get(item.key)) else item for item in items],
+        {sent: slashes.refusal(bucket, sent) for sent, key in changed.items() if key is None},
+    )
 
 
 def _outcome(item: xml.read.DeleteItem, removed: Removed | S3Error) -> xml.results.Deleted | xml.results.NotDeleted:
@@ -105,13 +122,15 @@ class _ItemPermissions:
         return lambda name: context.policy_value(name, None)
 
 
-def _item_error(item: xml.read.DeleteItem, permissions: _ItemPermissions) -> S3Error | None:
+def _item_error(
+    item: xml.read.DeleteItem, permissions: _ItemPermissions, refused: Mapping[str, S3Error]
+) -> S3Error | None:
     """Return the error that prevents deleting this item, or None if it may be deleted."""
     try:
         check_key(item.key)
         if item.version_id is not None and not is_version_id(item.version_id):
             return NoSuchVersion()
-        return None if permissions.may_delete(item) else AccessDenied()
+        return refused.get(item.key) if permissions.may_delete(item) else AccessDenied()
     except S3Error as error:
         return error
 

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
 from bleepstore.core import iterate, lookup
+from bleepstore.core.buckets.slashes import resolve_all
 from bleepstore.core.objects import versions
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, BlobMissing, InvalidArgument, InvalidRequest, NoSuchKey
@@ -65,6 +66,8 @@ def download_objects(request: S3Request) -> S3Response:
 @bp.post("/<bucket>", subresource=ARCHIVE, action="s3:GetObject", parameters=(_UNREADABLE,))
 def download_listed_objects(request: S3Request) -> S3Response:
     keys = _keys_in(read_all(request.payload, LIST_MAX_BYTES))
+    if changed := resolve_all(request.store, request.bucket, keys):
+        keys = [changed.get(key) or key for key in keys]  # a key that the bucket refuses is missing
     finder = _Finder(request, is_list=True)
     return _archive(request, finder.find(keys) if finder.skips_unreadable else finder.require_all(keys), finder)
 

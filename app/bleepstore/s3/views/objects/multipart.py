@@ -11,7 +11,7 @@ from bleepstore.domain import ranges
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchUpload
 from bleepstore.domain.multipart import replica_id_of
 from bleepstore.domain.types import Checksum, Upload, UploadQuery
-from bleepstore.s3 import xml
+from bleepstore.s3 import slashes, xml
 from bleepstore.s3.access.authorize import authorise, disambiguate_source, may, may_use_any_upload, policies_apply
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.access.kms import DECRYPT, GENERATE, require_kms
@@ -190,9 +190,12 @@ def list_multipart_uploads(request: S3Request) -> S3Response:
         after_upload_id=upload_id_marker or None,
         limit=limit_parameter(parameters, "max-uploads", UPLOADS_PAGE_MAX),
     )
+    page = uploads.list_uploads(request.store, query)
+    if request.is_prefix_trimmed:
+        query, page = slashes.uploads_as_named(query, page)
     document = xml.listings.list_multipart_uploads_result(
         query,
-        uploads.list_uploads(request.store, query),
+        page,
         upload_id_marker=upload_id_marker,
         directory=request.store.directory,
         encode=encodes_urls(parameters),

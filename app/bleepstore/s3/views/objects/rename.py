@@ -22,6 +22,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import check_key
 from bleepstore.domain.renames import Token
 from bleepstore.domain.types import Condition, Published, Version
+from bleepstore.s3 import slashes
 from bleepstore.s3.access.authorize import PolicyContext, authorise, may, policies_apply
 from bleepstore.s3.access.conditional import require_comparable
 from bleepstore.s3.access.kms import DECRYPT, require_kms, require_kms_for_new
@@ -108,7 +109,7 @@ def _source(request: S3Request, plus: str = "+") -> str:
 
     A bare "+" is read as `plus`.
 
-    Raises: InvalidRequest, InvalidArgument, KeyTooLongError.
+    Raises: InvalidRequest, InvalidArgument, KeyTooLongError, InvalidObjectName.
     """
     raw = request.headers.get(SOURCE)
     if raw is None:
@@ -119,7 +120,7 @@ def _source(request: S3Request, plus: str = "+") -> str:
     except UnicodeError:
         raise InvalidArgument.about(SOURCE, raw, "The source is not UTF-8.") from None
     check_key(key)
-    return key
+    return slashes.key_in(request, key)
 
 
 def _require_unambiguous(request: S3Request) -> None:
