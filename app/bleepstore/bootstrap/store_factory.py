@@ -156,6 +156,10 @@ def check_master_keys(
 
 def ensure_default_buckets(config: Config, store: Store) -> None:
     """Create the missing buckets of `server.default_buckets` and `attach_as`, in open metadata. Raises: S3Error."""
+    if config.is_like_minio and store.metadata.name == "memory":  # what recovery stores in this engine is lost
+        from bleepstore.core.buckets import slashes
+
+        slashes.adopt_if_new(store)
     buckets = config.server.default_buckets
     if buckets and not store.why_read_only():
         from bleepstore.core.buckets import defaults as default_buckets

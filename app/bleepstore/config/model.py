@@ -324,6 +324,7 @@ class Config:
     # Not a setting. The directory with MinIO's files, if the store is in its folder .bleepstore.
     minio_volume: str = field(default="", compare=False)
     runs_lifecycle: bool = field(default=True, compare=False)  # not a setting; false while a take-over fills the store
+    is_taking_over: bool = field(default=False, compare=False)  # not a setting; true while a take-over fills the store
 
     @property
     def admin_address(self) -> str:

@@ -19,6 +19,7 @@ from bleepstore.domain.config.names import FORK, READ_ONLY
 from bleepstore.domain.errors import AccessDenied, BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.principals import Principal
+from bleepstore.domain.slashes import DOCUMENT as SLASHES
 from bleepstore.domain.types import NULL_VERSION, Bucket, Guard, ListQuery, Removal, Version, Versioning
 from bleepstore.history.batches import PAGE_ROWS, Batch, Step, commit_removals
 from bleepstore.history.jobs import Job, Outcome
@@ -77,8 +78,7 @@ def planned(store: Store, job: Job, source: Bucket, creator: Principal) -> Bucke
         READ_ONLY: WHY_FROZEN if order.is_read_only else WHY_UNFINISHED,
         public_access.DOCUMENT: public_access.dump(blocked),
     }
-    if encryption.DOCUMENT in source.documents:
-        documents[encryption.DOCUMENT] = source.documents[encryption.DOCUMENT]
+    documents |= {kind: text for kind, text in source.documents.items() if kind in (encryption.DOCUMENT, SLASHES)}
     bucket = Bucket(0, order.target, creator.id, source.region, job.began_ms, documents=documents)
     if store.placement is not None and store.placement.name_for(bucket) != store.placement.name_for(source):
         documents[placement.DOCUMENT] = placement.document(store.placement.name_for(source))

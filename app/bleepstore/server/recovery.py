@@ -24,6 +24,7 @@ from bleepstore.bootstrap.store_factory import (
     ensure_default_buckets,
 )
 from bleepstore.config.kinds import ConfigError
+from bleepstore.core.buckets import slashes
 from bleepstore.core.import_state import require_finished
 from bleepstore.core.ownership.check import PlaceForeign
 from bleepstore.core.ownership.monitor import OwnershipMonitor
@@ -99,6 +100,10 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
             problem := tier.log.why_unused() or (tier.ownership.check_at_start() if checks_cold_tier else "")
         ):
             _print(problem)
+        if config.is_taking_over:
+            slashes.adopt(store)
+        elif config.is_like_minio:
+            slashes.adopt_if_new(store)
         unavailable = store.delete_gate.start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
         for text in backend_warnings(unavailable):
             _print(text)

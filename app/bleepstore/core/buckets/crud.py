@@ -20,6 +20,7 @@ from contextlib import suppress
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import placement
 from bleepstore.core.buckets import object_lock
+from bleepstore.core.buckets.slashes import for_new_bucket
 from bleepstore.core.feed.describe import op_id
 from bleepstore.core.store import KnownUsers, Store
 from bleepstore.domain import acl as acls, special_buckets
@@ -108,6 +109,7 @@ def create_bucket(store: Store, spec: BucketSpec, more: Mapping[str, str] | None
     documents = {**_documents(spec), **(more or {})}
     if backend is not None:
         documents[placement.DOCUMENT] = placement.document(backend)
+    documents |= for_new_bucket(store, documents)
     versioning = Versioning.UNVERSIONED
     if spec.has_object_lock:
         object_lock.require_engine(store)

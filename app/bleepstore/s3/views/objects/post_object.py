@@ -13,7 +13,7 @@ from bleepstore.domain.errors import InvalidArgument, S3NotImplemented
 from bleepstore.domain.names import check_key, shown
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.tags import OBJECT_TAGS_MAX
-from bleepstore.s3 import xml
+from bleepstore.s3 import slashes, xml
 from bleepstore.s3.access.authorize import authorise
 from bleepstore.s3.parsing.body import expected_in
 from bleepstore.s3.parsing.headers import reject_write_offset
@@ -68,11 +68,13 @@ def post_object(request: S3Request) -> S3Response:
         principal=principal,
         is_signed=not principal.is_anonymous,
     )
+    slashes.apply(posted)  # the form's policy has tested the key as it was sent
+    request.posted = (principal, posted.key)
     authorise(posted)
     if request.on_authorised is not None:
         request.on_authorised(posted)
     request.response_headers = posted.response_headers
-    check_key(key)
+    check_key(posted.key)
     reject_write_offset(posted.headers)
     form.file.expected = expected_in(posted.headers)
     new = new_object(posted)
