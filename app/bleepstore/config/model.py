@@ -325,6 +325,8 @@ class Config:
     minio_volume: str = field(default="", compare=False)
     runs_lifecycle: bool = field(default=True, compare=False)  # not a setting; false while a take-over fills the store
     is_taking_over: bool = field(default=False, compare=False)  # not a setting; true while a take-over fills the store
+    # Not a setting. The name and the kind of each MinIO variable that config/minio/restrictions.py lists.
+    unsupported_variables: tuple[tuple[str, str], ...] = field(default=(), compare=False)
 
     @property
     def admin_address(self) -> str:
