@@ -107,6 +107,7 @@ def _private(config: Config) -> Config:
         is_like_minio=False,
         further_pairs=(),
         runs_lifecycle=False,
+        is_taking_over=True,
     )
     changed = {"auth.enabled": True, "encryption.by_default": False, "metadata.sqlite.synchronous": "full"}
     return fill(quiet, {**changed, "storage.origins": (), "storage.scrub_every_days": 0})

@@ -13,7 +13,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.config.names import FORK, ORIGIN
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.slashes import DOCUMENT, MINIO, affects
-from bleepstore.domain.types import Bucket, BucketQuery
+from bleepstore.domain.types import Bucket
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import LOOK_UPS_MAX
 
@@ -23,7 +23,7 @@ def adopt_if_new(store: Store) -> None:
     metadata = store.metadata
     if not metadata.keeps_notes or (properties.SESSION.text(metadata) and metadata.name != "memory"):
         return
-    if not (store.why_read_only() or metadata.list_buckets(BucketQuery(limit=1)).entries):
+    if not (store.why_read_only() or any(iterate.bucket_names(metadata))):
         properties.SLASHES.update(metadata, lambda _: MINIO)
 
 
