@@ -14,6 +14,7 @@ import signal
 import socket
 import threading
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from logging import ERROR, INFO, WARNING, getLogger
 from typing import Any, Final, Protocol
@@ -67,8 +68,16 @@ class Placeholder(Protocol):
 
 
 class Supervisor:
-    def __init__(self, services: Services, channel: socket.socket, placeholder: Placeholder, drain_s: float) -> None:
+    def __init__(
+        self,
+        services: Services,
+        channel: socket.socket,
+        placeholder: Placeholder,
+        drain_s: float,
+        on_listening: Callable[[], None],
+    ) -> None:
         """`channel` comes from `forker.start`. `drain_s` is the time that Gunicorn gives its requests when it stops."""
+        self._on_listening = on_listening
         self._services = services
         self._channel = channel
         self._placeholder = placeholder
@@ -241,6 +250,7 @@ class Supervisor:
             self._pid = int(number)
         elif word == b"listening":
             self._is_listening, self._failure = True, ""
+            self._on_listening()
             if self._owes_reload:
                 self._send_signal(signal.SIGHUP)
         elif word == b"exit":

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
 # Commands such as `restore` take the data directory's ordinary lock while the supervisor keeps running.
 LOCK_NAME: Final = ".supervisor.lock"
+NOTIFY_SOCKET: Final = "NOTIFY_SOCKET"
 
 RunMaster = Callable[["Config", Reread | None, Supervision], object]
 
@@ -61,7 +62,7 @@ def supervise(
             services = ClusterNode(config, activity) if config.is_cluster else Machine(config, activity)
             if config.manages_rqlite and (warning := rqlited.stock_warning(config)):
                 getLogger("bleepstore.cluster").warning("rqlited.unpatched", extra={"advice": warning})
-            supervisor = Supervisor(services, channel, placeholder, config.server.shutdown_timeout_s)
+            supervisor = Supervisor(services, channel, placeholder, config.server.shutdown_timeout_s, _notify_systemd)
             services.server.route("node.pause", supervisor.pause, (Refusal, ValueError))
             raft_directory = os.path.join(config.cluster.data_dir, RAFT_DIRECTORY)
             services.server.route("node.room", lambda _: {"bytes": joining.room_bytes(raft_directory)})
@@ -73,6 +74,7 @@ def supervise(
 
 
 def _master(config: Config, reread: Reread | None, run_master: RunMaster, supervision: Supervision) -> None:
+    os.environ.pop(NOTIFY_SOCKET, None)  # Gunicorn would send its own message, which systemd rejects with a warning
     try:
         if supervision.must_reload and reread is not None:
             config = reread_or_keep(config, reread)
@@ -80,6 +82,14 @@ def _master(config: Config, reread: Reread | None, run_master: RunMaster, superv
     except ConfigError as error:
         sys.stderr.write(f"bleepstore: {with_user_advice(str(error))}\n")
         raise SystemExit(EXIT_USAGE) from None
+
+
+def _notify_systemd() -> None:
+    """Report that the server is ready. By default, systemd believes only the process that it has started."""
+    if NOTIFY_SOCKET in os.environ:
+        from gunicorn.systemd import sd_notify
+
+        sd_notify("READY=1", getLogger("bleepstore.cluster"))
 
 
 def _port_problem(config: Config) -> str | None:
