@@ -37,6 +37,7 @@ from bleepstore.util import xml_reader
 DOCUMENT_MAX_BYTES: Final = 16 << 20  # more than the longest page of a listing
 
 ACCESS_KEY, SECRET_KEY, SESSION_TOKEN = "x-access-key", "x-secret-key", "x-session-token"
+BINARY_SECRET_KEY = "x-secret-key-bin"  # in UTF-8, because gRPC limits other metadata to ASCII
 
 # Metadata that becomes an S3 header. None of these selects another operation or changes the framing of the body. The
 # workers believe x-forwarded-* only if the caller is one of `server.trusted_proxies`.
@@ -134,13 +135,14 @@ class Call:
         return exchange
 
 
-def credential_in(metadata: Mapping[str, str], address: str, *, is_secure: bool) -> Credential | None:
+def credential_in(metadata: Mapping[str, str | bytes], address: str, *, is_secure: bool) -> Credential | None:
     """Return the keys that a caller presents, or None for an anonymous call. A worker verifies them."""
-    if metadata.keys().isdisjoint((ACCESS_KEY, SECRET_KEY, SESSION_TOKEN, "authorization")):
+    if metadata.keys().isdisjoint((ACCESS_KEY, SECRET_KEY, BINARY_SECRET_KEY, SESSION_TOKEN, "authorization")):
         return None
     if not (is_secure or is_loopback(address)):
         raise AccessDenied("Credentials are accepted only over TLS or from a loopback address.")
-    access_key, secret_key = metadata.get(ACCESS_KEY), metadata.get(SECRET_KEY)
+    keys = metadata.get(ACCESS_KEY, ""), metadata.get(SECRET_KEY) or metadata.get(BINARY_SECRET_KEY, "")
+    access_key, secret_key = (each.decode(errors="replace") if isinstance(each, bytes) else each for each in keys)
     if not (access_key and secret_key):
         raise MissingSecurityHeader(f"Send the metadata {ACCESS_KEY} and {SECRET_KEY}, or no credentials at all.")
     if _has_separator(access_key):

@@ -110,11 +110,11 @@ def check_env_file_remains(in_force: Config, wanted: Config) -> None:
 def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
     """Return the settings given by MinIO's environment variables, as {setting: (value, variable name)}.
 
-    Empty variables are ignored.
+    As in MinIO, the white space around a value does not count, and empty variables are ignored.
     """
     given: dict[str, tuple[str, str]] = {}
     for variable, path in VARIABLES.items():
-        value = environ.get(variable, "")
+        value = environ.get(variable, "").strip()
         # A key can be given directly or in a file. The first variable that is set wins.
         is_set = path in given or f"{path}_file" in given or path.removesuffix("_file") in given
         if path == "server.default_buckets":

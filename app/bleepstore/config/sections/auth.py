@@ -7,7 +7,7 @@ from dataclasses import field
 from bleepstore.config.kinds import Flag, FlagOr, Text, secret_setting, setting
 from bleepstore.config.paths.relative import FilePath
 from bleepstore.config.sections.storage import endpoint
-from bleepstore.config.values.addresses import printable, token
+from bleepstore.config.values.addresses import passphrase, printable, token
 from bleepstore.config.values.users import User, Users
 from bleepstore.util.frozen import frozen_dataclass
 
@@ -34,7 +34,7 @@ class Auth:
     access_key_file: str = setting("", FilePath(), "file to read access_key from")
     secret_key: str = secret_setting(
         "the root user's secret key; the default is accepted only if server.host is a loopback address",
-        printable,
+        passphrase,
         DEFAULT_SECRET_KEY,
     )
     secret_key_file: str = setting("", FilePath(), "file to read secret_key from")
@@ -75,11 +75,11 @@ class Auth:
         "file with a bearer token to send to the OpenID provider, as Kubernetes requires; the token may be rotated",
     )
     identity_key: str = secret_setting(
-        "passphrase that encrypts the secret keys of users kept in the metadata; empty: use secret_key", printable
+        "passphrase that encrypts the secret keys of users kept in the metadata; empty: use secret_key", passphrase
     )
     identity_key_file: str = setting("", FilePath(), "file to read identity_key from")
     former_identity_key: str = secret_setting(
-        "previous identity_key or secret_key; set it for the first start after changing that key", printable
+        "previous identity_key or secret_key; set it for the first start after changing that key", passphrase
     )
     former_identity_key_file: str = setting("", FilePath(), "file to read former_identity_key from")
     # Not a setting. The identity and secret keys as written in the configuration file, before ${NAME} was expanded.

@@ -67,6 +67,15 @@ def printable(text: str, chars_max: int = CREDENTIAL_CHARS_MAX) -> str | None:
     return f"expected at most {chars_max} ASCII characters without spaces"
 
 
+def passphrase(text: str) -> str | None:
+    """Return an error message unless `text` can be a secret that is only ever hashed, as UTF-8."""
+    if any("\ud800" <= char <= "\udfff" for char in text):  # how Python reads other bytes from the environment
+        return "expected text in UTF-8"
+    if text != text.strip() or len(text) > CREDENTIAL_CHARS_MAX:
+        return f"expected at most {CREDENTIAL_CHARS_MAX} characters, without a space at either end"
+    return None
+
+
 def token(text: str) -> str | None:
     """Return an error message unless `text` is a valid bearer token: ASCII, without spaces, and not too long."""
     return printable(text, TOKEN_CHARS_MAX)
