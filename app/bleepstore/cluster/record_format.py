@@ -17,7 +17,8 @@ GUARDS: Final = 2  # buckets can be read-only, and can have origins
 ZONES: Final = 3  # the layout can have zones
 FORKS: Final = 4  # buckets can be forks, and jobs can pause their lifecycle rules
 FINDINGS: Final = 5  # scans of origins respect the bucket document ORIGIN_FINDINGS
-NEWEST: Final = FINDINGS
+ACCOUNTS: Final = 6  # a tenant's account number in a bucket policy does not mean root
+NEWEST: Final = ACCOUNTS
 
 
 class RecordFormat:

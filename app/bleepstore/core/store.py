@@ -82,6 +82,7 @@ class NodeUpgrades:
 
     know_arrivals: Callable[[], bool] = lambda: True  # replicas have a time of arrival
     check_guards: Callable[[], bool] = lambda: True  # buckets can be read-only, and can have origins
+    know_accounts: Callable[[], bool] = lambda: True  # a bucket policy can name a tenant by its account number
     observe_findings: Callable[[], bool] = lambda: True  # scans of origins observe the document ORIGIN_FINDINGS
 
 
