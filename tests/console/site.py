@@ -150,6 +150,11 @@ def hidden(page: str) -> dict[str, str]:
     }
 
 
+def action_on(page: requests.Response, part: str) -> str:
+    """Return the first URL that a page posts to and that contains the regular expression `part`."""
+    return html.unescape(re.search(f'hx-post="([^"]*{part}[^"]*)"', page.text)[1])
+
+
 def names(page: str) -> list[str]:
     """Return the names in a page's tables."""
     return [html.unescape(each) for each in re.findall(r'<a class="name".*?<bdi>(.*?)</bdi>', page, re.DOTALL)]

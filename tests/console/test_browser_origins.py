@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.console.buttons import CHANGES, buttons
-from tests.console.site import ROOT, Site, at, settings
+from tests.console.site import ROOT, Site, action_on, at, settings
 from tests.support.jobs import allow
 from tests.support.origins import Attached, with_origins, write_files
 
@@ -61,6 +61,14 @@ def test_page_follows_a_failing_first_scan_and_discards_the_bucket(site, new_tab
     tab.submit("Discard", {}, "Discard", "This bucket is gone")
     assert site.client().post(at("photos", "/origin/options"), origin="usb", copy="all").status_code == 404
     assert site.s3.list_buckets()["Buckets"] == []
+
+
+def test_stale_options_keep_the_newer_ones(site):
+    photos, client = Attached(site.server, "photos").attach("nas"), site.client()
+    stale = action_on(client.get(at("photos", "/origin")), "origin/options")
+    photos.call("PUT", origin="nas", scan_every_s=3_600)
+    fresh = action_on(client.get(at("photos", "/origin")), "origin/options")
+    assert [client.post(each, copy="never").status_code for each in (stale, fresh)] == [409, 204]
 
 
 def test_the_file_list_says_that_scans_fail(site, new_tab, tmp_path):

@@ -14,16 +14,11 @@ import requests
 from bleepstore.console.objects.bulk import DELETE_KEYS
 from bleepstore.console.objects.json_text import indented
 from bleepstore.console.objects.tables import from_records
-from tests.console.site import ROOT, at, in_folder, names
+from tests.console.site import ROOT, action_on, at, in_folder, names
 from tests.support.exchange import exchange
 from tests.support.signing import Draft, sign
 
 ODD_KEYS = ("../up", "a//b", " spaced ", "line\nend", "nul\0", "100% +?#&", "größe 日本")
-
-
-def action_on(page, part):
-    """Return the first URL that a page posts to and that contains `part`."""
-    return html.unescape(re.search(f'hx-post="([^"]*{part}[^"]*)"', page.text)[1])
 
 
 def test_odd_keys_survive_every_action(site, root):
@@ -58,8 +53,9 @@ def test_copy_keeps_encryption_tags_and_metadata(site, root):
 def test_copy_to_another_bucket_never_loses_a_kms_key(site, root, source, default):
     bucket, other = site.bucket(), site.bucket()
     site.s3.put_object(Bucket=bucket, Key="a", ServerSideEncryption=source)
-    assert root.post(at(other, "/settings/encryption"), algorithm=default).ok
-    assert root.post(at(other, "/settings/encryption"), algorithm="aws:kms", key_id="typo").status_code == 400
+    form = action_on(root.get(at(other, "/settings")), "settings/encryption")
+    assert root.post(form, algorithm="aws:kms", key_id="typo").status_code == 400
+    assert root.post(form, algorithm=default).ok
     root.bulk(bucket, "copy", "a", to_bucket=other)
     assert site.s3.head_object(Bucket=other, Key="a")["ServerSideEncryption"] == "aws:kms"
 
@@ -167,6 +163,12 @@ def test_search_applies_each_criterion_and_hides_what_the_visitor_may_not_read(s
     for criteria in ({"tag": "state"}, {"tag": "state=final"}, {"metadata": "by=ann"}):
         assert (root.search(bucket, **criteria), lister.search(bucket, prefix="team/", **criteria)) == (["team/a"], [])
     assert lister.get(at(bucket, "/search/hits")).status_code == 403
+
+
+def test_search_below_a_folder_stays_within_it(site, root):
+    bucket = site.bucket({"photos/a": b"", "photos-private/a": b"", "photos.txt": b""})
+    assert root.search(bucket, prefix="photos") == root.search(bucket, prefix="photos/") == ["photos/a"]
+    assert 'name="prefix" value="photos/"' in root.get(at(bucket, "/search", prefix="photos")).text
 
 
 def test_narrow_user_is_led_to_their_folder_and_offered_what_they_may_do(site):

@@ -75,8 +75,10 @@ def moment_ms(name: str, now_ms: int) -> int:
 
 
 def pairs() -> dict[str, str]:
-    """Return the rows of a table of names and values, except those without a name."""
-    rows = [(name, value) for name, value in zip(several("name"), several("value"), strict=False) if name.strip()]
+    """Return the rows of a table of names and values, except the empty ones."""
+    rows = [row for row in zip(several("name"), several("value"), strict=False) if "".join(row).strip()]
+    if not all(name.strip() for name, _ in rows):
+        raise Failure("Each value needs a name.")
     if len(dict(rows)) < len(rows):
         raise Failure("Two rows have the same name.")
     return dict(rows)

@@ -79,6 +79,8 @@ def from_preset() -> str:
     if chosen == "custom":
         return forms.required("document")
     if chosen not in presets.ACTIONS:
+        if bucket or prefix:
+            raise Failure("Choose the kind of access to this bucket or folder, or clear both fields.")
         return ""
     if "/" in bucket:
         raise Failure("A bucket's name has no slash. Put the rest into Folder.")

@@ -50,7 +50,8 @@ def progress(bucket: str) -> str | flask.Response:
 
 @bp.post("/buckets/<bucket>/origin/options")
 def set_options(bucket: str) -> flask.Response:
-    gateway.admin("GET", "buckets", bucket, "origin")  # so that an old page does not bring a discarded bucket back
+    report = gateway.admin("GET", "buckets", bucket, "origin")  # an old page must not bring a discarded bucket back
+    forms.require_unchanged([report["origin"], report["copy"], report["scan_every_s"]])
     _put(bucket)
     return done("Saved the options.")
 

@@ -28,7 +28,7 @@ def page(bucket: str) -> str:
 def add_rule(bucket: str) -> flask.Response:
     setting, destination = Setting(bucket, "replication"), forms.required("destination_bucket")
     document, arn = setting.read(), S3_ARN + destination
-    if forms.text("endpoint"):
+    if any(map(forms.text, ("endpoint", "region", "access_key", "secret_key"))):
         remote = {name: forms.required(name) for name in ("endpoint", "access_key", "secret_key")}
         arn = gateway.admin(
             "POST", "buckets", bucket, "targets", body={**remote, "bucket": destination, "region": forms.text("region")}

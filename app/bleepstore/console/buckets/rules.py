@@ -48,6 +48,12 @@ class Setting:
         self._headers = only(reply.headers, (SMALL_OBJECTS,))
         return reply.document
 
+    def read_unchanged(self) -> xml.Element:
+        """Like `read`, but reject a form whose page showed another document."""
+        document = self.read()
+        forms.require_unchanged(document)
+        return document
+
     def write(self, document: xml.Element) -> None:
         gateway.s3("PUT", self._path, document, self._headers)
 

@@ -9,7 +9,7 @@ from bleepstore.console.buckets.rules import Setting
 from bleepstore.console.context import may
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects import reach
-from bleepstore.console.pages import done, render
+from bleepstore.console.pages import counted, done, render
 from bleepstore.domain.encryption import SSE_KMS, EncryptionSpec
 
 bp = flask.Blueprint("settings", __name__)
@@ -37,6 +37,8 @@ def set_versioning(bucket: str) -> flask.Response:
 
 @bp.post("/settings/quota")
 def set_quota(bucket: str) -> flask.Response:
+    quota = gateway.admin("GET", "buckets", bucket, "quota")
+    forms.require_unchanged([quota["max_bytes"], quota["max_objects"]])
     gateway.admin(
         "PUT",
         "buckets",
@@ -49,24 +51,24 @@ def set_quota(bucket: str) -> flask.Response:
 
 @bp.post("/settings/encryption")
 def set_encryption(bucket: str) -> flask.Response:
-    setting, algorithm = Setting(bucket, "encryption"), forms.text("algorithm")
+    setting, algorithm, key_id = Setting(bucket, "encryption"), forms.text("algorithm"), forms.text("key_id")
+    current = setting.read_unchanged()
+    if key_id and algorithm != SSE_KMS:
+        raise Failure("Choose SSE-KMS to use this key, or clear the key.")
     if algorithm == SSE_KMS:  # S3 accepts an unknown key, and every upload would then fail
-        spec = EncryptionSpec(SSE_KMS, forms.text("key_id"))
+        spec = EncryptionSpec(SSE_KMS, key_id)
         gateway.run(
             "ConsoleTestKey",
             "s3:PutEncryptionConfiguration",
             gateway.target(bucket),
             lambda request: request.store.keys.make(spec),
         )
-    default = {
-        "SSEAlgorithm": algorithm,
-        "KMSMasterKeyID": None if algorithm == "AES256" else forms.text("key_id") or None,
-    }
+    default = {"SSEAlgorithm": algorithm, "KMSMasterKeyID": key_id or None}
     document = xml.build(
         "ServerSideEncryptionConfiguration", Rule={"ApplyServerSideEncryptionByDefault": default if algorithm else None}
     )
     kept = ("BlockedEncryptionTypes", "BucketKeyEnabled") if algorithm else ("BlockedEncryptionTypes",)
-    document[0].extend(each for each in setting.read().findall("Rule/*") if each.tag in kept)
+    document[0].extend(each for each in current.findall("Rule/*") if each.tag in kept)
     if len(document[0]):
         setting.write(document)
     else:
@@ -76,12 +78,17 @@ def set_encryption(bucket: str) -> flask.Response:
 
 @bp.post("/settings/lock")
 def set_lock(bucket: str) -> flask.Response:
-    mode, period = forms.text("mode"), forms.number("period")
+    setting, mode, period = Setting(bucket, "object-lock"), forms.text("mode"), forms.number("period")
+    setting.read_unchanged()
+    if period and not mode:
+        raise Failure("Choose a mode for this period, or clear the period.")
     if mode and not period:
         raise Failure("Say how long new versions are kept.")
-    rule = {"DefaultRetention": {"Mode": mode, "Years" if forms.text("unit") == "Years" else "Days": period}}
-    Setting(bucket, "object-lock").replace(ObjectLockEnabled="Enabled", Rule=rule if mode else None)
-    return done("Saved Object Lock.")
+    unit = "Year" if forms.text("unit") == "Years" else "Day"
+    rule = {"DefaultRetention": {"Mode": mode, f"{unit}s": period}}
+    setting.replace(ObjectLockEnabled="Enabled", Rule=rule if mode else None)
+    outcome = f"are kept for {counted(period, unit.lower())}" if period else "get no default retention"
+    return done(f"Saved Object Lock. New versions {outcome}.")
 
 
 @bp.post("/delete")

@@ -50,12 +50,14 @@ def set_website(bucket: str) -> flask.Response:
         IndexDocument={"Suffix": forms.required("index_page")},
         ErrorDocument={"Key": error_page} if error_page else None,
     )
-    document.extend(setting.read().findall("RoutingRules"))
+    document.extend(setting.read_unchanged().findall("RoutingRules"))
     setting.write(document)
     return done("Saved the website.")
 
 
 @bp.post("/settings/website/remove")
 def remove_website(bucket: str) -> flask.Response:
-    Setting(bucket, "website").delete()
+    setting = Setting(bucket, "website")
+    setting.read_unchanged()
+    setting.delete()
     return done("The bucket is no longer a website.")

@@ -71,6 +71,8 @@ def set_metadata(bucket: str) -> flask.Response:
         name = typed.strip().lower().removeprefix(properties.META)
         if not _HEADER_NAME.fullmatch(name):
             raise Failure(f"{typed} is not a valid name. Use ASCII letters, digits and hyphens.")
+        if properties.META + name in described:
+            raise Failure("Two rows have the same name. Upper and lower case count as the same.")
         described[properties.META + name] = properties.to_header(value, head.get(properties.META + name, ""))
     copying.copy(address, address, described, {"if-match": described["etag"]})
     return done("Saved the metadata.")
@@ -78,15 +80,19 @@ def set_metadata(bucket: str) -> flask.Response:
 
 @bp.post("/object/retention")
 def set_retention(bucket: str) -> flask.Response:
-    mode, until_ms = forms.text("mode"), forms.day_ms("until")
+    address, mode, until_ms = Address.requested(bucket), forms.text("mode"), forms.day_ms("until")
+    head = address.head()
+    stored = head.get("x-amz-object-lock-retain-until-date", "")  # with a time of day, which the form does not show
+    forms.require_unchanged([head.get("x-amz-object-lock-mode", ""), stored])
+    if until_ms is not None and not mode:
+        raise Failure("Choose a mode for this date, or clear the date.")
     if mode and until_ms is None:
         raise Failure("Choose the date until which the version is kept.")
-    stored = forms.text("stored")  # it may have a time of day, which the form does not show
     until = stored if stored[:10] == forms.text("until") else iso_date(until_ms or 0)
     document = xml.build("Retention", Mode=mode, RetainUntilDate=until) if mode else xml.build("Retention")
     bypass = {"x-amz-bypass-governance-retention": "true" if forms.text("bypass") else None}
-    gateway.s3("PUT", Address.requested(bucket).target("retention"), document, bypass)
-    return done("Saved the retention.")
+    gateway.s3("PUT", address.target("retention"), document, bypass)
+    return done("Saved the retention." if mode else "This version has no retention period.")
 
 
 @bp.post("/object/legal-hold")

@@ -82,9 +82,23 @@ on("htmx:afterSettle", "*", () => {
 });
 on("done", "*", async (element, { detail }) => {
   if (element.matches("[hx-trigger^=every]")) element.remove(); // another poll would load the page a second time
+  const unsaved = [...document.querySelectorAll("[data-edited]")].filter((form) => !form.contains(element));
   await visit(detail.location);
-  notify(detail.message);
+  const titles = detail.location ? "" : unsaved.map(putBack).join(", ");
+  notify(titles ? `${detail.message} Not saved: ${titles}.` : detail.message, Boolean(titles));
 });
+
+on("input", "section.card > form[hx-post]", (form) => (form.dataset.edited = ""));
+
+/** Types an earlier page's values into its form again, unless the stored ones have changed. Returns the form's title. */
+function putBack(earlier) {
+  const form = find(`form[hx-post="${CSS.escape(earlier.getAttribute("hx-post"))}"]`); // the URL has the fingerprint
+  if (form) {
+    for (const [name, value] of new FormData(earlier)) form.elements[name].value = value;
+    form.dataset.edited = "";
+  }
+  return earlier.parentElement.querySelector("h2").textContent;
+}
 
 /** The console's errors are plain text. Anything else comes from a proxy. */
 export function messageOf(xhr) {

@@ -15,7 +15,10 @@ on("click", "[data-removes-pair]", ({ parentElement: pair }) => {
 
 const isCustom = () => find("#preset-field").value === "custom";
 
-on("input", "form:has(#presets) textarea", () => (find("#preset-field").value = "custom"));
+on("input", "form:has(#presets)", (_, { target }) => {
+  if (target.matches("textarea")) find("#preset-field").value = "custom";
+  for (const input of document.querySelectorAll("#presets input")) input.disabled = isCustom(); // only the JSON counts
+});
 on("htmx:beforeRequest", "#presets", (_, event) => isCustom() && event.preventDefault());
 on("htmx:afterRequest", "#presets", (_, { detail }) => {
   if (detail.successful && !isCustom()) find("#document-field").value = detail.xhr.responseText;
