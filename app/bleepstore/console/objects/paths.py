@@ -13,7 +13,7 @@ def parent(key: str) -> str:
 
 
 def as_folder(prefix: str) -> str:
-    """Complete a typed address. Otherwise, sharing or rewinding "photos" would include "photos-private/"."""
+    """Complete a typed address. Otherwise, sharing or searching "photos" would include "photos-private/"."""
     return prefix if not prefix or prefix.endswith("/") else f"{prefix}/"
 
 

@@ -13,7 +13,7 @@ import flask
 from bleepstore import runtime
 from bleepstore.console import forms, gateway
 from bleepstore.console.errors import Failure
-from bleepstore.console.objects import listing, reach
+from bleepstore.console.objects import listing, paths, reach
 from bleepstore.console.pacing import give_way
 from bleepstore.console.pages import render
 from bleepstore.core import lookup
@@ -96,19 +96,15 @@ class Slice(NamedTuple):
 
 @bp.get("/search")
 def page(bucket: str) -> str:
-    return render(
-        "objects/search",
-        bucket=bucket,
-        prefix=forms.exact("prefix"),
-        can=reach.in_folder(bucket, forms.exact("prefix")),
-    )
+    prefix = paths.as_folder(forms.exact("prefix"))
+    return render("objects/search", bucket=bucket, prefix=prefix, can=reach.in_folder(bucket, prefix))
 
 
 @bp.get("/search/hits")
 def hits(bucket: str) -> str:
     criteria, earlier = Criteria.requested(), forms.number("found") or 0
     rows = WHOLE_SCAN_ROWS if criteria.tag or criteria.metadata else SCAN_ROWS
-    query = ListQuery(bucket, forms.exact("prefix"), "", forms.exact("after"), rows, with_owners=False)
+    query = ListQuery(bucket, paths.as_folder(forms.exact("prefix")), "", forms.exact("after"), rows, with_owners=False)
     wanted = min(SLICE_HITS, ROUND_HITS - earlier % ROUND_HITS)
     result = gateway.run(
         "ConsoleSearch", "s3:ListBucket", listing.target(query), partial(_scan, query, criteria, wanted)
