@@ -6,14 +6,14 @@ import io
 import json
 import zipfile
 import zlib
-from typing import Any, Final
+from typing import Final
 
 from bleepstore.config import ConfigError
 from bleepstore.config.state_file.schema import Entry, State
 from bleepstore.core.identities.records import BUILT_IN
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.identities import ROOT
-from bleepstore.migration.minio_policies import translated
+from bleepstore.migration.minio_policies import tidied, translated
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service
 from bleepstore.migration.volume.client import VolumeClient
@@ -51,15 +51,6 @@ def read(source: Service, path: str | None, report: Report) -> State:
         else:
             report.fail("identities", f"MinIO does not export them ({error}); use its root keys, or --skip identities")
         return {}
-
-
-def tidied(policy: Any) -> Any:
-    """Sort a policy's lists of texts, because MinIO writes them in another order each time."""
-    if isinstance(policy, dict):
-        return {key: tidied(each) for key, each in policy.items()}
-    if isinstance(policy, list):
-        return sorted(policy) if all(isinstance(each, str) for each in policy) else [tidied(each) for each in policy]
-    return policy
 
 
 def _unpacked(export: bytes) -> dict[str, Entry]:

@@ -9,6 +9,9 @@
 | `aws:userid` is the user's name | `aws:username` |
 | A bucket policy applies only to anonymous requests | Grants to named principals are left out |
 
+A copy from MinIO gets all of these. A policy that arrives through MinIO's admin API may have been written for either
+reading, so it is only `restricted` (specs/decisions/0101).
+
 tests/migration/volume/test_rights.py compares the results with those of real MinIO releases.
 """
 
@@ -17,7 +20,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable
+from contextlib import suppress
+from datetime import datetime
 from fnmatch import fnmatchcase
+from ipaddress import ip_network
 from typing import Any, Final
 
 from bleepstore.config.state_file.schema import Entry
@@ -32,6 +38,7 @@ _FOR_VERSIONS: Final = {
 _PUBLISHING: Final = ("s3:PutBucketAcl", "s3:PutBucketPublicAccessBlock")
 _WHOLE_BUCKET: Final = re.compile(r"(arn:aws:s3:::[^/*?]*\*?)/\**")
 _USER_ID: Final = re.compile(r'(?i)(?<=["{])aws:userid(?="\s*:|\})')
+_USER_ID_VARIABLE: Final = re.compile(r"(?i)\$\{aws:userid\}")
 _LISTS: Final = ("Action", "NotAction", "Resource", "NotResource")
 
 
@@ -43,6 +50,28 @@ def translated(policy: Any) -> Any:
     return policy | {
         "Statement": [_statement(each) if isinstance(each, dict) else each for each in policy["Statement"]]
     }
+
+
+def restricted(policy: Entry) -> Entry:
+    """Return a valid identity policy with only the rewrites that take rights away. They add to it, and remove nothing."""
+    statements = [_restricted(each) for each in _list(policy["Statement"])]
+    copies = [copy for each in statements if each["Effect"] == "Deny" and (copy := _denied_by_name(each)) != each]
+    statements += [_without_sid(each) for each in copies if _without_sid(each) not in statements]
+    return policy if statements == _list(policy["Statement"]) else policy | {"Statement": statements}
+
+
+def is_translation(stored: Entry, sent: Entry) -> bool:
+    """Return whether a copy from MinIO would have turned `sent` into `stored`. Both must be valid."""
+    return _meaning(stored) == _meaning(translated(sent | {"Statement": _list(sent["Statement"])}))
+
+
+def tidied(policy: Any) -> Any:
+    """Sort a policy's lists of texts, because MinIO writes them in another order each time."""
+    if isinstance(policy, dict):
+        return {key: tidied(each) for key, each in policy.items()}
+    if isinstance(policy, list):
+        return sorted(policy) if all(isinstance(each, str) for each in policy) else [tidied(each) for each in policy]
+    return policy
 
 
 def for_anonymous(policy: Any) -> Any:
@@ -65,10 +94,85 @@ def _statement(given: Entry) -> Entry:
     if "Principal" not in statement:  # in a bucket policy, MinIO takes resources as AWS does
         for name in statement.keys() & {"Resource", "NotResource"}:
             resources = _texts(statement[name])
-            statement[name] = sorted(
-                {*resources, *(each[1] for each in map(_WHOLE_BUCKET.fullmatch, resources) if each)}
-            )
+            statement[name] = sorted({*resources, *_whole_buckets(resources)})
     return statement
+
+
+def _restricted(given: Entry) -> Entry:
+    """Extend the lists in which a further entry takes rights away."""
+    statement, allows = dict(given), given["Effect"] == "Allow"
+    actions, resources = ("NotAction", "NotResource") if allows else ("Action", "Resource")
+    if actions in statement:
+        _extend(statement, actions, _actions(_texts(statement[actions]), grants=False))
+    if resources in statement:
+        _extend(statement, resources, _by_name(statement[resources]) if allows else ())
+        _extend(statement, resources, _whole_buckets(_texts(statement[resources])))
+    if allows and "Condition" in statement:
+        statement["Condition"] = {operator: dict(keys) for operator, keys in given["Condition"].items()}
+        for operator in (each for each in given["Condition"] if "Not" in each):
+            for key, values in given["Condition"][operator].items():
+                _extend(statement["Condition"][operator], _key_by_name(key), _by_name(values))
+    return statement
+
+
+def _denied_by_name(deny: Entry) -> Entry:
+    """Return a Deny that has the user's name for `aws:userid`, wherever a match makes the statement apply."""
+    copy = dict(deny)
+    if "Resource" in deny and (resources := _by_name(deny["Resource"])) != _list(deny["Resource"]):
+        copy["Resource"] = resources
+    for operator, keys in deny.get("Condition", {}).items():
+        renamed = {_key_by_name(key): _by_name(values) for key, values in keys.items()}
+        if "Not" not in operator and renamed != {key: _list(values) for key, values in keys.items()}:
+            copy["Condition"] = copy["Condition"] | {operator: renamed}
+    return copy
+
+
+def _by_name(values: Any) -> list[Any]:
+    return [_USER_ID_VARIABLE.sub("${aws:username}", each) if isinstance(each, str) else each for each in _list(values)]
+
+
+def _key_by_name(key: str) -> str:
+    return "aws:username" if key.lower() == "aws:userid" else key
+
+
+def _extend(lists: Entry, name: str, more: Iterable[Any]) -> None:
+    given = _list(lists.get(name, []))
+    known = set(given)
+    if added := [each for each in dict.fromkeys(more) if each not in known]:
+        lists[name] = [*given, *added]
+
+
+def _without_sid(statement: Entry) -> Entry:
+    return {name: value for name, value in statement.items() if name != "Sid"}
+
+
+def _meaning(policy: Entry) -> object:
+    """Return a policy without the differences that MinIO makes when it stores one."""
+    return policy.get("Version"), {
+        (
+            each["Effect"],
+            *(frozenset(_texts(each.get(name, ()))) for name in _LISTS),
+            frozenset(
+                (operator, key, frozenset(_operand(operator, value) for value in _list(values)))
+                for operator, keys in each.get("Condition", {}).items()
+                for key, values in keys.items()
+            ),
+        )
+        for each in _list(policy["Statement"])
+    }
+
+
+def _operand(operator: str, value: Any) -> object:
+    with suppress(ValueError):
+        if "IpAddress" in operator:
+            return ip_network(str(value), strict=False)
+        if "Date" in operator:
+            return datetime.fromisoformat(str(value))
+    return str(value).lower() if isinstance(value, bool) else str(value)
+
+
+def _whole_buckets(resources: list[str]) -> list[str]:
+    return [each[1] for each in map(_WHOLE_BUCKET.fullmatch, resources) if each]
 
 
 def _actions(given: list[str], *, grants: bool) -> list[str]:
@@ -85,8 +189,12 @@ def _actions(given: list[str], *, grants: bool) -> list[str]:
 
 
 def _covers(patterns: Iterable[str], action: str) -> bool:
-    return any(fnmatchcase(action, each) for each in patterns)
+    return any(fnmatchcase(action.lower(), each.lower()) for each in patterns)
 
 
 def _texts(value: Any) -> list[str]:
-    return [str(each) for each in (value if isinstance(value, list | tuple) else [value])]
+    return [str(each) for each in _list(value)]
+
+
+def _list(value: Any) -> list[Any]:
+    return list(value) if isinstance(value, list | tuple) else [value]

@@ -18,7 +18,7 @@ from bleepstore.migration import minio_policies
 from bleepstore.migration.admin_api import AdminApi
 from bleepstore.migration.comparison import Losses
 from bleepstore.migration.journal import Journal
-from bleepstore.migration.minio_iam import tidied
+from bleepstore.migration.minio_policies import tidied
 from bleepstore.migration.report import ONLY_HERE, Report
 from bleepstore.migration.service import Service
 from bleepstore.s3_client.client import Pairs

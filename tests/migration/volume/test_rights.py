@@ -49,7 +49,20 @@ POLICIES = {
     "allow-others": [statement("Allow", "GetObject PutBucketPolicy", kind="NotAction")],
     "deny-others": all_but("GetObject ListBucket", kind="NotAction"),
     "named-by-bucket": [statement("Allow", "ListAllMyBuckets")],
+    "all-but-by-id": [statement("Allow", "*", Condition={"StringNotEquals": {"aws:userid": "all-but-by-id"}})],
+    "not-own-folder": all_but("GetObject PutObject", "data/${aws:userid}/*"),
+    "respelt": [  # MinIO stores this in another form
+        {"Sid": "", "Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::*"},
+        *[statement("Allow", "ListBucket ListBucket", "data/*", Condition={"Bool": {"aws:SecureTransport": False}})]
+        * 2,
+        statement(
+            "Allow", "DeleteObject", Condition={"IpAddress": {"aws:SourceIp": ["127.0.0.1/8", "2001:DB8:0::/32"]}}
+        ),
+        statement("Deny", "ListBucket", Condition={"NumericEquals": {"s3:max-keys": 7}}),
+        statement("Deny", "*", Condition={"DateLessThan": {"aws:CurrentTime": "2001-01-01T00:00:00.000+00:00"}}),
+    ],
 }
+ACCOUNTS = {f"key-{name}": name for name in ("no-get", "no-delete", "only-get")}  # with their policies
 BUCKET_POLICY = [
     statement("Allow", "GetObject", "data/*", Principal={"AWS": ["arn:aws:iam:::user/named-by-bucket"]}),
     statement("Allow", "GetObject", "data/open/*", Principal="*"),
@@ -83,9 +96,41 @@ def attempts(name, version):
 
 def rights(server, version):
     clients = {name: boto_client(server.endpoint, name, f"{name}-secret") for name in POLICIES}
+    clients |= {name: boto_client(server.endpoint, name, f"{name}-secret") for name in ACCOUNTS}
     clients["anonymous"] = boto_client(server.endpoint, "", "", signature_version=UNSIGNED)
     order = sorted(attempts("", version), key=lambda what: what == "put policy")  # it stores MinIO's own form again
-    return {(name, what) for what in order for name, s3 in clients.items() if may(s3, *attempts(name, version)[what])}
+    policy = server.client().get_bucket_policy(Bucket="data")["Policy"]
+    found = {(name, what) for what in order for name, s3 in clients.items() if may(s3, *attempts(name, version)[what])}
+    server.client().put_bucket_policy(Bucket="data", Policy=policy)
+    return found
+
+
+def set_up(server):
+    for name, statements in POLICIES.items():
+        (server.data_dir.parent / name).write_text(json.dumps({"Version": "2012-10-17", "Statement": statements}))
+        server.mc(f"admin policy create m {name} {name}", f"admin user add m {name} {name}-secret")
+        server.mc(f"admin policy attach m {name} --user {name}")
+    server.mc("admin user add m owner owner-secret", "admin policy attach m readwrite --user owner")
+    for name, policy in ACCOUNTS.items():
+        server.mc(f"admin user svcacct add m owner --access-key {name} --secret-key {name}-secret --policy {policy}")
+
+
+def store_again(server, file=""):
+    """Store each policy from its own file, as a set-up script does at every start, or else from `file`."""
+    server.mc(*(f"admin policy create m {name} {file or name}" for name in POLICIES))
+    server.mc(*(f"admin user svcacct edit m {name} --policy {file or policy}" for name, policy in ACCOUNTS.items()))
+
+
+def fill(server):
+    """Create the bucket, and return the version of the key `k`."""
+    s3 = server.client()
+    s3.create_bucket(Bucket="data")
+    s3.put_object(Bucket="data", Key="open/secret")
+    s3.put_bucket_versioning(Bucket="data", VersioningConfiguration={"Status": "Enabled"})
+    for name in POLICIES:
+        s3.put_object(Bucket="data", Key=f"{name}/own")
+    s3.put_bucket_policy(Bucket="data", Policy=json.dumps({"Version": "2012-10-17", "Statement": BUCKET_POLICY}))
+    return {"VersionId": s3.put_object(Bucket="data", Key="k", Tagging="kind=secret")["VersionId"]}
 
 
 def may(s3, operation, arguments):
@@ -101,20 +146,17 @@ def may(s3, operation, arguments):
 @pytest.mark.parametrize("release", RELEASES)
 def test_no_key_gains_a_right_and_few_are_lost(tmp_path, release):
     with Minio(tmp_path / "volume", release=release).running() as minio:
-        s3 = minio.client()
-        s3.create_bucket(Bucket="data")
-        s3.put_object(Bucket="data", Key="open/secret")
-        s3.put_bucket_versioning(Bucket="data", VersioningConfiguration={"Status": "Enabled"})
-        version = {"VersionId": s3.put_object(Bucket="data", Key="k", Tagging="kind=secret")["VersionId"]}
-        s3.put_bucket_policy(Bucket="data", Policy=json.dumps({"Version": "2012-10-17", "Statement": BUCKET_POLICY}))
-        for name, statements in POLICIES.items():
-            s3.put_object(Bucket="data", Key=f"{name}/own")
-            (tmp_path / name).write_text(json.dumps({"Version": "2012-10-17", "Statement": statements}))
-            minio.mc(f"admin policy create m {name} {name}", f"admin user add m {name} {name}-secret")
-            minio.mc(f"admin policy attach m {name} --user {name}")
+        version = fill(minio)
+        set_up(minio)
         before = rights(minio, version)
     with OnVolume(minio.data_dir).running() as ours:
         after = rights(ours, version)
+        store_again(ours)
+        assert rights(ours, version) == after
+        store_again(ours, "no-listing")  # which ends the translations, as if the volume were new
+        store_again(ours)
+        anew = rights(ours, version)
+    assert {name for name, _ in anew - before} == {"only-versions"}  # it grants in so many words what MinIO ignores
     assert after - before == set()
     # The bucket's Deny now binds users too. AWS needs further actions to list versions, and to copy an object's tags.
     lost = {each for each in before - after if each[1] != "get secret version"}

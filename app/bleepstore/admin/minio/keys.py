@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from bleepstore import runtime
+from bleepstore.admin.minio import rewriting
 from bleepstore.admin.minio.call import (
     NO_KEY,
     BadRequest,
@@ -41,6 +42,8 @@ def add(call: Call) -> S3Response:
     call.permissions.as_iam("CreateAccessKey", User, owner)
     call.permissions.protect_root(owner)
     expires_ms = _expiry(call, fields.text("expiration"))
+    policy = _policy(fields, "policy")
+    new = rewriting.to_store(policy, None) if policy else rewriting.Texts("")
     key, secret = users.create_key(
         call.identities,
         call.by,
@@ -50,7 +53,8 @@ def add(call: Call) -> S3Response:
         secret=fields.text("secretKey"),
         label=fields.text("name"),
         description=fields.text("description") or fields.text("comment"),
-        policy=_policy(fields, "policy") or "",
+        policy=new.document,
+        sent=new.sent,
         expires_ms=expires_ms,
     )
     return call.sealed(
@@ -74,6 +78,7 @@ def update(call: Call) -> S3Response:
         policy = None  # the key has no policy to remove, and its inherited restrictions must stay
     call.permissions.update_key(key.user, gives_access=bool(secret or expiration) or policy is not None)
     expires_ms = _expiry(call, expiration)
+    new = rewriting.to_store(policy, key) if policy else rewriting.Texts("")
     users.update_key(
         call.identities,
         call.by,
@@ -82,7 +87,8 @@ def update(call: Call) -> S3Response:
         secret=secret,
         label=fields.optional("newName"),
         description=fields.optional("newDescription"),
-        policy=policy,
+        policy=None if policy is None else new.document,
+        sent=new.sent,
         expires_ms=expires_ms,
         never_expires=bool(expiration) and expires_ms is None,
     )
@@ -104,7 +110,7 @@ def info(call: Call) -> S3Response:
     call.permissions.as_iam("ListAccessKeys", User, key.user)
     # Report "never expires" as null here, because `mc` would display NEVER from this response as a date in the past.
     never = {"expiration": None} if key.expires_ms is None else {}
-    return call.sealed({**_described(call, key), "policy": key.policy, **never})
+    return call.sealed({**_described(call, key), "policy": rewriting.as_sent(key), **never})
 
 
 def info_of_session(call: Call) -> S3Response:

@@ -7,12 +7,14 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from bleepstore import runtime
+from bleepstore.admin.minio import rewriting
 from bleepstore.admin.minio.call import NO_GROUP, NO_POLICY, BadRequest, Call, Fields, absent, json_response
 from bleepstore.core.identities import minio_users, policies
 from bleepstore.core.identities.records import BUILT_IN
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Group, ManagedPolicy, PolicyTarget, User
 from bleepstore.domain.identity_errors import NoSuchEntity
+from bleepstore.domain.policy.identity import ADMIN_POLICY_MAX_CHARS
 from bleepstore.domain.policy.parser import with_aws_id
 from bleepstore.s3.request import S3Response
 
@@ -27,8 +29,10 @@ _ENTITIES = (
 
 def put(call: Call) -> S3Response:
     """Create or replace a policy."""
-    call.permissions.put_policy(call.need("name"))
-    policies.put_policy(call.identities, call.by, call.need("name"), to_identity_policy(call.text()), call.now_ms)
+    call.permissions.put_policy(name := call.need("name"))
+    text = to_identity_policy(call.text())
+    new = rewriting.to_store(text, call.identities.find(ManagedPolicy, name), ADMIN_POLICY_MAX_CHARS)
+    policies.put_policy(call.identities, call.by, name, new.document, call.now_ms, new.sent)
     return json_response()
 
 
@@ -64,14 +68,14 @@ def list_all(call: Call) -> S3Response:
     call.permissions.as_iam("ListPolicies", ManagedPolicy)
     found = {**BUILT_IN, **{each.name: each for each in call.identities.all(ManagedPolicy)}}
     names = (name for name in sorted(found) if not call.permissions.is_denied("GetPolicyVersion", ManagedPolicy, name))
-    return json_response({name: json.loads(found[name].document) for name in runtime.paced(names)})
+    return json_response({name: json.loads(rewriting.as_sent(found[name])) for name in runtime.paced(names)})
 
 
 def info(call: Call) -> S3Response:
     """Return a policy document. If the client requests version 2 of the response, add the policy's name and dates."""
     call.permissions.read_policy(call.need("name"))
     policy = _need(call, call.need("name"))
-    document = json.loads(policy.document)
+    document = json.loads(rewriting.as_sent(policy))
     if call.get("v") != "2":
         return json_response(document)
     return json_response(

@@ -16,6 +16,7 @@ from bleepstore.domain.policy.conditions import Malformed
 POLICIES_MAX: Final = 20  # managed policies per identity
 INLINE_MAX_CHARS: Final = 10_240  # total for an identity's inline policies, excluding whitespace
 INLINE_STORED_MAX_CHARS: Final = 131_072  # the same total including whitespace
+REWRITTEN_GROWTH_MAX: Final = 2  # the factor by which a rewritten policy may exceed the size limit
 
 
 def attach_policy(identities: Identities, by: Actor, of: type[PolicyTarget], name: str, policy: str) -> None:
@@ -159,9 +160,12 @@ def release(txn: IdentityTransaction, holder: PolicyTarget) -> None:
         txn.count_boundary(holder.boundary, -1)
 
 
-def checked(text: str, max_chars: int = identity_policies.IDENTITY_POLICY_MAX_CHARS) -> str:
-    """Validate a policy document and return the text to store. Raises: MalformedPolicyDocument."""
+def checked(text: str, max_chars: int = identity_policies.IDENTITY_POLICY_MAX_CHARS, sent: str = "") -> str:
+    """Validate a policy document and return the text to store. Raises: MalformedPolicyDocument.
+
+    If `text` is the server's rewriting of `sent`, whose size the caller has checked, it may be larger.
+    """
     try:
-        return identity_policies.check(text, max_chars)
+        return identity_policies.check(text, max_chars * REWRITTEN_GROWTH_MAX if sent else max_chars)
     except Malformed as error:
         raise MalformedPolicyDocument(str(error)) from None

@@ -40,16 +40,17 @@ def create_policy(
     description: str = "",
     tags: Tags = (),
     max_chars: int = IDENTITY_POLICY_MAX_CHARS,
+    sent: str = "",
 ) -> ManagedPolicy:
     """Create a managed policy.
 
     Raises: EntityAlreadyExists (a stored or built-in policy has the same name, or another policy has the same ARN),
     ValidationError, MalformedPolicyDocument.
     """
-    version = PolicyVersion(1, now_ms, checked(text, max_chars))
+    version = PolicyVersion(1, now_ms, checked(text, max_chars, sent))
     policy = ManagedPolicy(
         name=name, id=new_id(Kind.POLICY), path=path, description=description, created_ms=now_ms, updated_ms=now_ms,
-        versions=(version,), tags=tags,
+        versions=(version,), tags=tags, sent=sent,
     )  # fmt: skip
 
     def edit(txn: IdentityTransaction) -> ManagedPolicy:
@@ -75,13 +76,14 @@ def create_version(
     is_default: bool,
     drops_oldest: bool = False,
     max_chars: int = IDENTITY_POLICY_MAX_CHARS,
+    sent: str = "",
 ) -> PolicyVersion:
     """Add a version to a policy.
 
     If the policy already has VERSIONS_MAX versions and `drops_oldest` is set, the oldest non-default one is deleted.
     Raises: NoSuchEntity, LimitExceeded, MalformedPolicyDocument.
     """
-    text = checked(text, max_chars)
+    text = checked(text, max_chars, sent)
 
     def edit(txn: IdentityTransaction) -> PolicyVersion:
         policy = txn.need(ManagedPolicy, name)
@@ -92,20 +94,23 @@ def create_version(
             oldest = next(each for each in versions if each.number != policy.default)
             versions = tuple(each for each in versions if each != oldest)
         new = PolicyVersion(policy.newest + 1, now_ms, text)
-        default = new.number if is_default else policy.default
-        txn.put(replace(policy, versions=(*versions, new), newest=new.number, default=default, updated_ms=now_ms))
+        if is_default:
+            policy = replace(policy, default=new.number, sent=sent)
+        txn.put(replace(policy, versions=(*versions, new), newest=new.number, updated_ms=now_ms))
         return new
 
     return change(identities, by, "CreatePolicyVersion", f"policy/{name}", edit)
 
 
-def put_policy(identities: Identities, by: Actor, name: str, text: str, now_ms: int) -> None:
+def put_policy(identities: Identities, by: Actor, name: str, text: str, now_ms: int, sent: str = "") -> None:
     """Create a policy or replace its document, for the admin APIs. Raises the same errors as `create_policy`."""
     max_chars = ADMIN_POLICY_MAX_CHARS
     if identities.find(ManagedPolicy, name) is None:
-        create_policy(identities, by, name, text, now_ms, max_chars=max_chars)
+        create_policy(identities, by, name, text, now_ms, max_chars=max_chars, sent=sent)
     else:
-        create_version(identities, by, name, text, now_ms, is_default=True, drops_oldest=True, max_chars=max_chars)
+        create_version(
+            identities, by, name, text, now_ms, is_default=True, drops_oldest=True, max_chars=max_chars, sent=sent
+        )
 
 
 def policy_by_arn(identities: Identities, arn: str) -> ManagedPolicy | None:

@@ -181,6 +181,7 @@ def create_key(
     expires_ms: int | None = None,
     is_enabled: bool = True,
     inherited: PolicyLimits = (),
+    sent: str = "",
 ) -> tuple[AccessKey, str]:
     """Create an access key for a user or for the root user (ROOT), and return it with its secret.
 
@@ -192,7 +193,7 @@ def create_key(
     new_key, new = key_id or new_id(Kind.KEY), secret or new_secret()
     check_key(new_key, new)
     sealed = identities.key.seal(new, new_key)
-    narrowed = attachments.checked(policy) if policy else ""
+    narrowed = attachments.checked(policy, sent=sent) if policy else ""
 
     def edit(txn: IdentityTransaction) -> AccessKey:
         user = _owner(txn, user_name)
@@ -201,7 +202,7 @@ def create_key(
         key = AccessKey(
             name=new_key, user=user_name, sealed=sealed, created_ms=now_ms, expires_ms=expires_ms, label=label,
             description=description, policy=narrowed, is_enabled=is_enabled, inherited=_checked_limits(inherited),
-            id=new_epoch(),
+            id=new_epoch(), sent=sent,
         )  # fmt: skip
         key = inheritance.limited(key, by)
         txn.add(key)
@@ -226,6 +227,7 @@ def update_key(
     expires_ms: int | None = None,
     never_expires: bool = False,
     inherited: PolicyLimits | None = None,
+    sent: str = "",
 ) -> None:
     """Update the given fields of an access key. `policy` replaces the key's own policy and its inherited policies.
 
@@ -241,7 +243,7 @@ def update_key(
     if secret:
         check_key(key_id, secret)
     sealed = identities.key.seal(secret, key_id) if secret else ""
-    narrowed = attachments.checked(policy) if policy else policy
+    narrowed = attachments.checked(policy, sent=sent) if policy else policy
 
     def edit(txn: IdentityTransaction) -> None:
         key = txn.need(AccessKey, key_id)
@@ -252,6 +254,7 @@ def update_key(
             label=key.label if label is None else label,
             description=key.description if description is None else description,
             policy=key.policy if narrowed is None else narrowed,
+            sent=key.sent if narrowed is None else sent,
             inherited=key.inherited if narrowed is None else (),
             expires_ms=None if never_expires else key.expires_ms if expires_ms is None else expires_ms,
         )
