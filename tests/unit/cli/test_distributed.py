@@ -137,6 +137,13 @@ def test_refusals_come_before_any_write(load, tmp_path):
     assert {each.name for each in tmp_path.rglob("*")} == {"d2", ".minio.sys"}
 
 
+def test_a_copy_of_minios_drive_without_minio_sys_is_refused_with_the_cure(load, tmp_path):
+    (tmp_path / "d2/photos/a.jpg").mkdir(parents=True)
+    (tmp_path / "d2/photos/a.jpg/xl.meta").write_bytes(b"XL2 ")
+    with pytest.raises(ConfigError, match=r"d2 has MinIO's objects, .*`cp -a OLD/\. NEW`"):
+        load()
+
+
 def test_a_given_secret_precedes_a_stored_one_which_precedes_the_password(load, tmp_path):
     config = load()
     assert config.cluster.secret == "c609bef31b714b918cf06782c64040676445b1f6af4f46f688d7024d021498b9"

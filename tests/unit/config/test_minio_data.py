@@ -89,8 +89,38 @@ def test_a_store_beside_minios_data_starts_with_warnings(tmp_path: Path) -> None
         assert "MinIO" not in server.log()
         assert "no bucket" not in server.log()
         make(server.data_dir, ".minio.sys/format.json", "photos/a.jpg/xl.meta")
+        (server.data_dir / "photos/a.jpg/xl.meta").write_bytes(b"XL2 ")
         server.restart()
         assert "contains MinIO data" in server.log()
         assert "photos: it has MinIO's files" in server.log()
     finally:
         server.kill9()
+
+
+ORDINARY = {
+    "an empty mount": (),
+    "a new file system": ("lost+found/#12/", ".snapshot/daily/photos/a/xl.meta"),
+    "plain files": ("photos/2019/a.jpg", "notes.txt", "empty/"),
+    "a store": (".lock", "photos/a/xl.meta"),
+    "a disk of a pool": ("disk.json", "photos/a/xl.meta"),
+    "a volume that was moved aside": ("old/.minio.sys/", "old/photos/a/xl.meta"),
+}
+
+
+@pytest.mark.parametrize("name", ORDINARY)
+def test_an_ordinary_directory_is_not_taken_for_a_copied_volume(tmp_path: Path, name: str) -> None:
+    make(tmp_path, *ORDINARY[name])
+    for file in tmp_path.rglob("xl.meta"):
+        file.write_bytes(b"XL2 \1\0\3\0")
+    make(tmp_path, *(["docs/formats/xl.meta"] if name == "plain files" else []))
+    assert main(["config", "check", "--data-dir", str(tmp_path)]) == 0
+
+
+def test_one_object_among_plain_files_shows_a_copied_volume(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    make(tmp_path, *(f"photos/{number}/a.jpg" for number in range(50)), "photos/7/deep/key/xl.meta")
+    (tmp_path / "photos/7/deep/key/xl.meta").write_bytes(b"XL2 \1\0\3\0")
+    assert main(["config", "check", "--data-dir", str(tmp_path)]) == 2
+    assert "photos/7/deep/key/xl.meta, but not the hidden folder .minio.sys" in capsys.readouterr().err
+    make(tmp_path, ".lock")  # an earlier release has started an empty store here
+    (warning,) = minio_data.skipped_directory_warnings(load_config({"data_dir": str(tmp_path)}, {}))
+    assert "photos: it has MinIO's files" in warning

@@ -13,7 +13,7 @@ from typing import Final
 
 from bleepstore.config import ConfigError, all_settings
 from bleepstore.config.minio import options as minio
-from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
+from bleepstore.config.minio.data_dir import MINIO_DIRECTORY, has_only_minio_data
 from bleepstore.config.minio.taken_over import store_of
 from bleepstore.config.paths.relative import DATA_PATHS
 from bleepstore.config.sources.readers import IN_DATA_DIR, ORIGIN_FLAGS, config_file, data_dir, gather
@@ -71,7 +71,8 @@ def mark(theirs: str) -> None:
 def holds_data(place: str) -> bool:
     """Return whether a directory has a store, a node's files or MinIO's data."""
     others = (MINIO_DIRECTORY, minio.NODE_DIRECTORY)
-    return _has_own_store(place) or any(os.path.lexists(os.path.join(place, name)) for name in others)
+    has_others = any(os.path.lexists(os.path.join(place, name)) for name in others)
+    return _has_own_store(place) or has_others or has_only_minio_data(place)
 
 
 def _has_own_store(place: str) -> bool:

@@ -22,12 +22,13 @@ from bleepstore.config.kinds import chosen
 from bleepstore.config.minio import take_over_record as records
 from bleepstore.config.minio.data_dir import TAKE_OVER_RECORD
 from bleepstore.config.minio.options import NODE_DIRECTORY
-from bleepstore.config.minio.take_over_record import CHANGES, COPYING, DONE, Record
+from bleepstore.config.minio.take_over_record import CHANGES, COPYING, DONE, REPORT_NAME, Record
 from bleepstore.domain.errors import S3Error
 from bleepstore.migration import run as migration
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service
 from bleepstore.migration.transfer import abort_all
+from bleepstore.migration.volume import leftovers
 from bleepstore.migration.volume.client import VolumeClient, open_volume
 from bleepstore.migration.volume.obstacles import OBJECT_KINDS
 from bleepstore.migration.volume.server_settings import RESTRICTS
@@ -47,7 +48,6 @@ ADMIN_WAIT_MAX_S: Final = 3_600
 LOCK_WAIT_MS: Final = 5_000  # the processes of a killed start may still have the lock
 LOCK_NAME: Final = ".take-over.lock"
 JOURNAL_NAME: Final = "minio-journal.db"
-REPORT_NAME: Final = "minio-differences.txt"
 # Unlike `migrate --skip`, this has no kind that would store an encrypted object in plain.
 SKIPPABLE: Final = sorted({*OBJECT_KINDS, *RESTRICTS, *BUCKET_SETTINGS, REFUSED_IDENTITIES, "etags", "identities"})
 
@@ -99,7 +99,8 @@ class _Attempt:
                 ):
                     raise ConfigError(f"MinIO's files in {self._volume} have changed during the copy. Stop MinIO first")
             durable_files.sync(os.path.join(self._store, REPORT_NAME))
-            records.write(self._store, record._replace(state=DONE, activity_ns=activity_ns))
+            files_left = leftovers.count(reports)
+            records.write(self._store, record._replace(state=DONE, activity_ns=activity_ns, files_left=files_left))
         log_notes(reports)
         if dropped := self._operator.dropped:
             log.warning(
@@ -107,7 +108,8 @@ class _Attempt:
                 extra={"count": len(dropped), "examples": "; ".join(dropped[:EXAMPLES_MAX])},
             )
         counts = {"buckets": len(found.buckets), "versions": found.versions, "identities": reports[-1].identities}
-        log.info("take_over.done", extra=counts | {"differences": os.path.join(self._store, REPORT_NAME)})
+        left = {"files_not_copied": files_left, "differences": os.path.join(self._store, REPORT_NAME)}
+        log.info("take_over.done", extra=counts | left)
 
     def _source(self, report: Report) -> tuple[Service, VolumeClient]:
         keys = self._config.encryption.keys

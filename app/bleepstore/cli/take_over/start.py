@@ -15,7 +15,7 @@ from bleepstore.config import Config, ConfigError
 from bleepstore.config.minio import take_over_record as records
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
 from bleepstore.config.minio.options import NODE_DIRECTORY, with_env_file
-from bleepstore.config.minio.take_over_record import CHANGES, DONE, Record
+from bleepstore.config.minio.take_over_record import CHANGES, DONE, REPORT_NAME, Record
 from bleepstore.runtime.fork import fork, wait_for_exit
 from bleepstore.util.file_modes import with_user_advice
 from bleepstore.util.sizes import decimal_size
@@ -39,12 +39,23 @@ def prepare(config: Config) -> Record:
             _in_child(partial(_require_unchanged, config, record))
     record = records.read(store)
     assert record is not None
-    if any(os.path.isdir(os.path.join(volume, each)) for each in (MINIO_DIRECTORY, *record.buckets)):
+    if any(os.path.isdir(os.path.join(volume, each)) for each in record.buckets):
         _print(
             f"MinIO's files in {volume} took {decimal_size(record.stored_bytes)}, and are no longer used. Objects that "
-            f"you delete remain in them. Once you will not go back, remove all but {NODE_DIRECTORY}"
+            f"you delete remain in them. {_what_is_left(volume, record.files_left)}"
         )
     return record
+
+
+def _what_is_left(volume: str, files_left: int | None) -> str:
+    """Never advise a removal: files may have been added since the take-over, and a start does not look for them."""
+    if files_left is None:
+        command = f"bleepstore migrate {volume} --dry-run --all-differences"
+        return f"Some of them may not have been copied, so keep them until you have checked with: {command}"
+    report = os.path.join(volume, NODE_DIRECTORY, REPORT_NAME)
+    if files_left:
+        return f"Files that were not copied, and exist only there: {files_left}. {report} names each"
+    return f"{report} names every difference between them and the copy"
 
 
 def _check_later_start(config: Config, store: str) -> None:
@@ -89,9 +100,9 @@ def _require_unchanged(config: Config, record: Record) -> None:
     names = {
         each for each in os.listdir(volume) if os.path.isdir(os.path.join(volume, MINIO_DIRECTORY, "buckets", each))
     }
-    records.write(
-        store, record._replace(digest=digest, activity_ns=activity_ns, buckets=sorted({*record.buckets, *names}))
-    )
+    if digest != record.digest:
+        record = record._replace(digest=digest, files_left=None)
+    records.write(store, record._replace(activity_ns=activity_ns, buckets=sorted({*record.buckets, *names})))
 
 
 def _in_child(work: Callable[[], None]) -> None:

@@ -24,10 +24,16 @@ TAKE_OVER_RECORD: Final = "minio.json"  # in the directory of a store that has c
 NAMED_MAX: Final = 20  # the most directories that warnings list by name
 ENTRIES_EXAMINED_MAX: Final = 1_000  # directories, and entries of each, to recognise MinIO's erasure format
 FORMAT_MAX_BYTES: Final = 4_096
+SEARCHED_MAX: Final = 100_000  # entries below each folder of a new data directory, to find an object of MinIO's
 
 # A store that has been served has the lock file; a copy of one has at least the database.
 _STORE_FILES: Final = (".lock", "metadata.db")
 _RESERVED_NAMES: Final = ("access_logs", "safety-copies", "lost+found")  # created by the server and the file system
+_DISK_IDENTITY: Final = "disk.json"  # marks a disk of the `erasure` backend
+_CURE: Final = (
+    f"Copy {MINIO_DIRECTORY} from the original drive too: `cp -a OLD/. NEW` includes it, and `cp -r OLD/* NEW` does not. "
+    "If it is lost, serve the objects with MinIO, and run: bleepstore migrate http://MINIO:9000"
+)
 _PLACEHOLDERS: Final = frozenset({".DS_Store", ".empty", ".gitignore", ".gitkeep", ".keep"})
 
 
@@ -37,12 +43,30 @@ def has_store(directory: str) -> bool:
 
 def has_only_minio_data(directory: str) -> bool:
     """Return whether the directory contains MinIO's data but no BleepStore store."""
-    return not has_store(directory) and os.path.isdir(os.path.join(directory, MINIO_DIRECTORY))
+    if has_store(directory):
+        return False
+    return os.path.isdir(os.path.join(directory, MINIO_DIRECTORY)) or why_incomplete_volume(directory) is not None
+
+
+def why_incomplete_volume(directory: str) -> str | None:
+    """Return the reason, with the cure, if a directory has MinIO's objects without .minio.sys.
+
+    The text follows the directory's name in a message.
+    """
+    if any(os.path.lexists(os.path.join(directory, name)) for name in (MINIO_DIRECTORY, _DISK_IDENTITY)):
+        return None
+    with suppress(OSError), os.scandir(directory) as entries:
+        for folder in (each for each in entries if each.name[0] != "." and each.name not in _RESERVED_NAMES):
+            # A folder with a .minio.sys is a whole volume, which the operator has moved out of the way.
+            is_volume = os.path.isdir(os.path.join(folder, MINIO_DIRECTORY))
+            if not is_volume and (found := _find_object(folder.path, SEARCHED_MAX)):
+                return f"has MinIO's objects, such as {found}, but not the hidden folder {MINIO_DIRECTORY}. {_CURE}"
+    return None
 
 
 def is_to_be_taken_over(directory: str) -> bool:
     """Return whether the directory is MinIO's only drive, and has no store yet."""
-    is_new = has_only_minio_data(directory) and not has_store(os.path.join(directory, NODE_DIRECTORY))
+    is_new = not has_store(directory) and not has_store(os.path.join(directory, NODE_DIRECTORY))
     return is_new and _has_format(directory, "xl-single")
 
 
@@ -56,12 +80,16 @@ def check_minio_data(directory: str | None) -> None:
             f"{own} has a store, but no {TAKE_OVER_RECORD} that says whether its copy of MinIO's data is complete. To "
             f"serve it as it is, use the data directory {own}. To copy again, rename it"
         )
-    if not has_only_minio_data(path):
+    if reason := why_incomplete_volume(path):
+        raise ConfigError(f"{path} {reason}")
+    if not os.path.isdir(os.path.join(path, MINIO_DIRECTORY)):
         return
     if not os.access(format_file := os.path.join(path, MINIO_DIRECTORY, "format.json"), os.R_OK) and (
         os.path.exists(format_file) or not os.access(os.path.dirname(format_file), os.X_OK)
     ):
         advice = f"Permission denied: user {os.getuid()} cannot read {format_file}"
+    elif not os.path.lexists(format_file):
+        advice = f"Its format.json is missing. {_CURE}"
     elif _has_format(path, "xl-single"):
         advice = f"To take it over, start with `bleepstore server {path}`. `bleepstore migrate` copies it elsewhere"
     elif _has_format(path, "xl"):
@@ -117,6 +145,29 @@ def _is_erasure_format(directory: str) -> bool:
                 return "xl.meta" in files
             waiting += [each.path for each in entries]
     return False
+
+
+def _find_object(folder: str, entries_max: int) -> str | None:
+    """Return the path of an xl.meta that MinIO has written, if it is among the first entries below a folder."""
+    waiting = [folder]
+    while waiting and entries_max:
+        with suppress(OSError), os.scandir(waiting.pop()) as listing:
+            for entry in islice(listing, entries_max):
+                entries_max -= 1
+                if entry.is_dir(follow_symlinks=False):
+                    if _is_object(meta := os.path.join(entry, "xl.meta")):
+                        return meta
+                    waiting.append(entry.path)
+    return None
+
+
+def _is_object(path: str) -> bool:
+    """Trust the name of a file that this user may not read."""
+    if not os.path.isfile(path):
+        return False
+    with suppress(OSError), open(path, "rb") as file:
+        return file.read(4) == b"XL2 "
+    return True
 
 
 def minio_data_warning(directory: str | None) -> str | None:
@@ -196,8 +247,8 @@ def _obstacle(entry: os.DirEntry[str], config: Config) -> str | None:
         return error.message
     except OSError as error:
         return f"it cannot be read: {error.strerror}"
-    if has_files and os.path.isdir(os.path.join(os.path.dirname(entry.path), MINIO_DIRECTORY)):
-        return "it has MinIO's files, which `bleepstore migrate` copies"
+    if has_files and _find_object(entry.path, ENTRIES_EXAMINED_MAX):
+        return f"it has MinIO's files, which `bleepstore migrate` copies from a drive that has its {MINIO_DIRECTORY}"
     if has_files:
         return (
             "it has files, which BleepStore does not serve. "

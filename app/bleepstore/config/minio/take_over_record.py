@@ -15,6 +15,7 @@ from bleepstore.util.file_modes import nearest_existing, owner_advice
 from bleepstore.util.text_files import read_bytes
 
 RECORD_MAX_BYTES: Final = 16 << 20  # enough for 200,000 buckets
+REPORT_NAME: Final = "minio-differences.txt"  # beside the record
 COPYING: Final = "copying"
 DONE: Final = "done"
 CHANGES: Final = "changes-"  # in `server.minio_skip`, followed by the start of a digest that replaces the record's
@@ -28,6 +29,7 @@ class Record(NamedTuple):
     skipped: list[str]
     buckets: list[str]  # MinIO's folders
     stored_bytes: int  # of MinIO's objects
+    files_left: int | None = None  # how many files the report names as not copied; None if there may be others
 
 
 def read(store: str) -> Record | None:
@@ -35,7 +37,7 @@ def read(store: str) -> Record | None:
     path = os.path.join(store, TAKE_OVER_RECORD)
     try:
         fields = json.loads(read_bytes(path, RECORD_MAX_BYTES))
-        record = Record(*(fields[name] for name in Record._fields))
+        record = Record(**{name: fields[name] for name in Record._fields if name in fields})
     except (FileNotFoundError, NotADirectoryError):
         return None
     except PermissionError as error:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
@@ -14,9 +13,10 @@ from bleepstore.domain.errors import InvalidBucketName
 from bleepstore.domain.names import check_bucket_name
 from bleepstore.migration.report import Report
 from bleepstore.migration.versions import Listed
-from bleepstore.migration.volume import decryption, xl_meta
+from bleepstore.migration.volume import decryption
 from bleepstore.migration.volume.buckets import Bucket, key_of_settings, parse
 from bleepstore.migration.volume.drives import Drives, Stored
+from bleepstore.migration.volume.leftovers import Leftovers, readable
 from bleepstore.migration.volume.objects import Object, key_of, path_of
 from bleepstore.migration.volume.obstacles import BUCKET_NAMES, DAMAGED, OBJECT_TAGS, UNKNOWN_FORMATS, Obstacle
 from bleepstore.util.sized_cache import ENTRY_BYTES, SizedCache
@@ -33,6 +33,7 @@ class Catalog:
 
     def __init__(self, drives: Drives, masters: Sequence[MasterKey], skipped: Collection[str], report: Report) -> None:
         self.drives, self.skipped, self.report, self._masters = drives, skipped, report, masters
+        self.leftovers = Leftovers(drives.roots, report)
         self._versions = SizedCache[tuple[str, str], dict[str, Stored]](CACHE_MAX_BYTES)
         self._settings = SizedCache[str, Bucket](CACHE_MAX_BYTES)
 
@@ -44,9 +45,9 @@ class Catalog:
         for name, reason in ((each, _why_no_bucket(each)) for each in self.drives.folders()):
             if reason and self._may_have_objects(name):
                 self._leave_out(name, f"bucket {name}", Obstacle(reason.rstrip("."), BUCKET_NAMES))
-            elif reason:
-                self.report.note("An empty folder is left out, because no bucket can have its name", _readable(name))
-            elif obstacle := self._why_skipped(name):
+            elif reason and self.leftovers.is_empty(name):
+                self.report.note("An empty folder is left out, because no bucket can have its name", readable(name))
+            elif not reason and (obstacle := self._why_skipped(name)):
                 self._leave_out(name, f"bucket {name}", obstacle)
 
     def settings(self, bucket: str) -> Bucket:
@@ -57,36 +58,38 @@ class Catalog:
             self._settings.put(bucket, found, ENTRY_BYTES + len(stored or b""))
         return found
 
-    def walk(self, bucket: str, *, verifies: bool = False) -> Iterator[Listed]:
+    def walk(self, bucket: str, *, verifies: bool = False, names_files: bool = False) -> Iterator[Listed]:
         """Yield the versions that can be copied, each key's newest first, and report the others.
 
         If a key's current version is left out, so are the others, because an outdated one would take its place.
+        With `names_files`, the report also gets each file that is not part of a yielded version.
         """
 
         def complain(path: str, obstacle: Obstacle) -> None:
             self._leave_out(bucket, path, obstacle)
 
-        def visit(file: os.DirEntry[str]) -> None:
-            if not file.name.startswith(("part.", xl_meta.NAME)):
-                self.report.note("Not an object, so MinIO does not serve it either", _readable(file.path))
-
+        visit = self.leftovers.in_bucket if names_files else lambda _: None
         for path in runtime.paced(self.drives.walk(bucket, complain, visit)):
             key = key_of(bucket, path)
             try:
-                if _readable(key) != key:
+                if readable(key) != key:
                     raise Obstacle("its name is not UTF-8", DAMAGED)
                 versions = list(self._by_id(bucket, key).values())
             except Obstacle as error:
                 complain(f"{bucket}/{key}", error)
-                continue
+                versions = []
+            copied = []
             for index, stored in enumerate(versions):
                 try:
                     yield self._checked(bucket, key, stored, is_latest=not index, verifies=verifies)
+                    copied.append(stored)
                 except Obstacle as error:
                     older = f" and {len(versions) - 1} older ones" if not index and len(versions) > 1 else ""
                     complain(f"{bucket}/{key} (version {stored.version.id}{older})", error)
                     if not index:
                         break
+            if names_files:
+                self.leftovers.of_key(path, copied, is_whole=len(copied) == len(versions))
 
     def history(self, bucket: str, key: str) -> Iterator[Listed]:
         """Yield all versions of a key, including those that cannot be read, so that their copies are not deleted."""
@@ -157,10 +160,10 @@ class Catalog:
 
     def _leave_out(self, bucket: str, subject: str, obstacle: Obstacle) -> None:
         if obstacle.kind in self.skipped:
-            self.report.note(f"Left out as {obstacle.kind}", f"{_readable(subject)}: {obstacle.message}")
+            self.report.note(f"Left out as {obstacle.kind}", f"{readable(subject)}: {obstacle.message}")
         else:
             self.report.buckets[bucket].missing += 1
-            self.report.fail(_readable(subject), _readable(obstacle.advice))
+            self.report.fail(readable(subject), readable(obstacle.advice))
 
     def _why_skipped(self, bucket: str) -> Obstacle | None:
         """Unknown settings could restrict access, so they are only left out together with their bucket."""
@@ -186,7 +189,3 @@ def _why_no_bucket(name: str) -> str:
     except InvalidBucketName as error:
         return error.message
     return ""
-
-
-def _readable(name: str) -> str:
-    return name.encode(errors="surrogateescape").decode(errors="backslashreplace")

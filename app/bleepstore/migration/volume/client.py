@@ -59,7 +59,7 @@ class VolumeClient(Client):
     def listed(self, key: str | None) -> Iterator[Listed]:
         """Yield the versions of one key, or of all keys in any order."""
         if key is None:
-            return self.catalog.walk(self.bucket, verifies=DAMAGED in self.catalog.skipped)
+            return self.catalog.walk(self.bucket, verifies=DAMAGED in self.catalog.skipped, names_files=True)
         return self.catalog.history(self.bucket, key)
 
     def is_intact(self, version: Listed) -> bool:
@@ -82,11 +82,11 @@ class VolumeClient(Client):
         catalog, report = self.catalog, self.catalog.report
         if has_all_buckets:
             catalog.report_other_folders()
+            catalog.leftovers.outside(catalog.buckets())
+        catalog.leftovers.uploads()
         if catalog.drives.missing:
             report.note("Read without some drives", f"{catalog.drives.missing} were not named")
         with suppress(Obstacle):
-            if uploads := catalog.system_keys("multipart"):
-                report.note("Unfinished uploads are not copied", f"{len(uploads)} in {self.endpoint}")
             for each in server_settings.stored(catalog):
                 report.note("A setting of the MinIO server, which is not copied", each.name)
         if self._activity != [activity_ns(each) for each in catalog.drives.roots]:

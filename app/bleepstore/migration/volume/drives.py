@@ -15,7 +15,7 @@ from io import FileIO
 from typing import IO, Final, NamedTuple, TypeVar
 
 from bleepstore.config import ConfigError
-from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
+from bleepstore.config.minio.data_dir import MINIO_DIRECTORY, why_incomplete_volume
 from bleepstore.migration.volume import xl_meta
 from bleepstore.migration.volume.documents import from_json
 from bleepstore.migration.volume.obstacles import DAMAGED, UNKNOWN_FORMATS, Obstacle, parsing
@@ -213,6 +213,8 @@ def _format_of(directory: str) -> Format:
     try:
         return parse_format(_read(os.path.join(directory, MINIO_DIRECTORY, "format.json"), 0, FORMAT_MAX_BYTES + 1))
     except Obstacle as error:
+        if reason := why_incomplete_volume(directory):
+            raise ConfigError(f"{directory} {reason}") from None
         raise ConfigError(f"{directory} is not a drive of MinIO that BleepStore can read: {error}") from None
 
 

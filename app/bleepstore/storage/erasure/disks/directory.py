@@ -23,6 +23,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
+from bleepstore.config.minio.data_dir import why_incomplete_volume
 from bleepstore.storage.base import MARK_NAME
 from bleepstore.storage.erasure import sealed
 from bleepstore.storage.erasure.disk import DOCUMENT_MAX_BYTES, LAYOUT, PoolRefused
@@ -171,6 +172,10 @@ def _objection(root: str, adopts_blobs: bool) -> str | None:
         return "holds the objects of a store with the `local` backend: use an empty directory"
     # An interrupted `prepare` leaves the top-level directories behind.
     foreign = sorted(name for name in names if name not in _TOP_LEVEL or not _is_left_over(os.path.join(root, name)))
+    if foreign and (reason := why_incomplete_volume(root)):
+        return (
+            f"{reason}. BleepStore needs empty drives of its own; `bleepstore migrate DIR…` reads MinIO's whole drives"
+        )
     shown = ", ".join(foreign[:_NAMES_SHOWN_MAX]) + (", …" if len(foreign) > _NAMES_SHOWN_MAX else "")
     return f"contains other files ({shown}): use an empty directory" if foreign else None
 
