@@ -32,6 +32,7 @@ _S2: Final = b"klauspost/compress/s2"
 _SEALED_ETAG_DIGITS: Final = 96
 _PASSED: Final = (*METADATA, "x-amz-storage-class", "x-minio-meta-")
 _LOCK: Final = "x-amz-object-lock-"
+_REPLICATION_STATUS: Final = "x-amz-replication-status"
 _HEADER_NAME: Final = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 _LINE_BREAKS: Final = str.maketrans("\r\n", "  ")
 _ALGORITHMS: Final = {2: "SHA256", 4: "SHA1", 8: "CRC32", 16: "CRC32C", 256: "CRC64NVME"}  # by their flags
@@ -101,6 +102,8 @@ class Object:
             "last-modified": http_date(version.modified_ns // 1_000_000),
             "x-amz-version-id": version.id,
         }
+        if self._system.get("replica-status") == b"REPLICA" or version.user.get(_REPLICATION_STATUS) == "REPLICA":
+            own[_REPLICATION_STATUS] = "REPLICA"
         return found | own | self._encryption_headers() | self._checksum_headers()
 
     def read(self, start: int, size_bytes: int) -> Iterator[bytes]:
