@@ -1,7 +1,8 @@
-"""MinIO's rule for slashes in keys: leading ones are dropped, and doubled ones are refused. Source: specs/slashes.md."""
+"""MinIO's rule for leading and doubled slashes in keys. Source: specs/slashes.md."""
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from bleepstore.domain.errors import InvalidObjectName
@@ -14,6 +15,16 @@ MINIO: Final = "minio"  # the text of that document, and of the store's property
 def affects(bucket: Bucket, key: str) -> bool:
     """Return whether the bucket would store this key under another name, or refuse it."""
     return DOCUMENT in bucket.documents and (key[:1] == "/" or "//" in key)
+
+
+def cleaned(key: str) -> str:
+    """Return the key without leading slashes, and with each further run of slashes merged into one."""
+    return re.sub("//+", "/", key).removeprefix("/")
+
+
+def meaning(key: str) -> str | None:
+    """Return what an affected key means, or None if it is refused. MinIO cleans only keys that begin with a slash."""
+    return (cleaned(key) or None) if key[:1] == "/" else None
 
 
 def require_exact(bucket: Bucket, key: str) -> None:

@@ -13,6 +13,7 @@ from typing import Final
 from bleepstore.domain.archives import BLOCK_BYTES, member_name
 from bleepstore.domain.errors import InvalidArgument, OperationAborted
 from bleepstore.domain.names import check_key
+from bleepstore.domain.slashes import meaning
 from bleepstore.grpc_api.call import Call
 from bleepstore.grpc_api.fields import bucket_target
 from bleepstore.grpc_api.relay import CHUNK_BYTES, BrokenOff
@@ -64,7 +65,7 @@ def _unambiguous_runs(keys: Sequence[str]) -> list[list[str]]:
 
 def _names_of(key: str, size_bytes: int) -> list[str]:
     """Return the names that a key's file can have, depending on the bucket's rule for slashes."""
-    return [member_name(each, size_bytes) for each in {key, key.lstrip("/") or key}]
+    return [member_name(each, size_bytes) for each in {key, meaning(key) or key}]
 
 
 class Repacker:

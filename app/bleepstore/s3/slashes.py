@@ -25,8 +25,7 @@ from bleepstore.s3.routing.router import REPLICATION_REQUEST
 from bleepstore.s3.routing.rule import Needs
 
 _LISTINGS: Final = frozenset({"ListObjects", "ListObjectsV2", "ListObjectVersions"})
-# In x-amz-copy-source: the bucket with its separator, and then the key's leading slashes. Any slash may be encoded.
-_BEFORE_KEY: Final = re.compile(r"\A((?:/|%2f)?+.+?(?:/|%2f))(?:/|%2f)*", re.IGNORECASE | re.DOTALL)
+_SLASH_RUN: Final = "(?:/|%2[fF]){2,}"  # in x-amz-copy-source, where any slash may be encoded
 
 
 def apply(request: S3Request) -> None:
@@ -99,7 +98,7 @@ def _apply_to_source(request: S3Request) -> None:
         _refuse(request, bucket, sent)
     if key != sent:
         request.headers = Headers(
-            (header, _BEFORE_KEY.sub(r"\1", value) if header == copy_source.HEADER else value)
+            (header, re.sub(_SLASH_RUN, "/", value) if header == copy_source.HEADER else value)
             for header, value in request.headers
         )
 

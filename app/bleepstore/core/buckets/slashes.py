@@ -12,7 +12,7 @@ from bleepstore.core import iterate
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import FORK, ORIGIN
 from bleepstore.domain.names import new_op_id
-from bleepstore.domain.slashes import DOCUMENT, MINIO, affects
+from bleepstore.domain.slashes import DOCUMENT, MINIO, affects, meaning
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import LOOK_UPS_MAX
@@ -56,11 +56,6 @@ def resolve_all(store: Store, bucket: Bucket, keys: Sequence[str]) -> dict[str, 
     changed: dict[str, str | None] = {}
     while rest:
         found = store.metadata.look_up_many(bucket.name, rest[:LOOK_UPS_MAX], inline=False)
-        changed |= {key: _trimmed(key) for key, each in zip(rest, found, strict=False) if each.version is None}
+        changed |= {key: meaning(key) for key, each in zip(rest, found, strict=False) if each.version is None}
         rest = rest[len(found) :]
     return changed
-
-
-def _trimmed(key: str) -> str | None:
-    trimmed = key.lstrip("/")
-    return trimmed if trimmed and "//" not in trimmed else None

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING, Final
@@ -87,7 +86,7 @@ class _ObjectMapper:
             name += "/"
         key = self._prefix + name
         if slashes.affects(self._request.bucket, key):  # MinIO merges the slashes in an archive's names
-            key = re.sub("//+", "/", key).lstrip("/")
+            key = slashes.cleaned(key)
         try:
             _check_file(file, name)
             check_key(key)
