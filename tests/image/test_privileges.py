@@ -170,11 +170,11 @@ def test_command_denied_a_root_owned_directory_explains_how_to_run_as_root(run: 
         assert STAY_ROOT in refusal(run(*volume, command=command))
 
 
-def test_certificate_in_minios_default_directory_is_reported_with_advice(run: Run, data: Path) -> None:
+def test_half_a_pair_in_minios_default_directory_stops_the_start(run: Run, data: Path) -> None:
     (certs := data.with_name("certs")).mkdir()
     (certs / "public.crt").touch()
-    container = serving(run, data, "-v", f"{certs}:/root/.minio/certs", command=("server", "/data"))
-    assert "add --certs-dir /root/.minio/certs" in container.logs()
+    container = run("-v", f"{data}:/data", "-v", f"{certs}:/root/.minio/certs", command=("server", "/data"))
+    assert "/root/.minio/certs/private.key: No such file" in refusal(container)
 
 
 def test_root_owned_lock_file_alone_does_not_make_the_server_run_as_root(run: Run, data: Path) -> None:

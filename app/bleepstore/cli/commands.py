@@ -89,6 +89,8 @@ def _main(arguments: list[str]) -> int:
         if options.command is serve and (theirs := _bitnami_dir(options)):
             arguments = ["server", theirs, *arguments[1:]]
             options = _parse(arguments)
+            environ = minio.with_env_file(os.environ)
+            options.usual_certs_dir = environ.get(minio.BITNAMI_CERTS_VARIABLE) or minio.BITNAMI_CERTS_DIR
         return _run(options, arguments)
     except ConfigError as error:
         print(f"bleepstore: {with_user_advice(str(error))}", file=sys.stderr)
@@ -115,10 +117,15 @@ def _run(options: argparse.Namespace, arguments: Sequence[str]) -> int:
     read = partial(load_with_sources, overrides, path=options.config, defaults=defaults, reads_data=uses_data)
     read = partial(read, implied=_node_settings(options, data_dir(overrides, os.environ), uses_data=uses_data))
     takes_over = options.command is server and DATA_DIR in overrides
+    no_https = _why_no_https(options) if is_server else ""  # before dropping privileges: only root can read /root
     if options.command is server:
-        read = partial(_read_like_minio, partial(read, takes_over=takes_over), _certs_dir(options))
-        if _certs_dir(options) is None and (warning := minio_data.certificate_warning()):
-            print(f"bleepstore: {warning}", file=sys.stderr)  # before dropping privileges: only root can read /root
+        certificates = _certs_dir(options) or _usual_certs_dir(options)
+        if not _certs_dir(options) and (pair := minio.pair_in(certificates)):
+            read = partial(read, defaults=defaults | pair)  # any setting of ours takes precedence
+            arguments = ["server", f"--certs-dir={certificates}", *arguments[1:]]  # a restart has another home
+        read = partial(_read_like_minio, partial(read, takes_over=takes_over), certificates)
+    if options.command is server or (is_server and _is_for_bitnami()):
+        read = partial(_read_with_restrictions, read)
     if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
         from bleepstore.cli.privileges import load_and_drop
         from bleepstore.config.loading import is_in_origin
@@ -130,6 +137,8 @@ def _run(options: argparse.Namespace, arguments: Sequence[str]) -> int:
         config, sources = load_and_drop(run_as, read, directory, arguments, uses_data=prepares)
     else:
         config, sources = read()
+    if no_https and not config.server.tls.cert_file:
+        raise ConfigError(f"{no_https}. The server does not fall back to plain HTTP")
     if running:
         config, sources = discovery.with_addresses(running, config, sources)
     elif uses_data and options.data_dir and options.command is not server:
@@ -247,12 +256,12 @@ def _add_server(parser: _Parser) -> None:
         help="address of the web console; same as --server.console_bind",
     )
     text = "directory with public.crt and private.key for HTTPS, further pairs in subdirectories, and CAs/"
-    parser.add_argument("--certs-dir", "-S", metavar="DIR", help=text)
+    parser.add_argument("--certs-dir", "-S", metavar="DIR", help=f"{text}; default: {minio.CERTS_DIR}")
     parser.add_argument("--config-dir", "-C", metavar="DIR", help="used as --certs-dir if that is not given")
     for flag in ("--quiet", "--anonymous", "--compat", "--no-compat"):
         parser.add_argument(flag, action="store_true", help="accepted for compatibility; has no effect")
     parser.add_argument("--json", dest="server.log_format", action="store_const", const="json", help="log as JSON")
-    parser.set_defaults(defaults=minio.DEFAULTS)
+    parser.set_defaults(defaults=minio.DEFAULTS, usual_certs_dir=minio.CERTS_DIR)
 
 
 class _ListCommands(argparse.Action):
@@ -322,11 +331,46 @@ def _certs_dir(options: argparse.Namespace) -> str | None:
     return directory
 
 
+def _usual_certs_dir(options: argparse.Namespace) -> str | None:
+    """Return the directory in which MinIO would look without --certs-dir, unless it is known not to exist."""
+    directory: str = os.path.expanduser(options.usual_certs_dir)
+    try:
+        os.lstat(directory)
+    except OSError as error:
+        return directory if isinstance(error, PermissionError) else None
+    return directory
+
+
+def _why_no_https(options: argparse.Namespace) -> str:
+    """Return what shows that a server was meant to have HTTPS, in case it gets no certificate, or ""."""
+    if options.command is server:
+        directory = _certs_dir(options) or _usual_certs_dir(options)
+        # A closed home directory, as under systemd's ProtectHome, is no sign of a certificate.
+        is_known = directory and (_certs_dir(options) or os.path.lexists(directory))
+        if directory and is_known and (reason := certs_dir.why_no_https(directory)):
+            return f"{reason}. HTTPS needs {minio.CERT_FILE} and {minio.KEY_FILE} there; for HTTP, remove both"
+    if _is_for_bitnami() and minio.with_env_file(os.environ).get(minio.BITNAMI_SCHEME, "").lower() == "https":
+        return f"{minio.BITNAMI_SCHEME} is https, but there is no certificate"
+    return ""
+
+
+def _read_with_restrictions(read: Callable[..., Loaded]) -> Loaded:
+    """Load the configuration for a start or a reload, unless that would drop a restriction of MinIO's."""
+    config, sources = read()
+    if config.ignored_variables:
+        from bleepstore.config.minio.restrictions import check_variables
+
+        check_variables(config)
+    return config, sources
+
+
 def _read_like_minio(read: Callable[..., Loaded], directory: str | None) -> Loaded:
     """Load the configuration of `server`, whose --certs-dir is `directory`."""
     config, sources = read()
     if directory:
         config = certs_dir.with_certificates(config, directory)
+        if os.environ.get(used := minio.BITNAMI_CERTS_VARIABLE) == directory:
+            config = replace(config, ignored_variables=tuple(each for each in config.ignored_variables if each != used))
     return replace(config, is_like_minio=True), sources
 
 

@@ -34,15 +34,23 @@ _log = getLogger("bleepstore.cluster")
 def first_layout(config: Config, founders: Sequence[Hello], nodes: Sequence[Node], disks: Sequence[Member]) -> Layout:
     """Return the layout that creates a cluster. Raises: Refusal."""
     data, parity = chosen(config.storage.erasure.data, None), chosen(config.storage.erasure.parity, None)
-    code = placement.default_code(len(disks), is_cluster=True, data=data, parity=parity)
+    reasons = [f"node {each.node}: {each.code_objection}" for each in founders if each.code_objection]
     try:
+        wanted = placement.first_parity(len(disks), parity, config.storage.erasure.minio_parity)
+        code = placement.default_code(len(disks), is_cluster=True, data=data, parity=wanted)
         usual = placement.first_layout(secrets.token_hex(16), code, disks, nodes)
-        if not has_urls(config) or (data, parity) != (None, None) or len(nodes) < HALF.width:
+        if not has_urls(config) or (data, parity) != (None, None):
+            return usual
+        if code.parity != HALF.parity:  # MinIO's storage class asks for fragments, not for that many copies
+            code = Code(min(max(code.parity, HALF.data), len(disks) - code.parity), code.parity)
+            if reasons:
+                raise PoolRefused(f"MINIO_STORAGE_CLASS_STANDARD needs the code {code}, but {reasons[0]}")
+            return placement.first_layout(usual.pool, code, disks, nodes)
+        if len(nodes) < HALF.width:
             return usual
         coded = placement.first_layout(usual.pool, HALF, disks, nodes)
     except PoolRefused as error:
         raise Refusal(f"cannot form the cluster: {error}") from error
-    reasons = [f"node {each.node}: {each.code_objection}" for each in founders if each.code_objection]
     if reason := next(iter(reasons), "") or drawback(coded, usual, has_quorum=config.manages_rqlite):
         _log.warning("cluster.three_copies", extra={"reason": reason, "advice": _ADVICE})
         return usual

@@ -12,6 +12,7 @@ import pytest
 from bleepstore.cluster import founding, zones
 from bleepstore.cluster.founding import HALF
 from bleepstore.cluster.hello import Hello
+from bleepstore.cluster.state import Refusal
 from bleepstore.config import load_config
 from bleepstore.config.checks.cluster import DISKS
 from bleepstore.config.minio.options import ARGUMENTS
@@ -26,11 +27,11 @@ POSTGRES = {"metadata.engine": "postgres", "metadata.postgres.url": "postgresql:
 
 def founded(
     places: str, disks_each: int = 1, *, sizes: Sequence[int] = (), objection: str = "", source: str = ARGUMENTS,
-    **settings: Any,
+    storage_class: str = "", **settings: Any,
 ) -> Layout:  # fmt: skip
     """Return the first layout of nodes whose zones are the letters of `places`. A hyphen is a node without a zone."""
     given = {"cluster.peers": "a:9300", "cluster.node_id": "a", "cluster.secret": "s" * 32, "auth.secret_key": "k" * 20}
-    config = load_config(given | settings, environ={})
+    config = load_config(given | settings, environ={"MINIO_STORAGE_CLASS_STANDARD": storage_class})
     config = replace(config, sources={**config.sources, DISKS: source})
     nodes = [replace(node(chr(ord("a") + n), f"{n}"), zone=zone.strip("-")) for n, zone in enumerate(places)]
     disks = [
@@ -134,3 +135,26 @@ def test_the_founder_says_why_it_keeps_three_copies(options, reason, caplog):
 @pytest.mark.parametrize("sizes", [[1_000, 1_000, 1_000, 700], [1_000, 1_000, 1_000, 0]])
 def test_sizes_that_differ_a_little_or_are_unknown_do_not_prevent_the_code(sizes):
     assert founded("----", sizes=sizes).code == HALF
+
+
+@pytest.mark.parametrize(
+    ("places", "disks_each", "parity", "code"),
+    [
+        ("---", 1, 1, Code(2, 1)),
+        ("---", 2, 2, THREE_COPIES),
+        ("----", 1, 2, HALF),
+        ("----", 1, 0, Code(2, 1)),
+        ("----", 4, 4, Code(4, 4)),
+        ("---", 2, 4, Code(2, 4)),
+    ],
+)
+def test_minios_storage_class_sets_the_parity(places: str, disks_each: int, parity: int, code: Code) -> None:
+    assert founded(places, disks_each, storage_class=f"EC:{parity}").target == code
+
+
+def test_our_setting_wins_over_the_storage_class_and_an_impossible_class_is_refused() -> None:
+    assert founded("----", 2, storage_class="EC:4", **{"storage.erasure.parity": "1"}).code == Code(1, 1)
+    with pytest.raises(Refusal, match="is EC:4, but the pool has only 4 disks"):
+        founded("----", storage_class="EC:4")
+    with pytest.raises(Refusal, match=r"needs the code 4\+4, but node d: it lacks the extra"):
+        founded("----", 2, storage_class="EC:4", objection="it lacks the extra")

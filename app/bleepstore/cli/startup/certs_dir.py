@@ -4,7 +4,7 @@
     NAME/public.crt, NAME/private.key    a pair for further host names
     CAs/*                                authorities for outgoing connections
 
-An unusable file never stops the start. It is named in the log.
+An unusable file is named in the log. It stops the start only if the server would otherwise fall back to plain HTTP.
 """
 
 from __future__ import annotations
@@ -57,6 +57,22 @@ def with_certificates(config: Config, directory: str) -> Config:
     if (more := len(unused) - NAMED_MAX) > 0:
         unused[NAMED_MAX:] = [(directory, f"{more} more files are not used")]
     return replace(config, further_pairs=tuple(pairs), authorities=authorities, unused_files=tuple(unused))
+
+
+def why_no_https(directory: str) -> str:
+    """Return why the server's pair cannot be taken from a directory that may be meant to have one, or ""."""
+    try:
+        is_meant = not {CERT_FILE, KEY_FILE}.isdisjoint(os.listdir(directory))
+    except OSError as error:
+        if isinstance(error, FileNotFoundError) and not os.path.islink(directory):
+            return ""  # MinIO's chart names a directory even without TLS
+        return f"{directory}: {error.strerror}"
+    for path in (os.path.join(directory, name) for name in (CERT_FILE, KEY_FILE) if is_meant):
+        try:
+            os.stat(path)
+        except OSError as error:
+            return f"{path}: {error.strerror}"
+    return ""
 
 
 def trust(authorities: str) -> None:

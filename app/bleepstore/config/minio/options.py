@@ -1,7 +1,8 @@
 """Translates MinIO's environment variables and its command line (`server DIR --address …`) into settings.
 
-MinIO's variables override the configuration file, and BLEEPSTORE_ variables override MinIO's. Unsupported variables are
-ignored, just as MinIO ignores unknown ones, and the server logs their names. Source: "Settings", MinIO documentation.
+MinIO's variables override the configuration file, and BLEEPSTORE_ variables override MinIO's. The server logs the names
+of the variables that have no effect, and restrictions.py refuses those that restrict. Source: "Settings", MinIO
+documentation.
 """
 
 from __future__ import annotations
@@ -12,8 +13,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from bleepstore.config.kinds import ConfigError, Given
+from bleepstore.config.kinds import ConfigError, Given, fill
 from bleepstore.config.paths.relative import unquoted
+from bleepstore.config.sections.cluster import PARITY_MAX
 from bleepstore.config.sections.storage import endpoint
 from bleepstore.util.text_files import read_text
 
@@ -49,11 +51,17 @@ VARIABLES = {
     "MINIO_REGION_NAME": "server.region",
 }
 ENV_FILE = "MINIO_CONFIG_ENV_FILE"
+OPENID_SWITCH = "MINIO_IDENTITY_OPENID_ENABLE"
+UPLOAD_EXPIRY = "MINIO_API_STALE_UPLOADS_EXPIRY"
+STORAGE_CLASS = "MINIO_STORAGE_CLASS_STANDARD"
+UPLOAD_EXPIRY_DAYS, UPLOAD_EXPIRY_DAYS_MAX = 7, 3_650  # the default and the limit of storage.upload_expiry_days
 SECRETS_DIR = "/run/secrets"  # the base directory of relative secret file names
 CERT_FILE, KEY_FILE = "public.crt", "private.key"  # in --certs-dir
+CERTS_DIR = "~/.minio/certs"  # the default of --certs-dir
 
 # For Bitnami's image; see cli/startup/bitnami.py. Our image has no /bitnami, so that directory comes from a mount.
 DATA_DIR, BITNAMI_ROOT, BITNAMI_DATA_DIR = "MINIO_DATA_DIR", "/bitnami", "/bitnami/minio/data"
+BITNAMI_CERTS_VARIABLE, BITNAMI_CERTS_DIR, BITNAMI_SCHEME = "MINIO_CERTS_DIR", "/certs", "MINIO_SCHEME"
 
 # For `server URL…`; see cli/distributed.
 NODE_DIRECTORY = ".bleepstore"  # on each drive; the first drive's is `cluster.data_dir`
@@ -61,6 +69,9 @@ NODE_RECORD = f"{NODE_DIRECTORY}/server.json"
 VOLUMES, ARGUMENTS = "MINIO_VOLUMES", "the server's arguments"  # the sources of the URLs
 
 _RANGE = re.compile(r"\{\d+\.\.\.\d+\}")
+_ON = ("", "on", "true", "t", "1", "enabled")
+_DURATION = re.compile(r"(\d{1,9}(?:\.\d{1,9})?)([smhd])", re.ASCII)
+_UNITS_S = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 ENV_FILE_MAX_BYTES = 1 << 20
 _ASSIGNMENT = re.compile(r"(?:export\s+)?([\w.-]+)\s*=\s*(.*)")
 _BETWEEN_BUCKETS = re.compile(r"[;\s]+")  # Bitnami's image accepts these separators as well as commas
@@ -123,10 +134,28 @@ def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
             continue  # not a URL; only the console needs it, so the server starts and lists it as ignored
         if value and not is_set:
             given[path] = _secret_path(value) if path.endswith("_file") else value, variable
-    address = environ.get("MINIO_ADDRESS", "")
+    if is_off(environ.get(OPENID_SWITCH, "")):
+        given = {path: entry for path, entry in given.items() if not path.startswith("auth.openid_")}
+        given["auth.openid_config_url"] = "", OPENID_SWITCH
+    # Only a longer time than ours protects anything: the parts of a slow upload.
+    if (days := -(-(seconds_in(environ.get(UPLOAD_EXPIRY, "")) or 0) // _UNITS_S["d"])) > UPLOAD_EXPIRY_DAYS:
+        given["storage.upload_expiry_days"] = str(min(days, UPLOAD_EXPIRY_DAYS_MAX)), UPLOAD_EXPIRY
+    address = environ.get("MINIO_ADDRESS", "").strip()
     if address:
         given |= {path: (value, "MINIO_ADDRESS") for path, value in _address("MINIO_ADDRESS", address).items()}
     return given
+
+
+def is_off(value: str) -> bool:
+    """Return whether a switch has a value that does not turn it on. An empty one has its default."""
+    return value.strip().lower() not in _ON
+
+
+def seconds_in(text: str) -> int | None:
+    """Parse a duration such as "1h30m". Return None for any other text."""
+    if not text.strip() or _DURATION.sub("", text.strip()):
+        return None
+    return int(sum(float(number) * _UNITS_S[unit] for number, unit in _DURATION.findall(text)))
 
 
 def _address(source: str, text: str) -> dict[str, str]:
@@ -172,11 +201,16 @@ def overrides(
             flags["server.dual_stack"] = "false"
     if console_address is not None:
         flags["server.console_bind"] = console_address
-    if certs_dir is not None:
-        files = {"server.tls.cert_file": CERT_FILE, "server.tls.key_file": KEY_FILE}
-        if all(os.path.exists(os.path.join(certs_dir, name)) for name in files.values()):
-            flags |= {path: os.path.join(certs_dir, name) for path, name in files.items()}
-    return flags
+    return flags | pair_in(certs_dir)
+
+
+def pair_in(certs_dir: str | None) -> dict[str, str]:
+    """Return the settings for HTTPS, if the directory has both files."""
+    if certs_dir is None:
+        return {}
+    names = {"server.tls.cert_file": CERT_FILE, "server.tls.key_file": KEY_FILE}
+    files = {path: os.path.join(certs_dir, name) for path, name in names.items()}
+    return files if all(map(os.path.exists, files.values())) else {}
 
 
 # Defaults in which `server` differs from `serve`: listen on all addresses, accept Signature Version 2 and any region,
@@ -194,7 +228,9 @@ def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, 
     """Return the configuration with the final adjustments for MinIO compatibility.
 
     * The names of the MINIO_ variables that had no effect are recorded in `ignored_variables`.
+    * Those that ask for something unsupported are also recorded in `unsupported_variables`.
     * MINIO_BROWSER=off switches the console off.
+    * MINIO_STORAGE_CLASS_STANDARD gives the parity of a new pool.
     * The default CORS origin "*" is removed if authentication is off or the secret key is the default. Otherwise any
       web page, opened in a browser that can reach the server, would have full access to the store.
     """
@@ -202,17 +238,36 @@ def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, 
     if origins is not None and not origins.rank and not (config.auth.enabled and "auth.secret_key" in given):
         config = replace(config, server=replace(config.server, cors_origins=()))
     used = {entry.source for entry in given.values()}
-    is_off = environ.get("MINIO_BROWSER", "").lower() in ("off", "false")
-    if is_off and config.server.console_bind and "server.console_enabled" not in given:
+    if (
+        is_off(environ.get("MINIO_BROWSER", ""))
+        and config.server.console_bind
+        and "server.console_enabled" not in given
+    ):
         config = replace(config, server=replace(config.server, console_enabled=False))
         used.add("MINIO_BROWSER")
+    if not is_off(environ.get(OPENID_SWITCH, "")):
+        used.add(OPENID_SWITCH)
+    if config.storage.uses_pool and (storage_class := environ.get(STORAGE_CLASS, "").strip()):
+        config = fill(config, {"storage.erasure.minio_parity": _parity(storage_class)})
+        used.add(STORAGE_CLASS)
     if os.path.exists(environ.get(ENV_FILE, "")):
         used.add(ENV_FILE)
     if config.data_dir:
         directory = os.path.abspath(config.data_dir).removesuffix(f"/{NODE_DIRECTORY}")
         used |= {name for name in (VOLUMES, DATA_DIR) if os.path.abspath(environ.get(name, "")) == directory}
     names = {name for name, value in environ.items() if name.startswith("MINIO_") and value}
-    return replace(config, ignored_variables=tuple(sorted(names - used)))
+    if not (ignored := tuple(sorted(names - used))):
+        return config
+    from bleepstore.config.minio.restrictions import in_variables
+
+    return replace(config, ignored_variables=ignored, unsupported_variables=tuple(in_variables(ignored, environ)))
+
+
+def _parity(storage_class: str) -> int:
+    found = re.fullmatch(r"EC:(\d{1,2})", storage_class, re.ASCII)
+    if found is None or int(found[1]) > PARITY_MAX:
+        raise ConfigError(f"{STORAGE_CLASS}: expected EC:0 to EC:{PARITY_MAX}, not {storage_class!r}")
+    return int(found[1])
 
 
 def _secret_path(name: str) -> str:

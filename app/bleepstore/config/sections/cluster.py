@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import field
 
 from bleepstore.config.kinds import Auto, AutoOr, Choice, Flag, Integer, Size, Text, TextList, secret_setting, setting
 from bleepstore.config.paths.relative import FilePath
@@ -87,3 +88,5 @@ class Erasure:
     heal_bytes_per_s: int = setting(
         0, Size(0, 1 << 40), "bytes per second that each healing task reads and writes; 0: no limit"
     )
+    # Not a setting. The parity in MINIO_STORAGE_CLASS_STANDARD. Unlike `parity`, it may differ from an existing pool's.
+    minio_parity: int | None = field(default=None, compare=False)

@@ -90,9 +90,11 @@ def gather(
     given |= {
         name: Given(value, variable, MINIO) for name, (value, variable) in minio.from_environment(environ).items()
     }
-    variables, console = _from_environment(settings, environ, referred), "server.console_bind"
+    variables, console, host = _from_environment(settings, environ, referred), "server.console_bind", "server.host"
     if console in variables and variables[console].value == AUTO and console in given:
         del variables[console]  # the image sets this variable, which must not override the operator's choice
+    if host in variables and variables[host].value == "0.0.0.0" and host in given and given[host].rank == MINIO:  # noqa: S104
+        del variables[host]  # likewise; MINIO_ADDRESS may keep the server off the network
     given |= variables
     given |= _from_flags(settings, overrides)
     _apply_data_dir(given, overrides, environ)

@@ -161,6 +161,7 @@ class ErasureStorage(ObjectStorage):
 
     def clean_up(self) -> int:
         """Remove the temporary files of dead processes from this machine's disks. Each node cleans its own."""
+        self.pool.log_other_parity()  # here, because a start calls this once, and commands do not
         local = [member for member in self.pool.layout.disks if member.node == self.pool.node]
         counts = self.calls.each(local, lambda disk: disk.clean_up() if isinstance(disk, LocalDisk) else 0)
         return sum(successes(counts).values())

@@ -35,6 +35,18 @@ def default_code(disks: int, *, is_cluster: bool = False, data: int | None = Non
     return Code(data, parity)
 
 
+def first_parity(disks: int, parity: int | None, minio_parity: int | None) -> int | None:
+    """Return a new pool's parity: the setting, or else that of MinIO's storage class. Raises: PoolRefused."""
+    if parity is not None or minio_parity is None:
+        return parity
+    if minio_parity >= disks:
+        raise PoolRefused(
+            f"there is more parity than disks: MINIO_STORAGE_CLASS_STANDARD is EC:{minio_parity}, but the pool has only "
+            f"{disks} disks; add disks or lower the parity"
+        )
+    return max(1, minio_parity)  # a pool always has some redundancy
+
+
 def first_layout(pool_id: str, code: Code, disks: Sequence[Member], nodes: Sequence[Node] = ()) -> Layout:
     """Return version 1 of a pool's layout. Raises: PoolRefused."""
     require_enough_disks(code, len(disks), is_cluster=bool(nodes))

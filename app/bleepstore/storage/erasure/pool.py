@@ -58,6 +58,7 @@ class Pool:
         node: str = "",
         data: int | None = None,
         parity: int | None = None,
+        minio_parity: int | None = None,
         remote: RemoteDisks | None = None,
         layout_file: str | None = None,
         reserve_bytes: int | None = None,
@@ -68,7 +69,7 @@ class Pool:
         self.paths = tuple(os.path.abspath(path) for path in paths)
         self._remote = remote
         self._layout_file = layout_file
-        self._data, self._parity = data, parity
+        self._data, self._parity, self._minio_parity = data, parity, minio_parity
         self._monotonic = monotonic
         self._make_disk = functools.partial(
             LocalDisk,
@@ -100,6 +101,7 @@ class Pool:
             node=config.cluster.node_id if config.is_cluster else "",
             data=chosen(storage.erasure.data, None),
             parity=chosen(storage.erasure.parity, None),
+            minio_parity=storage.erasure.minio_parity,
             remote=remote,
             layout_file=os.path.join(config.cluster.data_dir, LAYOUT_FILE) if config.is_cluster else None,
             reserve_bytes=chosen(storage.reserve_bytes, None),
@@ -281,7 +283,8 @@ class Pool:
             return layout
         if len(self.paths) < 2:
             raise PoolRefused("the erasure backend needs at least two disks: list more, or use the local backend")
-        code = placement.default_code(len(self.paths), data=self._data, parity=self._parity)
+        parity = placement.first_parity(len(self.paths), self._parity, self._minio_parity)
+        code = placement.default_code(len(self.paths), data=self._data, parity=parity)
         placement.require_enough_disks(code, len(self.paths))
         self._require_blank()
         first = self.prepare(min(self.paths)).path
@@ -295,6 +298,16 @@ class Pool:
         except OSError as error:
             raise directory.unusable(first, error) from error
         return self.layout
+
+    def log_other_parity(self) -> None:
+        """Warn if the pool's code does not have the parity that MinIO's storage class asks for."""
+        code, wanted = self.layout.code, self._minio_parity
+        if wanted not in (None, code.parity):
+            reason = (
+                f"MINIO_STORAGE_CLASS_STANDARD is EC:{wanted}, but the pool has the code {code}, with a parity of "
+                f"{code.parity}. A pool's code cannot be changed"
+            )
+            _log.warning("pool.parity_differs", extra={"reason": reason})
 
     def _former_disk(self, path: str) -> Finding | None:
         """Return what is at `path` if it is a disk of this pool that the layout no longer lists."""
