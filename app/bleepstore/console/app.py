@@ -39,6 +39,7 @@ from bleepstore.console.objects import (
     preview,
     search,
     share,
+    spelling,
     uploads,
     versions,
 )
@@ -69,6 +70,7 @@ def create_console(services: context.Services) -> Application:
     app.add_url_rule(f"/static/{__version__}/<path:filename>", "static", _asset)
     register_pages(app)
     app.before_request(guards.admit)
+    app.before_request(spelling.redirect_to_stored)
     app.after_request(guards.add_headers)
     app.register_error_handler(Exception, _error_response)
     _prepare_templates(app)

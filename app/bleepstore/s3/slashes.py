@@ -12,12 +12,11 @@ from dataclasses import replace
 from typing import Final, NoReturn
 
 from bleepstore.core import lookup
-from bleepstore.core.buckets.slashes import resolve
-from bleepstore.core.objects import versions
+from bleepstore.core.buckets.slashes import resolve, resolve_folder
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InvalidArgument, NoSuchBucket, NoSuchKey, NoSuchVersion
 from bleepstore.domain.slashes import DOCUMENT, affects, refusal
-from bleepstore.domain.types import Bucket, Page, Upload, UploadQuery, VersionQuery
+from bleepstore.domain.types import Bucket, Page, Upload, UploadQuery
 from bleepstore.s3.access.authorize import authorise, look_up_target
 from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.request import Headers, Query, S3Request
@@ -116,7 +115,7 @@ def _apply_to_prefix(request: S3Request, sent: str) -> None:
             request.is_prefix_trimmed = True
     elif operation in _LISTINGS and "//" in sent:
         authorise(request)
-        if not versions.list_versions(request.store, bucket, VersionQuery(bucket.name, sent, limit=1)).entries:
+        if resolve_folder(request.store, bucket, sent) != sent:
             raise refusal(bucket, sent)
 
 

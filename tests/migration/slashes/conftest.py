@@ -14,6 +14,8 @@ def ours(tmp_path_factory):
     folder = tmp_path_factory.mktemp("slashes")
     environ = settings() | with_origins(files=write_files(folder / "files", {"a/b": b"from the origin"}))
     environ |= {
+        "MINIO_BROWSER": "on",
+        "BLEEPSTORE_SERVER_CONSOLE_BIND": f"127.0.0.1:{free_port()}",
         "MINIO_DOMAIN": DOMAIN,
         "BLEEPSTORE_SERVER_WEBSITE_DOMAIN": SITES,
         "BLEEPSTORE_SERVER_GRPC_BIND": f"127.0.0.1:{free_port()}",

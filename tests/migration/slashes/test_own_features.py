@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 import pytest
 from botocore.exceptions import ClientError
 
+from tests.console import site as console
 from tests.migration.slashes.stores import REFUSED, SITES, new_bucket, read, trims
 from tests.migration.volume.lab import OnVolume
 from tests.s3 import raw
@@ -169,6 +170,17 @@ def test_a_website_applies_its_rules_and_its_policy_to_the_stored_key(ours, s3):
         (301, "/new/page"),
         (403, "404.html"),
     ]
+
+
+def test_the_console_leads_from_a_typed_address_to_the_stored_one(ours, bucket):
+    visitor = console.Site(ours).client()
+    for page, parameter, typed, stored in (
+        ("", "prefix", "/a/", "a/"),
+        ("", "prefix", "/", ""),
+        ("/object", "key", "//a//b", "a/b"),
+    ):
+        reply = visitor.get(console.at(bucket, page, **{parameter: typed}))
+        assert reply.headers["location"] == console.at(bucket, page, **{parameter: stored})
 
 
 def test_a_manifest_names_stored_objects_and_a_copy_keeps_their_keys(ours, s3, bucket):

@@ -7,13 +7,17 @@ from dataclasses import replace
 
 import pytest
 
+from bleepstore.config.minio import take_over_record as records
+from tests.cluster.operating import healthy
+from tests.cluster.url_nodes import url_nodes
 from tests.migration.slashes.stores import Administered, new_bucket, read, trims
 from tests.migration.volume import sample
 from tests.migration.volume.lab import OnVolume
 from tests.support import tiers
 from tests.support.bucket_jobs import BucketJobs
+from tests.support.cluster import Cluster
 from tests.support.commands import MASTER_KEY, administered, command
-from tests.support.components import require
+from tests.support.components import require_database
 from tests.support.gateways import aws_environment
 from tests.support.origins import keys_in
 from tests.support.releases import BEFORE_BLOCKS, RQLITED, unpack_release
@@ -25,6 +29,11 @@ KEY = {"BLEEPSTORE_ENCRYPTION_KEYS": MASTER_KEY}
 def plain(folder, **environ):
     """Return a server that is started with `serve`."""
     return RunningServer(folder, environ=KEY | environ)
+
+
+def released(server, folder):
+    """Return the same server with the code of 0.28.1, which does not know the rule."""
+    return replace(server, environ={"PYTHONPATH": str(unpack_release(BEFORE_BLOCKS, folder, "schemas"))}, cwd=folder)
 
 
 @contextmanager
@@ -61,7 +70,7 @@ def test_a_store_on_several_drives_has_the_rule(tmp_path):
 
     for number in "1234":
         (tmp_path / "drives" / number).mkdir(parents=True)
-    with client_of(OnDrives(tmp_path / "drives", environ={RQLITED: require("rqlited", "rqlite/bin")})) as s3:
+    with client_of(OnDrives(tmp_path / "drives", environ={RQLITED: require_database("rqlited")})) as s3:
         assert trims(s3)
 
 
@@ -72,6 +81,27 @@ def test_a_take_over_has_the_rule(tmp_path):
         s3.delete_object(Bucket="objects", Key="/public/a")
         assert "public/a" not in keys_in(s3, "objects")
         assert trims(s3)
+
+
+@pytest.mark.parametrize("state", [records.DONE, records.COPYING])
+def test_a_take_over_by_an_earlier_release_gets_the_rule_only_if_it_is_unfinished(tmp_path, state):
+    server = OnVolume(sample.unpack(tmp_path / "volume"))
+    with client_of(released(server, tmp_path)):
+        store = str(server.data_dir / ".bleepstore")
+    records.write(store, records.read(store)._replace(state=state))
+    with client_of(server) as s3:
+        assert trims(s3, "objects") == trims(s3) == (state == records.COPYING)
+
+
+def test_all_nodes_of_a_new_cluster_have_the_rule(tmp_path):
+    for *nodes, _ in url_nodes(tmp_path, 4):
+        try:
+            Cluster(tmp_path, 0).start(*nodes)
+            healthy(nodes[0])
+            assert all(trims(node.client()) for node in nodes)
+        finally:
+            for node in nodes:
+                node.kill9()
 
 
 def test_backups_and_exports_carry_the_rule(tmp_path):
@@ -120,8 +150,7 @@ def test_imported_and_forked_buckets_keep_their_own_rule_and_all_their_keys(tmp_
 def test_keys_that_an_earlier_release_has_stored_in_the_meantime_stay_reachable(tmp_path):
     with client_of(server := OnVolume(tmp_path / "data")) as s3:
         bucket = new_bucket(s3, "a/b")
-    earlier = replace(server, environ={"PYTHONPATH": str(unpack_release(BEFORE_BLOCKS, tmp_path))}, cwd=tmp_path)
-    with client_of(earlier) as s3:
+    with client_of(released(server, tmp_path)) as s3:
         for key in "/a/b", "a//c":
             s3.put_object(Bucket=bucket, Key=key, Body=key.encode())
     with client_of(server) as s3:

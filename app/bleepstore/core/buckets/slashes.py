@@ -8,14 +8,23 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from bleepstore.config.model import Config
 from bleepstore.core import iterate
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import FORK, ORIGIN
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.slashes import DOCUMENT, MINIO, affects, meaning
-from bleepstore.domain.types import Bucket
+from bleepstore.domain.types import Bucket, VersionQuery
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import LOOK_UPS_MAX
+
+
+def adopt_at_start(config: Config, store: Store) -> None:
+    """Give the rule to a take-over, or to a new store of `bleepstore server`."""
+    if config.is_taking_over:
+        adopt(store)
+    elif config.is_like_minio:
+        adopt_if_new(store)
 
 
 def adopt_if_new(store: Store) -> None:
@@ -45,6 +54,13 @@ def for_new_bucket(store: Store, documents: Mapping[str, str]) -> dict[str, str]
 def resolve(store: Store, bucket: Bucket, key: str) -> str | None:
     """Return the key that a client means by `key`, or None if the bucket refuses it. Raises: NoSuchBucket."""
     return resolve_all(store, bucket, [key]).get(key, key) if affects(bucket, key) else key
+
+
+def resolve_folder(store: Store, bucket: Bucket, prefix: str) -> str | None:
+    """Like `resolve`, for a folder. It means itself if a stored key begins with it."""
+    if not affects(bucket, prefix) or store.metadata.list_versions(VersionQuery(bucket.name, prefix, limit=1)).entries:
+        return prefix
+    return meaning(prefix) if prefix.strip("/") else ""
 
 
 def resolve_all(store: Store, bucket: Bucket, keys: Sequence[str]) -> dict[str, str | None]:
