@@ -100,10 +100,7 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
             problem := tier.log.why_unused() or (tier.ownership.check_at_start() if checks_cold_tier else "")
         ):
             _print(problem)
-        if config.is_taking_over:
-            slashes.adopt(store)
-        elif config.is_like_minio:
-            slashes.adopt_if_new(store)
+        slashes.adopt_at_start(config, store)
         unavailable = store.delete_gate.start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
         for text in backend_warnings(unavailable):
             _print(text)
