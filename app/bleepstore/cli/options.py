@@ -114,7 +114,7 @@ def _add_checks(commands: Commands) -> None:
     parser.add_argument(
         "--adopt",
         action="store_true",
-        help="first recover orphaned blobs as objects in the bucket lost-and-found",
+        help="first recover orphaned blobs as objects in the bucket lost-and-found, which only root can use",
     )
     parser.add_argument(
         "--renew-checksums",

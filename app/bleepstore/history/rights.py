@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from contextlib import suppress
 from dataclasses import replace
 from typing import cast
@@ -13,7 +12,7 @@ from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.core.encryption import selection as encryption
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.identities import ROOT
-from bleepstore.domain.policy.condition_keys import CALLER
+from bleepstore.domain.policy import private
 from bleepstore.domain.policy.model import PatternSet
 from bleepstore.domain.policy.parser import ARN_PREFIX
 from bleepstore.domain.principals import Principal
@@ -116,15 +115,7 @@ def private_policy(bucket: str, creator: Principal) -> str:
     A session or key with its own restrictions is denied, unless it has the same restrictions as `creator`.
     """
     admitted = {ROOT, fingerprint(creator), fingerprint(creator, with_limits=False)}
-    statement = {
-        "Sid": "OnlyCreatorAndRoot",
-        "Effect": "Deny",
-        "Principal": "*",
-        "Action": "s3:*",
-        "Resource": [f"{ARN_PREFIX}{bucket}", f"{ARN_PREFIX}{bucket}/*"],
-        "Condition": {"StringNotEquals": {CALLER: sorted(each.replace("$", "${$}") for each in admitted)}},
-    }
-    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+    return private.admitting(bucket, "OnlyCreatorAndRoot", admitted)
 
 
 def _properties(new: Version) -> object:

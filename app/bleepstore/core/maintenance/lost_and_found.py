@@ -10,11 +10,13 @@ backend. The operator has to identify the contents.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.auth.authz.resource import POLICY_DOCUMENT
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket
 from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.delete_guard import backends_of
@@ -22,15 +24,18 @@ from bleepstore.core.gc.orphans import bare_ref, refs_under_other_names, take_ba
 from bleepstore.core.objects import read
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
+from bleepstore.domain.config import public_access
+from bleepstore.domain.config.names import RECOVERED
 from bleepstore.domain.digests import Digests
 from bleepstore.domain.errors import BlobMissing, BucketAlreadyExists, BucketAlreadyOwnedByYou, ServiceUnavailable
 from bleepstore.domain.names import new_op_id, new_version_id
+from bleepstore.domain.policy.private import root_only
 from bleepstore.domain.types import Content, NewVersion
 from bleepstore.metadata.base import BlobCondemned
 from bleepstore.storage.base import BlobInfo, ObjectStorage
 
 BUCKET: Final = "lost-and-found"
-BUCKETS_MAX: Final = 100  # the number of bucket names to try if other users own the earlier ones
+BUCKETS_MAX: Final = 100  # the number of bucket names to try if other users may have access to the earlier ones
 
 
 @dataclass(slots=True)
@@ -141,15 +146,19 @@ def _adopt(
 
 
 def _bucket(store: Store, owner_id: str) -> str:
+    """Return a bucket that only root can use, because the blobs may be any tenant's."""
+    blocked = public_access.dump(public_access.PublicAccessBlock(True, True, True, True))
+    # No client can write the document RECOVERED, so nobody can prepare a bucket that passes for ours.
+    more = {RECOVERED: "fsck --adopt", public_access.DOCUMENT: blocked}
     for number in range(1, BUCKETS_MAX + 1):
         name = BUCKET if number == 1 else f"{BUCKET}-{number}"
-        try:
-            create_bucket(store, BucketSpec(name, owner_id))
-        except BucketAlreadyOwnedByYou:
-            pass
-        except BucketAlreadyExists:
-            continue  # another user owns it
-        return name
+        policy = root_only(name)
+        with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):
+            create_bucket(store, BucketSpec(name, owner_id, policy=policy), more)
+        bucket = store.metadata.bucket(name)
+        if bucket.owner_id == owner_id and (more | {POLICY_DOCUMENT: policy}).items() <= bucket.documents.items():
+            return name
     raise ServiceUnavailable(
-        f"no bucket can be created: {BUCKET} and {BUCKETS_MAX - 1} similar names belong to other users"
+        f"no bucket can be created: {BUCKET} and {BUCKETS_MAX - 1} similar names are taken by buckets that other users "
+        "may have access to"
     )

@@ -18,6 +18,7 @@ LIFECYCLE: Final = "lifecycle"
 ORIGIN: Final = "origin"
 ORIGIN_FINDINGS: Final = "origin_findings"
 FORK: Final = "fork"
+RECOVERED: Final = "recovered"  # the bucket holds objects whose owner is unknown; the text names the command
 READ_ONLY: Final = "read_only"  # its text says why, after "The bucket is read-only, because"
 
 FIRST_SCAN: Final = "origin-index"  # the operation in the change feed for an origin's first scan

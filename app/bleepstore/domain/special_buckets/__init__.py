@@ -1,4 +1,5 @@
-"""The hook through which other features learn what is different in a bucket that has an origin, or is a fork.
+"""The hook through which other features learn what is different in a bucket that has an origin, is a fork, or holds
+recovered objects.
 
 Ask `rules_of(bucket)` instead of looking for these buckets' documents. A server without them imports only `base.py`.
 """
@@ -7,8 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.domain.config.names import FORK, ORIGIN, ORIGIN_FINDINGS
-from bleepstore.domain.special_buckets.base import BucketRules
+from bleepstore.domain.config.names import FORK, ORIGIN, ORIGIN_FINDINGS, RECOVERED
+from bleepstore.domain.special_buckets.base import BucketRules, RecoveredRules
 from bleepstore.domain.types import Bucket
 from bleepstore.util.lazy_import import LazyModule
 
@@ -21,9 +22,12 @@ else:
 DOCUMENTS: Final = (ORIGIN, ORIGIN_FINDINGS, FORK)
 
 _ORDINARY: Final = BucketRules()
+_RECOVERED: Final = RecoveredRules()
 
 
 def rules_of(bucket: Bucket) -> BucketRules:
     if ORIGIN in bucket.documents:
         return origin_rules.rules_for(bucket)
-    return fork_rules.ForkRules(bucket) if FORK in bucket.documents else _ORDINARY
+    if FORK in bucket.documents:
+        return fork_rules.ForkRules(bucket)
+    return _RECOVERED if RECOVERED in bucket.documents else _ORDINARY

@@ -45,3 +45,7 @@ class BucketRules:
     def has_origins_date(self, version: Version) -> bool:
         """Return whether a scan has written the version, as far as its row tells."""
         return False
+
+
+class RecoveredRules(BucketRules):
+    policy_binds_owner = True  # or root's restricted credentials could delete the policy that keeps them out

@@ -11,6 +11,8 @@ from typing import Final
 import apsw
 
 from bleepstore.domain import object_lock
+from bleepstore.domain.config.names import RECOVERED
+from bleepstore.domain.policy.private import root_only
 from bleepstore.metadata.features.identities import BLOCKS_KIND
 from bleepstore.metadata.sql.schema import COUNTED_WRITER, LISTED, ROOT_ID
 from bleepstore.metadata.sql.verify import IS_NEWEST
@@ -39,6 +41,11 @@ INSERT INTO buckets (id, name, owner_id, region, created_ms, versioning, generat
 SELECT :id, iif(:name IS NULL OR :name IN (SELECT name FROM buckets), 'salvaged-' || :id, :name),
     ifnull(:owner_id, '{ROOT_ID}'), :region, :now_ms, iif(:is_versioned, 'Enabled', ''), :id
 RETURNING name
+"""
+_POLICY: Final = "SELECT body FROM bucket_documents WHERE bucket_id = ? AND kind = 'policy'"
+_PROTECT: Final = f"""
+INSERT OR REPLACE INTO bucket_documents (bucket_id, kind, body)
+VALUES (:id, 'policy', :policy), (:id, '{RECOVERED}', 'salvage')
 """
 _KEEP_OBJECT_LOCK: Final = f"""
 INSERT OR IGNORE INTO bucket_documents (bucket_id, kind, body)
@@ -133,6 +140,9 @@ def repair_buckets(new: apsw.Connection, region: str, now_ms: int) -> Iterator[s
         lost = "name, " * (given != name) + "owner, " * (owner_id is None)
         state = "enabled" if is_versioned else "off"
         yield f"bucket {given}: its {lost}region, creation date and versioning state are lost; versioning is now {state}"
+        if lost:  # root's users would gain a tenant's objects, or escape a Deny that names the bucket
+            new.execute(_PROTECT, {"id": id_, "policy": root_only(given, new.execute(_POLICY, (id_,)).get)})
+            yield f"bucket {given}: only root can use it, until you remove the statement OnlyRoot from its policy"
     body = object_lock.dump_configuration(object_lock.Configuration())
     for (name,) in new.execute(_KEEP_OBJECT_LOCK, {"body": body}):
         yield f"bucket {name}: its default retention is lost, if it had one; Object Lock stays enabled"
