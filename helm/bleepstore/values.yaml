@@ -283,7 +283,7 @@ podDisruptionBudget:
 metrics:
   enabled: true
   port: 9100 # a separate port for metrics and probes, which no Ingress exposes; 0 uses the S3 port
-  existingSecret: "" # a Secret with the token that scrapers must send; if empty, no token is required
+  existingSecret: "" # a Secret with the token that scrapers must send; if empty, only the separate port names buckets
   tokenKey: token
   serviceMonitor: # for the Prometheus operator; enable this or podMonitor, not both
     enabled: false

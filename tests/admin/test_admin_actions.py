@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import base64
-import hmac
 import json
 from dataclasses import replace
 from typing import Any
@@ -15,6 +13,7 @@ from tests.admin.api import operation_of, operations
 from tests.admin.callers import BUILT_IN, IAM_ARN, Caller, Statement, allow, deny, document, done, new_name
 from tests.conftest import StartServer
 from tests.server import wire
+from tests.support.metrics import scrape_token
 from tests.support.ports import free_port
 from tests.support.signing import Keys
 
@@ -79,7 +78,7 @@ def test_conditions_use_the_address_and_protocol_from_a_trusted_proxy(start_serv
     root = Caller(server.port, port, "root", Keys(server.access_key, server.secret_key))
     wanted = {"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}, "Bool": {"aws:SecureTransport": "true"}}
     user = root.user(allow("admin:*", Condition=wanted))
-    bearer = f"Authorization: Bearer {scrape_token(user.keys)}"
+    bearer = f"Authorization: Bearer {scrape_token(user.keys.access_key, user.keys.secret_key)}"
     for address, protocol, is_allowed in (
         ("192.0.2.7", "https", True),
         ("192.0.2.7", "http", False),
@@ -89,15 +88,6 @@ def test_conditions_use_the_address_and_protocol_from_a_trusted_proxy(start_serv
         assert lists_groups(replace(user, headers=headers)) == is_allowed
         scrape = wire.get("/metrics", bearer, *(f"{name}: {value}" for name, value in headers))
         assert wire.ask(server.port, scrape).status == (200 if is_allowed else 401)
-
-
-def scrape_token(keys: Keys) -> str:
-    def encoded(data: bytes) -> str:
-        return base64.urlsafe_b64encode(data).decode().rstrip("=")
-
-    parts = {"alg": "HS512"}, {"iss": "prometheus", "sub": keys.access_key, "exp": 2**40}
-    signed = ".".join(encoded(json.dumps(each).encode()) for each in parts)
-    return f"{signed}.{encoded(hmac.digest(keys.secret_key.encode(), signed.encode(), 'sha512'))}"
 
 
 # -- What IAM denies -----------------------------------------------------------------------------------------------

@@ -21,6 +21,7 @@ from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import presign
 from bleepstore.domain.principals import Principal
 from tests.server.wire import Truncated, Wire
+from tests.support.metrics import scrape_token
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
 
@@ -137,7 +138,9 @@ def kill_one(server: RunningServer, number: int) -> None:
 
 def scrape(server: RunningServer) -> str:
     """Fetch /metrics on a new connection, so that any worker may respond."""
-    with urllib.request.urlopen(f"{server.endpoint}/metrics", timeout=PATIENCE_S) as answer:
+    bearer = {"Authorization": f"Bearer {scrape_token(server.access_key, server.secret_key)}"}  # for buckets' names
+    request = urllib.request.Request(f"{server.endpoint}/metrics", headers=bearer)
+    with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
         text: str = answer.read().decode()
         return text
 

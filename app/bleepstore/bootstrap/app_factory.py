@@ -133,8 +133,12 @@ def assemble_app(
         from bleepstore.s3.flask_app.application import S3Flask
         from bleepstore.s3.flask_app.exchange import Backing
 
-        may_read = guard(config.observability.metrics_token, _scrape_token_checker(config, store, proxies))
-        services = Services(probes, counters, may_read, f"{config.server.host}:{config.server.port}")
+        observability = config.observability
+        # With a listener of their own, the metrics are not served on the S3 port.
+        is_public = observability.metrics_public or bool(observability.metrics_bind)
+        knows = _scrape_token_checker(config, store, proxies)
+        access_of = guard(observability.metrics_token, knows, is_public=is_public)
+        services = Services(probes, counters, access_of, f"{config.server.host}:{config.server.port}")
         backing = Backing(front, pipeline, websites, services)
         if reused is None:
             return S3Flask(backing)
@@ -341,12 +345,17 @@ def _scrape_token_checker(config: Config, store: Store, proxies: TrustedProxies 
 
     The function verifies the tokens that MinIO's client creates with `mc admin prometheus generate`.
     """
+    from bleepstore.domain.errors import S3Error
+
     find_credential = _credential_finder(config, store)
 
     def is_valid(token: str) -> bool:
         from bleepstore.admin.minio.tokens import reads_metrics
 
-        return reads_metrics(token, find_credential, store, proxies)
+        try:
+            return reads_metrics(token, find_credential, store, proxies)
+        except S3Error:  # scrapes must go on while the metadata is unavailable
+            return False
 
     return is_valid
 

@@ -268,7 +268,10 @@ class Observability:
         "HOST:PORT or :PORT of a separate listener for metrics and health checks; the S3 port then serves no metrics; "
         "empty: use the S3 port",
     )
-    metrics_token: str = secret_setting("bearer token required to read metrics; empty: no token is required", token)
+    metrics_token: str = secret_setting(
+        "bearer token required to read metrics; empty: no token is required, but metrics on the S3 port name no buckets",
+        token,
+    )
     metrics_token_file: str = setting("", FilePath(), "file to read metrics_token from")
     bucket_labels_max: int = setting(
         100,
@@ -287,6 +290,11 @@ class Observability:
         100, Integer(0, 100), "percentage of requests to trace, unless the caller has made the sampling decision"
     )
     audit_file: str = setting("", FilePath(), "audit log file, with one JSON line per request; empty: disabled")
+    metrics_public: bool = setting(
+        False,
+        Flag(),
+        "name buckets and targets in the metrics on the S3 port, for anybody, unless metrics_token is set",
+    )
 
 
 @frozen_dataclass

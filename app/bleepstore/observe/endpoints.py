@@ -18,7 +18,7 @@ from bleepstore import runtime
 from bleepstore.observe.health import NOTHING_HERE, PROBES, SERVICE_HEADERS, HealthChecks, probe_for
 from bleepstore.observe.metrics.minio import MinioCollector
 from bleepstore.observe.metrics.registry import Metrics, NoMetrics
-from bleepstore.observe.metrics.token import ANYBODY, CHALLENGE
+from bleepstore.observe.metrics.token import ANYBODY, CHALLENGE, Access
 from bleepstore.observe.singleflight import SingleFlight
 
 ASSETS = Path(__file__).parent / "assets"
@@ -47,13 +47,13 @@ _DOCS_POLICY = (
 class Services(NamedTuple):
     """What the endpoints report. If `health` is None or `metrics` is a `NoMetrics`, their endpoints return 404.
 
-    `may_read` takes a request's Authorization header and returns whether the request may read the metrics (see
+    `access_of` takes a request's Authorization header and returns how much of the metrics the request may read (see
     metrics/token.py). `server` is this server's address, for metrics that use it as a label.
     """
 
     health: HealthChecks | None
     metrics: Metrics | NoMetrics
-    may_read: Callable[[str], bool] = ANYBODY
+    access_of: Callable[[str], Access] = ANYBODY
     server: str = ""
 
 
@@ -74,12 +74,13 @@ def service_blueprint(current: Callable[[], Services]) -> flask.Blueprint:
     @blueprint.get("/_metrics")
     @blueprint.get("/minio/v2/metrics/<any(cluster, node, bucket):page>")
     def render_metrics(page: str = "") -> flask.Response:
-        _, metrics, may_read, server = current()
+        _, metrics, access_of, server = current()
         if isinstance(metrics, NoMetrics):
             return _not_found()
-        if not may_read(flask.request.headers.get("Authorization", "")):
+        access = access_of(flask.request.headers.get("Authorization", ""))
+        if access is Access.NONE:
             return _unauthorized()
-        return _response(200, *scrapes.get(metrics, flask.request.headers.get("Accept", ""), page, server))
+        return _response(200, *scrapes.get(metrics, flask.request.headers.get("Accept", ""), page, server, access))
 
     @blueprint.get("/openapi.json")
     def openapi() -> flask.Response:
@@ -117,7 +118,7 @@ class Scrapes:
     def __init__(self) -> None:
         self._shared: SingleFlight[tuple[bytes, str]] = SingleFlight()
 
-    def get(self, metrics: Metrics, accept: str, page: str, server: str) -> tuple[bytes, str]:
+    def get(self, metrics: Metrics, accept: str, page: str, server: str, access: Access) -> tuple[bytes, str]:
         """Return the rendered metrics and their content type.
 
         `page` is the name of a MinIO metrics page, or empty for BleepStore's own metrics. MinIO's pages always use the
@@ -127,7 +128,8 @@ class Scrapes:
         kind = "openmetrics" if "openmetrics" in accept and not page else f"text {page}"
         accepted = OPEN_METRICS if kind == "openmetrics" else ""
         # Reading every worker's file is a long Python loop, so it runs in a thread and does not block requests.
-        return self._shared.get(kind, partial(runtime.offload_scan, metrics.render, accepted, view))
+        render = partial(metrics.render, accepted, view, is_redacted=access is not Access.FULL)
+        return self._shared.get(f"{kind} {access.name}", partial(runtime.offload_scan, render))
 
 
 def _read_schema(name: str) -> bytes:

@@ -10,7 +10,7 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.support.launchers import IN_MEMORY
-from tests.support.metrics import START_EARLY_S, Sample, scraped
+from tests.support.metrics import START_EARLY_S, WITH_NAMES, Sample, scraped
 from tests.support.plain_http import ask, bearer, status
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
@@ -37,7 +37,7 @@ def value(samples: dict[Sample, float], name: str, **labels: str) -> float:
 @pytest.fixture(scope="module")
 def used(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
     """A server that has handled a few requests. Tests only read its metrics."""
-    server = RunningServer(tmp_path_factory.mktemp("used") / "data", workers=2)
+    server = RunningServer(tmp_path_factory.mktemp("used") / "data", WITH_NAMES, workers=2)
     try:
         use(server.start())
         yield server

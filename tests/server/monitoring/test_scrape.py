@@ -17,7 +17,7 @@ import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.conftest import StartServer
-from tests.support.metrics import START_EARLY_S, Sample, scraped, single
+from tests.support.metrics import START_EARLY_S, WITH_NAMES, Sample, scraped, single
 from tests.support.process_tree import cpu_s
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
@@ -34,7 +34,9 @@ def of_bucket(samples: dict[Sample, float], bucket: str) -> tuple[float, float, 
 @pytest.mark.ci
 @pytest.mark.parametrize("engine", ["sqlite", pytest.param("memory", marks=pytest.mark.full)])
 def test_usage_is_exact_after_every_request(start_server: StartServer, engine: str) -> None:
-    server = start_server(*(IN_MEMORY if engine == "memory" else ()), workers=1 if engine == "memory" else 2)
+    server = start_server(
+        *WITH_NAMES, *(IN_MEMORY if engine == "memory" else ()), workers=1 if engine == "memory" else 2
+    )
     s3 = server.client()
 
     def has(*expected: float, bucket: str = "photos") -> bool:
@@ -83,7 +85,7 @@ def test_usage_is_exact_after_every_request(start_server: StartServer, engine: s
 
 @pytest.mark.full
 def test_only_the_largest_buckets_have_labels_and_the_rest_are_summed(start_server: StartServer) -> None:
-    server = start_server("--observability.bucket_labels_max", "2")
+    server = start_server(*WITH_NAMES, "--observability.bucket_labels_max", "2")
     s3 = server.client()
     for number, name in enumerate(("one", "two", "three", "four"), 1):
         s3.create_bucket(Bucket=f"{name}-bucket")
@@ -186,7 +188,7 @@ def test_failure_to_read_one_metric_does_not_affect_the_others(start_server: Sta
 @pytest.mark.full
 def test_usage_matches_the_listing_after_concurrent_writes_and_worker_kills(start_server: StartServer) -> None:
     """Two workers write to the same buckets, and are killed one after another while they commit."""
-    server = start_server(workers=2)
+    server = start_server(*WITH_NAMES, workers=2)
     s3 = server.client()
     for name in ("plain-bucket", "kept-bucket"):
         s3.create_bucket(Bucket=name)

@@ -16,6 +16,7 @@ from typing import Any, Final
 from bleepstore.admin.flask_request import current_request
 from bleepstore.admin.permissions import Permissions
 from bleepstore.auth.credentials import Credential
+from bleepstore.auth.public_secret import PublicSecret
 from bleepstore.core.store import Store
 from bleepstore.s3.parsing.proxies import TrustedProxies
 
@@ -27,7 +28,8 @@ def reads_metrics(
 ) -> bool:
     """Return whether `token` is valid and its signer may read metrics: the root user, or a user with admin:Prometheus.
 
-    Policy conditions are evaluated against the current Flask request.
+    Policy conditions are evaluated against the current Flask request. Raises: AccessDenied for the default secret key
+    behind a proxy.
     """
     signed, _, signature = token.rpartition(".")
     parts = signed.split(".")
@@ -45,7 +47,9 @@ def reads_metrics(
         return False
     if not hmac.compare_digest(hmac.digest(credential.secret_key.encode(), signed.encode(), "sha512"), given):
         return False
-    return Permissions(current_request(store, proxies, credential.principal)).may("admin:Prometheus")
+    request = current_request(store, proxies, credential.principal)
+    store.features[PublicSecret].require_direct(credential.principal, request.headers.values)
+    return Permissions(request).may("admin:Prometheus")
 
 
 def _is_current(header: Any, claims: Any, now_s: float) -> bool:

@@ -164,21 +164,29 @@ class Metrics:
         return [*self.counted(), *(metric for each in self._collectors for metric in each.collect())]
 
     def render(
-        self, accept: str | None = None, view: Callable[[Sequence[Collector]], Collector] | None = None
+        self,
+        accept: str | None = None,
+        view: Callable[[Sequence[Collector]], Collector] | None = None,
+        *,
+        is_redacted: bool = False,
     ) -> tuple[bytes, str]:
         """Return the rendered metrics of all workers, and their content type.
 
         The format is Prometheus text, or OpenMetrics if the request's Accept header (`accept`) asks for it. The
         parameter `view` is an optional function that takes all collectors and returns a single collector to render in
-        their place. The MinIO-compatible metrics endpoints use it.
+        their place. The MinIO-compatible metrics endpoints use it. With `is_redacted`, no label names a bucket or the
+        like.
         """
         from prometheus_client import CollectorRegistry
         from prometheus_client.exposition import choose_encoder
 
         from bleepstore.observe.metrics.collector import CountedCollector
+        from bleepstore.observe.metrics.redaction import RedactedCollector
 
         registry = CollectorRegistry()
-        collectors = (CountedCollector(self.mmap_values()), *self._collectors)
+        collectors: Sequence[Collector] = (CountedCollector(self.mmap_values()), *self._collectors)
+        if is_redacted:
+            collectors = (RedactedCollector(collectors),)
         for collector in collectors if view is None else (view(collectors),):
             registry.register(collector)
         encode, content_type = choose_encoder(accept or "")

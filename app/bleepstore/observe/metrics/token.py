@@ -1,31 +1,42 @@
-"""Controls access to the metrics endpoints. They are open to everyone unless `observability.metrics_token` is set."""
+"""Decides what a scraper may read. Without a token, the metrics of the S3 port name nothing (decision 0099)."""
 
 from __future__ import annotations
 
 import hmac
 from collections.abc import Callable
+from enum import Enum, auto
 
 # The header sent with a 401 response (RFC 6750, section 3).
 CHALLENGE = ("WWW-Authenticate", 'Bearer realm="metrics"')
 
 
-def guard(token: str, knows: Callable[[str], bool] = lambda _: False) -> Callable[[str], bool]:
-    """Return a function that checks whether an Authorization header ("" if absent) grants access to the metrics.
+class Access(Enum):
+    NONE = auto()
+    REDACTED = auto()
+    FULL = auto()
 
-    If `token` is empty, everyone is allowed. Otherwise the header must contain a bearer token that either equals
-    `token` or is accepted by the callback `knows`.
+
+def guard(
+    token: str, knows: Callable[[str], bool] = lambda _: False, *, is_public: bool = False
+) -> Callable[[str], Access]:
+    """Return a function that gives the access to the metrics for an Authorization header ("" if absent).
+
+    A bearer token that equals `token`, or that the callback `knows` accepts, gives full access. If `token` is empty,
+    everybody else gets redacted metrics, or with `is_public` the full ones.
     """
     wanted = token.encode()
 
-    def is_allowed(authorization: str) -> bool:
-        if not wanted:
-            return True
+    def access_of(authorization: str) -> Access:
+        if is_public and not wanted:
+            return Access.FULL
         scheme, _, given = authorization.partition(" ")
         # Compare in constant time, so that the response time does not reveal how much of a guess is right.
-        is_right = hmac.compare_digest(given.strip().encode("utf-8", "surrogateescape"), wanted)
-        return scheme.lower() == "bearer" and (is_right or knows(given.strip()))
+        is_right = bool(wanted) and hmac.compare_digest(given.strip().encode("utf-8", "surrogateescape"), wanted)
+        if scheme.lower() == "bearer" and (is_right or knows(given.strip())):
+            return Access.FULL
+        return Access.NONE if wanted else Access.REDACTED
 
-    return is_allowed
+    return access_of
 
 
 ANYBODY = guard("")
