@@ -46,6 +46,7 @@ VARIABLES = {
     "MINIO_IDENTITY_OPENID_CLIENT_SECRET": "auth.openid_client_secret",
     "MINIO_IDENTITY_OPENID_SCOPES": "auth.openid_scopes",
     "MINIO_IDENTITY_OPENID_CLAIM_NAME": "auth.openid_claim_name",
+    "MINIO_PROMETHEUS_AUTH_TYPE": "observability.metrics_public",
     "MINIO_SITE_REGION": "server.region",
     "MINIO_REGION": "server.region",
     "MINIO_REGION_NAME": "server.region",
@@ -130,6 +131,8 @@ def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
         is_set = path in given or f"{path}_file" in given or path.removesuffix("_file") in given
         if path == "server.default_buckets":
             value = _BETWEEN_BUCKETS.sub(",", value)
+        elif path == "observability.metrics_public" and value:
+            value = "true" if value.lower() == "public" else "false"
         elif path in ("server.console_url", "server.public_url") and endpoint(value):
             continue  # not a URL; only the console needs it, so the server starts and lists it as ignored
         if value and not is_set:
