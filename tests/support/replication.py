@@ -102,6 +102,19 @@ def put_rules(s3: Any, bucket: str, *rules: dict[str, Any]) -> None:
     s3.put_bucket_replication(Bucket=bucket, ReplicationConfiguration={"Role": "", "Rules": list(rules)})
 
 
+def replicate_deletions(site: Site, bucket: str, arn: str, **options: Any) -> None:
+    """boto3 does not know DeleteReplication."""
+
+    def add_element(params: dict[str, Any], **_: Any) -> None:
+        element = b"<DeleteReplication><Status>Enabled</Status></DeleteReplication>"
+        params["body"] = params["body"].replace(b"</Rule>", element + b"</Rule>")
+
+    s3 = site.server.client()
+    s3.meta.events.register_first("before-call.s3.PutBucketReplication", add_element)
+    put_rules(s3, bucket, rule(arn, **options))
+    s3.meta.events.unregister("before-call.s3.PutBucketReplication", add_element)
+
+
 def status_of(s3: Any, bucket: str, key: str, **more: Any) -> str | None:
     found: str | None = s3.head_object(Bucket=bucket, Key=key, **more).get("ReplicationStatus")
     return found
