@@ -9,7 +9,7 @@ import pytest
 
 from bleepstore.config import Config, ConfigError, load_with_sources
 from bleepstore.config.minio import options as minio, take_over_record as records
-from bleepstore.config.minio.restrictions import CONSOLE_SESSION_S, check_variables
+from bleepstore.config.minio.restrictions import CONSOLE_SESSION_S, check_variables, in_stored
 from bleepstore.console.login.sessions import SESSION_S
 
 ROOT = {"MINIO_ROOT_USER": "admin", "MINIO_ROOT_PASSWORD": "long-enough-secret", "MINIO_CONSOLE_ADDRESS": ":9001"}
@@ -127,3 +127,16 @@ def test_unfinished_uploads_are_kept_at_least_as_long_as_in_minio(text: str, day
 def test_a_malformed_storage_class_is_refused(text: str) -> None:
     with pytest.raises(ConfigError, match="MINIO_STORAGE_CLASS_STANDARD: expected EC:0 to EC:8"):
         started(MINIO_STORAGE_CLASS_STANDARD=text, BLEEPSTORE_STORAGE_ERASURE_DISKS="d{1...4}")
+
+
+def test_stored_settings_are_judged_by_the_same_table() -> None:
+    def kinds(subsystem: str, **values: str) -> list[str]:
+        return [each.kind for each in in_stored(subsystem, "_", values)]
+
+    assert kinds("api", root_access="on", cors_allow_origin="*", object_max_versions=str(2**63 - 1)) == []
+    assert kinds("api", root_access="off", object_max_versions="10") == ["root-access", "limits"]
+    assert kinds("browser", hsts_seconds="60") == ["console"]
+    assert kinds("identity_openid", config_url="https://id.test", role_policy="readonly") == ["openid-roles"]
+    assert kinds("identity_openid", config_url="https://id.test", enable="off") == []
+    assert kinds("audit_webhook", endpoint="https://siem.test") == ["audit"]
+    assert kinds("audit_webhook", queue_size="100000") == []

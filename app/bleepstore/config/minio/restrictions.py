@@ -143,7 +143,10 @@ def variables_of(config: Config) -> list[Unsupported]:
 def objection(setting: Unsupported, skipped: Collection[str], config: Config, *, copies_grants: bool = True) -> str:
     """Return why the server must not start without this setting, or "". Nobody may gain a right by its absence."""
     if setting.kind == ROOT_ACCESS:
-        return "BleepStore cannot switch off its root user; to allow root, set MINIO_API_ROOT_ACCESS=on"
+        return (
+            "BleepStore cannot switch off its root user, as MINIO_API_ROOT_ACCESS=off and every value but on do in "
+            "MinIO; to allow root, set MINIO_API_ROOT_ACCESS=on"
+        )
     if setting.kind == CONFIG_FILE:
         return "MinIO's YAML file is not read; give its addresses, drives and certificates as arguments instead"
     if setting.kind == CORS:
