@@ -14,7 +14,7 @@ from bleepstore.cli.invocation import OK, USAGE
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.minio import take_over_record as records
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
-from bleepstore.config.minio.options import NODE_DIRECTORY, with_env_file
+from bleepstore.config.minio.options import NODE_DIRECTORY
 from bleepstore.config.minio.take_over_record import CHANGES, DONE, REPORT_NAME, Record
 from bleepstore.runtime.fork import fork, wait_for_exit
 from bleepstore.util.file_modes import with_user_advice
@@ -65,8 +65,6 @@ def _check_later_start(config: Config, store: str) -> None:
             f"{path} is missing, although MinIO's data was copied there. Restore a backup, or rename {store} to copy "
             "MinIO's files again, without any later changes"
         )
-    if with_env_file(os.environ).get("MINIO_API_ROOT_ACCESS", "").lower() == "off":
-        raise ConfigError("MINIO_API_ROOT_ACCESS=off: BleepStore cannot switch off its root user; remove the variable")
 
 
 def _take_over(config: Config) -> None:

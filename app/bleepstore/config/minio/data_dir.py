@@ -182,14 +182,6 @@ def minio_data_warning(directory: str | None) -> str | None:
     )
 
 
-def certificate_warning() -> str | None:
-    """Return a warning if MinIO's default certificate directory has a certificate, which BleepStore does not load."""
-    directory = os.path.expanduser("~/.minio/certs")
-    if not os.path.exists(os.path.join(directory, "public.crt")):
-        return None
-    return f"the certificate in {directory} is not used. To serve HTTPS with it, add --certs-dir {directory}"
-
-
 def with_directory_buckets(config: Config, taken: Collection[str] = ()) -> Config:
     """Add each empty subdirectory of the data directory to `server.default_buckets`, and return the configuration.
 

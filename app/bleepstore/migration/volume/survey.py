@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from hashlib import sha256
 from typing import Final, NamedTuple
 
 from bleepstore.config import Config
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY
-from bleepstore.config.minio.options import with_env_file
+from bleepstore.config.minio.restrictions import ROOT_ACCESS, Unsupported, objection, variables_of
 from bleepstore.migration.volume import buckets, identities, server_settings, xl_meta
 from bleepstore.migration.volume.catalog import Catalog
 from bleepstore.migration.volume.drives import Drives, Visit, read_file
 from bleepstore.migration.volume.obstacles import UNKNOWN_FORMATS, Obstacle
-from bleepstore.migration.volume.server_settings import CORS, OPENID, OPENID_ROLES, RESTRICTS, ROOT_ACCESS, Unsupported
 
 BLOCK_BYTES: Final = 4_096  # of a file system
 VERSION_BYTES: Final = 2_048  # for a version's rows in the metadata and the journal
@@ -36,7 +35,7 @@ def survey(catalog: Catalog, config: Config) -> Survey:
     """Report everything that stands against a take-over and shows without reading objects. Raises: Obstacle."""
     report, names, versions, needed_bytes = catalog.report, catalog.buckets(), 0, 0
     for each in _unsupported(catalog, config):
-        if reason := _objection(each, catalog.skipped, config):
+        if reason := objection(each, catalog.skipped, config):
             report.fail(each.name, reason)
     if "identities" not in catalog.skipped:
         try:
@@ -83,30 +82,13 @@ def _paths(drives: Drives, visit: Visit) -> Iterator[str]:
 
 
 def _unsupported(catalog: Catalog, config: Config) -> list[Unsupported]:
-    environ = with_env_file(os.environ)
-    found = list(server_settings.in_variables((name, environ.get(name, "")) for name in config.ignored_variables))
+    found = variables_of(config)
     try:
         stored = server_settings.stored(catalog)
     except Obstacle as error:
         return [*found, Unsupported(f"{MINIO_DIRECTORY}/{server_settings.CONFIG}", "config", error.message)]
-    is_root_allowed = environ.get("MINIO_API_ROOT_ACCESS", "").lower() == "on"  # a variable wins in MinIO too
+    is_root_allowed = "MINIO_API_ROOT_ACCESS" in config.ignored_variables  # a variable wins in MinIO too
     return found + [each for each in stored if not (each.kind == ROOT_ACCESS and is_root_allowed)]
-
-
-def _objection(setting: Unsupported, skipped: Collection[str], config: Config) -> str:
-    """Return why the server must not start without this setting, or "". Nobody may gain a right by its absence."""
-    kind = OPENID if setting.kind == OPENID_ROLES else setting.kind
-    if kind == ROOT_ACCESS:
-        return "BleepStore cannot switch off its root user; to allow root, set MINIO_API_ROOT_ACCESS=on"
-    if kind == CORS:
-        is_chosen = config.server.cors_origins != ("*",) or "MINIO_" in config.sources.get("server.cors_origins", "")
-        return "" if is_chosen else f"it limits browsers; set MINIO_API_CORS_ALLOW_ORIGIN='{setting.value}'"
-    if setting.kind == OPENID_ROLES and config.auth.openid_config_url:
-        return "it decides the rights of the provider's users, and is not supported; unset auth.openid_config_url"
-    if {kind, *RESTRICTS[kind]} <= set(skipped):
-        return ""
-    without = " and the grants that depend on it" if RESTRICTS[kind] else ""
-    return f"{setting.value or 'it is not supported'}; --skip {','.join((kind, *RESTRICTS[kind]))} omits it{without}"
 
 
 def _check_settings(catalog: Catalog, bucket: str) -> None:
