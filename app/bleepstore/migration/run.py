@@ -83,7 +83,8 @@ def migrate(source: Service, here: Service, admin: AdminApi, plan: Plan, report:
         if not recognise(source, theirs, ours, names, journal, report):
             return
         merge = SettingsMerge(admin, journal, report)
-        state["buckets"] = merge.create_buckets(state["buckets"])
+        ignores_acls = source.is_minio and "public_access_block" not in plan.skipped
+        state["buckets"] = merge.create_buckets(state["buckets"], ignores_acls=ignores_acls)
         report.buckets.update({each["name"]: Counts() for each in state["buckets"]})
         if "objects" not in plan.skipped:
             wanted = Options(

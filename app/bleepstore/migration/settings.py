@@ -31,6 +31,9 @@ _NOUNS: Final = {"keys": "key", "users": "user", "groups": "group", "policies": 
 _CREATED: Final = "(created)"  # journalled before an identity is created
 _NOT_LISTED: Final = "Here with its objects, but the source does not list it"
 _UNSET: Final = ("", "")
+_BLOCK: Final = "public_access_block"
+_IGNORES_ACLS: Final = {"IgnorePublicAcls": True}
+_OBEYS_ACLS: Final = "Was here before, and lacks IgnorePublicAcls; unlike in MinIO, `public-read` publishes an upload"
 # A setting that deletes objects or grants access waits for the settings that restrain it (I17).
 _RESTRAINED_BY: Final = {
     "lifecycle": ("versioning", "object_lock", "replication"),
@@ -62,7 +65,8 @@ def read_bucket(source: Service, name: str, skipped: Collection[str], report: Re
             value = _quota(source, name) if setting == "quota" else bucket_settings.read(setting, get)
             if source.is_minio and value and setting in ("policy", "lifecycle"):
                 value = _policy_of_minio(value, name, report) if setting == "policy" else _with_tag_values(value)
-            entry[setting] = _translated(setting, value, source.client.access_key)
+            if value or not (source.is_minio and setting == _BLOCK):  # MinIO has none, so it never removes the one here
+                entry[setting] = _translated(setting, value, source.client.access_key)
         except (Rejected, ValueError) as error:
             if setting == "versioning":  # the first request
                 report.fail(f"bucket {name}", f"cannot be read: {error}")
@@ -131,9 +135,13 @@ class SettingsMerge:
         trial = {"buckets": [{"name": "migration", "encryption": {"Rules": [rule]}}]}
         return not self._post(trial, is_dry=True)["problems"]
 
-    def create_buckets(self, buckets: list[Entry]) -> list[Entry]:
-        """Create the buckets with only their versioning and Object Lock, and return those that were accepted."""
-        here, wanted = self._here(), {}
+    def create_buckets(self, buckets: list[Entry], *, ignores_acls: bool) -> list[Entry]:
+        """Create the buckets with only their versioning and Object Lock, and return those that were accepted.
+
+        If the source `ignores_acls`, so do the new buckets, because its clients may send `public-read` out of habit.
+        """
+        before = here = self._here()
+        wanted: Entries = {}
         for entry in buckets:
             key = "buckets", entry["name"]
             if key not in here:
@@ -141,11 +149,18 @@ class SettingsMerge:
             needed = {"versioning": entry["versioning"], "object_lock": bool(entry.get("object_lock"))}
             lacking = {field: value for field, value in needed.items() if value and field not in here.get(key, {})}
             wanted[key] = {"name": entry["name"], **lacking}
+            if ignores_acls and _BLOCK not in entry:
+                if key not in here:
+                    wanted[key][_BLOCK] = _IGNORES_ACLS
+                elif not here[key].get(_BLOCK, {}).get("IgnorePublicAcls"):
+                    self._report.note(_OBEYS_ACLS, _subject(key))
         self._drop_refused(wanted)
         if not self._report.is_dry:
             self._apply(wanted)
             here = self._here()
             self._record({key: {field: here[key][field] for field in entry} for key, entry in wanted.items()}, here)
+            # A block that a bucket was created with is not the source's, and not a change that was made here either.
+            self._record({key: {_BLOCK: None} for key in wanted.keys() - before.keys() if _BLOCK in here[key]}, here)
             self._update_limits(buckets, here)
         return [each for each in buckets if ("buckets", each["name"]) in wanted]
 

@@ -20,6 +20,7 @@ from contextlib import suppress
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import placement
 from bleepstore.core.buckets import object_lock
+from bleepstore.core.buckets.public_access import DefaultBlock
 from bleepstore.core.buckets.slashes import for_new_bucket
 from bleepstore.core.feed.describe import op_id
 from bleepstore.core.store import KnownUsers, Store
@@ -106,7 +107,7 @@ def create_bucket(store: Store, spec: BucketSpec, more: Mapping[str, str] | None
         check_grants(spec.acl, store.directory)
     if granted and spec.ownership == access.BUCKET_OWNER_ENFORCED:
         raise InvalidBucketAclWithObjectOwnership
-    documents = {**_documents(spec), **(more or {})}
+    documents = {**store.features[DefaultBlock].documents, **_documents(spec), **(more or {})}
     if backend is not None:
         documents[placement.DOCUMENT] = placement.document(backend)
     documents |= for_new_bucket(store, documents)

@@ -5,7 +5,10 @@ The other settings are enforced in `bleepstore.auth.authz.resource` and `bleepst
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from bleepstore.auth.authz import resource as access
+from bleepstore.config import Config
 from bleepstore.core.store import Store
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.config import public_access
@@ -13,6 +16,20 @@ from bleepstore.domain.config.public_access import DOCUMENT, PublicAccessBlock, 
 from bleepstore.domain.errors import AccessDenied, NoSuchPublicAccessBlockConfiguration
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket, Version
+
+
+class DefaultBlock(NamedTuple):
+    """The public access block that this server gives a new bucket."""
+
+    block: PublicAccessBlock | None
+
+    @classmethod
+    def from_config(cls, config: Config) -> DefaultBlock:
+        return cls(public_access.AS_IN_MINIO if config.is_like_minio else None)
+
+    @property
+    def documents(self) -> dict[str, str]:
+        return {} if self.block is None else {DOCUMENT: public_access.dump(self.block)}
 
 
 def configuration(bucket: Bucket) -> PublicAccessBlock:

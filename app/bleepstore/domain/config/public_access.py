@@ -1,6 +1,7 @@
 """A bucket's public access block: four settings that override public ACLs and public policies.
 
-It is stored as a JSON object under AWS's names for the settings. A bucket has none by default.
+It is stored as a JSON object under AWS's names for the settings. A bucket has none by default, except with
+`bleepstore server`.
 Source: "Blocking public access to your Amazon S3 storage", AWS S3 user guide; specs/public-access.md.
 """
 
@@ -30,6 +31,8 @@ class PublicAccessBlock(NamedTuple):
 # AWS's names for the settings, in field order.
 SWITCHES: Final = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
 _NOTHING: Final = PublicAccessBlock()
+# MinIO accepts ACLs and ignores them, so an application may send `public-read` with objects that must stay private.
+AS_IN_MINIO: Final = PublicAccessBlock(ignores_public_acls=True)
 
 
 def block_of(documents: Mapping[str, str]) -> PublicAccessBlock:
