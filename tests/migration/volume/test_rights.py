@@ -9,8 +9,10 @@ import pytest
 from botocore import UNSIGNED
 from botocore.exceptions import ClientError
 
+from tests.admin.callers import Caller, done
 from tests.migration.volume.lab import RELEASES, Minio, OnVolume
 from tests.support.servers import boto_client
+from tests.support.signing import Keys
 
 TAGS = {"TagSet": [{"Key": "kind", "Value": "secret"}]}
 NO_VERSION = str(uuid.UUID(int=1 << 70, version=4))
@@ -105,20 +107,31 @@ def rights(server, version):
     return found
 
 
+def document(name):
+    return {"Version": "2012-10-17", "Statement": POLICIES[name]}
+
+
 def set_up(server):
-    for name, statements in POLICIES.items():
-        (server.data_dir.parent / name).write_text(json.dumps({"Version": "2012-10-17", "Statement": statements}))
-        server.mc(f"admin policy create m {name} {name}", f"admin user add m {name} {name}-secret")
-        server.mc(f"admin policy attach m {name} --user {name}")
-    server.mc("admin user add m owner owner-secret", "admin policy attach m readwrite --user owner")
+    root = Caller(server.port, 0, "root", Keys(server.access_key, server.secret_key))
+    store_policies(root)
+    for name in POLICIES:
+        (server.data_dir.parent / name).write_text(json.dumps(document(name)))
+    for name, policy in ({name: name for name in POLICIES} | {"owner": "readwrite"}).items():
+        server.mc(f"admin user add m {name} {name}-secret")
+        done(root.minio("PUT", f"set-user-or-group-policy?policyName={policy}&userOrGroup={name}&isGroup=false"))
     for name, policy in ACCOUNTS.items():
         server.mc(f"admin user svcacct add m owner --access-key {name} --secret-key {name}-secret --policy {policy}")
 
 
-def store_again(server, file=""):
-    """Store each policy from its own file, as a set-up script does at every start, or else from `file`."""
-    server.mc(*(f"admin policy create m {name} {file or name}" for name in POLICIES))
-    server.mc(*(f"admin user svcacct edit m {name} --policy {file or policy}" for name, policy in ACCOUNTS.items()))
+def store_policies(root, instead=""):
+    for name in POLICIES:
+        done(root.minio("PUT", f"add-canned-policy?name={name}", document(instead or name)))
+
+
+def store_again(server, instead=""):
+    """Store each policy again, as a set-up script does at every start, or else replace it with the policy `instead`."""
+    store_policies(Caller(server.port, 0, "root", Keys(server.access_key, server.secret_key)), instead)
+    server.mc(*(f"admin user svcacct edit m {name} --policy {instead or policy}" for name, policy in ACCOUNTS.items()))
 
 
 def fill(server):
