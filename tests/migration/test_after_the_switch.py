@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.migration.sides import migrate, noted
+from tests.migration.sides import MIB, migrate, noted, put_parts
 from tests.support.commands import command
 from tests.support.comparer import differences
 from tests.support.waiting import wait_until
@@ -44,7 +44,7 @@ def test_minios_rules_announce_new_objects_but_not_the_copies(minio, old, mc, he
     assert created() == ["plain/in/late.jpg", "plain/in/new.jpg"]
 
 
-def test_a_resync_sends_the_copies_on(minio, old, here, tmp_path):
+def test_replication_sends_the_copies_on(minio, old, here, tmp_path):
     for body in (b"1", b"2"):
         old.put_object(Bucket="locked", Key="k", Body=body, Tagging="a=b")
     old.delete_object(Bucket="locked", Key="k")
@@ -55,8 +55,13 @@ def test_a_resync_sends_the_copies_on(minio, old, here, tmp_path):
     buckets = [{"name": "spare", "object_lock": True}, {"name": "locked", "replication": {"Role": "", "Rules": [rule]}}]
     (tmp_path / "state.json").write_text(json.dumps({"buckets": buckets}))
     command(here, "admin", "apply", "state.json")
-    command(here, "admin", "replication", "resync", "locked")
     s3 = here.client()
-    wait_until(lambda: not differences(old, "locked", s3, "spare"), "the resync")
+    wait_until(lambda: not differences(old, "locked", s3, "spare"), "the existing objects")
     old.put_object(Bucket="locked", Key="late")
+    old.put_object(Bucket="locked", Key="k", Body=b"3")
+    old.delete_object(Bucket="locked", Key="late")
+    put_parts(old, "locked", "parts", 5 * MIB, 1)
+    assert noted(migrate(here, minio), "resync") == []
+    wait_until(lambda: not differences(old, "locked", s3, "spare"), "the copies of a later run")
+    old.put_object_tagging(Bucket="locked", Key="k", Tagging={"TagSet": [{"Key": "a", "Value": "c"}]})
     assert [noted(migrate(here, minio), "resync") for _ in range(2)] == [["bucket locked"], []]

@@ -17,9 +17,10 @@ from bleepstore.migration.versions import Properties
 
 APPLICATION_ID: Final = 0x426C4D67
 SOURCE: Final = "source/"
-_SCHEMA: Final = f"""
+# A journal without a `user_version` lists copies that were not marked as migrated. See replication/taken_over.py.
+_CREATION: Final = f"BEGIN; PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = 1; COMMIT;"
+_SCHEMA: Final = """
     PRAGMA fullfsync = ON;
-    PRAGMA application_id = {APPLICATION_ID};
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = NORMAL;
     CREATE TABLE IF NOT EXISTS pairs (id INTEGER PRIMARY KEY, name TEXT UNIQUE);
@@ -77,7 +78,9 @@ class Journal:
                 os.close(os.open(path, os.O_CREAT | os.O_RDWR, 0o600))
             self._db = apsw.Connection(path if os.path.exists(path) else ":memory:")
             self._db.pragma("locking_mode", "EXCLUSIVE")
-            if self._db.pragma("page_count") and self._db.pragma("application_id") != APPLICATION_ID:
+            if not self._db.pragma("page_count"):
+                list(self._db.execute(_CREATION))
+            elif self._db.pragma("application_id") != APPLICATION_ID:
                 raise ConfigError(f"--journal: {path} is not the journal of a migration")
             list(self._db.execute(_SCHEMA))
             self._pair = self._find_pair(store, url, source_id)

@@ -20,7 +20,7 @@ from bleepstore.migration.journal import SOURCE, Copied, Journal
 from bleepstore.migration.listing import histories, history
 from bleepstore.migration.report import ONLY_HERE, UNVERIFIED, Report
 from bleepstore.migration.service import Service, patiently
-from bleepstore.migration.transfer import KMS_KEY, Transfer, abort_interrupted
+from bleepstore.migration.transfer import KMS_KEY, MIGRATED, Transfer, abort_interrupted
 from bleepstore.migration.versions import (
     CUSTOMER_KEY,
     Listed,
@@ -274,7 +274,7 @@ class Mirror:
 
         if version.is_marker:
             before_commit("")
-            send_marker(self._here.client, version.key, version.id, version.modified_ms, conditions)
+            send_marker(self._here.client, version.key, version.id, version.modified_ms, [*MIGRATED, *conditions])
         else:
             with self._report.transferring() as advance:
                 transfer = Transfer(self._source, self._here, self._journal, version, advance)

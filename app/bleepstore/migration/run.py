@@ -137,6 +137,6 @@ def _hold_back(entry: Entry, mirror: Mirror, merge: SettingsMerge, report: Repor
 
 def _advise_resync(replicating: list[str], report: Report) -> None:
     for name in replicating:
-        if (counts := report.buckets.get(name)) and (counts.copied or counts.updated or counts.deleted):
-            advice = "Replication does not send this run's changes on; run `bleepstore admin replication resync BUCKET`"
+        if (counts := report.buckets.get(name)) and (counts.updated or counts.deleted):
+            advice = "Replication does not send this run's updates and deletions on; run `bleepstore admin replication resync BUCKET`"
             report.note(advice, f"bucket {name}")

@@ -22,6 +22,7 @@ from bleepstore.domain import digests
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import HOST_ID
+from bleepstore.domain.replication_state import MIGRATED_HEADER
 from bleepstore.migration.journal import Journal
 from bleepstore.migration.service import Service, patiently
 from bleepstore.migration.versions import ACCEPT_GZIP, METADATA, Listed, read_properties, read_stored
@@ -37,6 +38,7 @@ KMS_KEY: Final = f"{ENCRYPTION}-aws-kms-key-id"
 
 _ETAG: Final = re.compile(r"[0-9a-f]{32}(?:-([0-9]{1,5}))?")
 _COPIED: Final = (*METADATA, "x-amz-storage-class", ENCRYPTION)
+MIGRATED: Final = [(MIGRATED_HEADER, "true")]
 _CHECKSUMS: Final = {digests.header_name(each): each for each in digests.CHECKSUM_ALGORITHMS}
 
 
@@ -68,6 +70,9 @@ class Transfer:
         if any(name.startswith("x-minio-meta-") for name in found):
             self.differences.add("Lacks the metadata that MinIO keeps as x-minio-meta-*")
         self._is_from_bleepstore = found.get("x-amz-id-2") == HOST_ID
+        # The original of a replica is at another site, which may have deleted it since. Only that site sends it on.
+        is_original = found.get("x-amz-replication-status") != "REPLICA" or MIGRATED_HEADER in found
+        self._role = MIGRATED if is_original else []
         self._checksum_type = found.get("x-amz-checksum-type", "")
         self.reads_twice = self._etag is None or found.get(ENCRYPTION, "").startswith("aws:kms")
 
@@ -79,7 +84,8 @@ class Transfer:
         version = self._version
         query, first = [("versionId", version.id)], [*REPLICA, *self.headers.items(), *self.properties.as_headers()]
         etag = self._etag[0] if self._etag else md5(version.content.encode()).hexdigest()
-        last = [("x-minio-source-mtime", exact_time(version.modified_ms)), ("x-minio-source-etag", etag), *conditions]
+        last = [("x-minio-source-mtime", exact_time(version.modified_ms)), ("x-minio-source-etag", etag)]
+        last += [*self._role, *conditions]
         if self._is_multipart:
             return self._store_parts(query, first, last, partial(before_commit, etag))
         digest = self._digest(0, version.size_bytes) if self.reads_twice else bytes.fromhex(etag)

@@ -2,6 +2,7 @@
 
 * `config` stores the rules, and `targets` the remote buckets that an administrator has registered.
 * `consumer` follows the change feed for one destination, and `scan` finds what the feed does not announce.
+* `taken_over` tells a scan which replicas an earlier release has copied from MinIO's volume.
 * `watcher` starts a scan when the destination may have lost replicas, and retries FAILED versions.
 * `sender` decides what to send, with the help of `comparison`, and records the outcome with the version.
 * `destination` is what a sender writes to: a bucket of this store (`local`), of another BleepStore (`remote`), or of any

@@ -22,6 +22,7 @@ from bleepstore.domain.types import Bucket
 from bleepstore.replication import scan
 from bleepstore.replication.destination import SUBJECTS
 from bleepstore.replication.sender import KEYS_AT_ONCE, Sender
+from bleepstore.replication.taken_over import EarlierTakeOver
 from bleepstore.replication.watcher import Watcher
 
 SAVE_EVERY_S: Final = 1.0  # also how often a scan advances while events keep coming
@@ -146,6 +147,9 @@ class ReplicationConsumer(Consumer):
         """
         sender, stored = Sender(self._store, bucket, self._id), progress.read(self._store.metadata, bucket, self._id)
         digest = _digest(list(sender.rules.rules) if self._id in sender.rules.enabled else None)
+        wants_existing = any(rule.existing_objects for rule in sender.rules.enabled.get(self._id, ()))
+        if wants_existing and self._store.features[EarlierTakeOver].has_journal:
+            digest += "+"  # the scans of that release passed over its copies
         if digest == (stored.rules or _digest(None)):
             self._scan = stored.unfinished_scan
         else:
@@ -189,6 +193,9 @@ def _deliver_version(sender: Sender, event: Event) -> None:
         sender.update(version, rule, event.subject, event.committed_ms)
     elif sender.copy_of(version) is not None:
         sender.send(version, rule)
+    elif State.of(version).is_migrated:
+        if rule.existing_objects:
+            sender.send(version, rule)
     elif not State.of(version).is_replica and (not version.is_delete_marker or event.operation not in ("", LIFECYCLE)):
         sender.send(version, rule)  # its writer began before the rule was stored, or runs the previous release
 

@@ -29,7 +29,9 @@ def advance(store: Store, sender: Sender, scan: Scan) -> Scan:
         sender.lacks_received = False
     if page.is_truncated and keys:  # the last key may have more versions
         listings[page.last] = versions_of(store.metadata, sender.bucket.name, page.last)
-    if page.is_truncated or any(_is_due(sender, version, scan.depth) for version in page.entries):
+    if page.is_truncated or any(
+        _is_due(sender, sender.recognised(each), scan.depth) for each in runtime.paced(page.entries)
+    ):
         sender.destination.confirm()
     runtime.gather([partial(catch_up, sender, versions, scan.depth) for versions in listings.values()], KEYS_AT_ONCE)
     return scan._replace(
@@ -43,7 +45,7 @@ def advance(store: Store, sender: Sender, scan: Scan) -> Scan:
 def catch_up(sender: Sender, versions: Iterable[Version], depth: Depth) -> None:
     """Send what the destination lacks of one key, oldest first. `versions` must be ordered newest first."""
     key, due, unmarked, has_new_objects = "", [], set(), False
-    for version in runtime.paced(versions):
+    for version in map(sender.recognised, runtime.paced(versions)):
         if _is_due(sender, version, depth):
             key = version.key
             due.append(version.version_id)
@@ -53,7 +55,7 @@ def catch_up(sender: Sender, versions: Iterable[Version], depth: Depth) -> None:
                 sender.mark_pending(version)
             elif not version.is_delete_marker:
                 has_new_objects = True
-            elif not State.of(version).is_replica:
+            elif not State.of(version).is_replica or (State.of(version).is_migrated and depth is not Depth.RESYNC):
                 unmarked.add(version.version_id)
         elif depth is not Depth.WAITING and sender.rule_of(version) is None:
             sender.skip(version)
@@ -97,7 +99,7 @@ def _is_due(sender: Sender, version: Version, depth: Depth) -> bool:
         return False
     if copy is not None:
         return copy.status != COMPLETED or depth is not Depth.WAITING
-    is_existing = bool(rule.existing_objects) and (depth is Depth.RESYNC or not State.of(version).is_replica)
+    is_existing = bool(rule.existing_objects) and (depth is Depth.RESYNC or State.of(version).is_original)
     return is_existing or _is_inherited(sender, version, depth)
 
 

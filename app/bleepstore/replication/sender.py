@@ -33,6 +33,7 @@ from bleepstore.replication.destination import Destination, Found, Unfit
 from bleepstore.replication.local import LocalBucket
 from bleepstore.replication.ordinary import OrdinaryBucket
 from bleepstore.replication.remote import BleepStoreBucket
+from bleepstore.replication.taken_over import EarlierTakeOver
 from bleepstore.runtime.back_off import pause_after
 from bleepstore.s3_client.errors import Rejected, Unavailable
 
@@ -103,6 +104,19 @@ class Sender:
                 return found.version
         return None
 
+    def recognised(self, version: Version) -> Version:
+        """Return a version, marked as migrated if it would be due but for an earlier release's take-over."""
+        rule = self.rule_of(version) if not State.of(version).is_original else None
+        if rule is None or not rule.existing_objects or not self._store.features[EarlierTakeOver].has_copied(version):
+            return version
+
+        def marked(now: Version) -> State:
+            is_same = now.modified_ms == version.modified_ms  # the id "null" may have passed to another version
+            return State.of(now)._replace(is_migrated=True) if is_same else State.of(now)
+
+        self._change_state(version, marked)
+        return self.find(version.key, version.version_id) or version
+
     def rule_of(self, version: Version) -> Rule | None:
         if lookup.is_hidden(self._store, self.bucket, version):
             return None
@@ -144,6 +158,8 @@ class Sender:
         """Return whether a version that is not COMPLETED must be compared before it is sent."""
         if version.version_id == NULL_VERSION and self.destination.keeps_ids:
             return True  # the destination ignores it if it has the same bytes under this id, whatever else differs
+        if State.of(version).is_migrated:
+            return True  # it has a past elsewhere, so the destination may have it, or may just have deleted it
         copy = self.copy_of(version)
         return copy is not None and (copy.status == FAILED or version.modified_ms < self.stale_before_ms)
 
@@ -184,7 +200,9 @@ class Sender:
         if changed_ms < self.stale_before_ms and (copy or state.is_replica):
             if copy:  # the destination may have got this change before the restore, and later ones too
                 self.repair(version, rule)
-        elif copy is not None and copy.status != COMPLETED:
+        elif (copy is not None and copy.status != COMPLETED) or (
+            copy is None and state.is_migrated and rule.existing_objects
+        ):
             self.repair(version, rule, changed=subject)
         elif state.is_replica and self.destination.keeps_ids:
             if copy or rule.existing_objects or rule.replica_modifications:
@@ -397,11 +415,14 @@ class Sender:
 
     def _record(self, version: Version, copy: Copy) -> None:
         """Store a version's status at this destination, unless the version is gone."""
+        self._change_state(version, lambda now: self.rules.with_copy(now, self.id, copy))
+
+    def _change_state(self, version: Version, changed: Callable[[Version], State]) -> None:
         now: Version | None = version
         for _ in attempts_at("the replication status"):
             if now is None:
                 break
-            change = ReplicationChange(now.attributes.replication, self.rules.with_copy(now, self.id, copy).dump())
+            change = ReplicationChange(now.attributes.replication, changed(now).dump())
             if change.new == change.seen:
                 break
             with suppress(ConditionalRequestConflict, NoSuchBucket, NoSuchKey, NoSuchVersion):

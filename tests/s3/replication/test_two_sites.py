@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-from typing import Any
 
 import pytest
 
@@ -11,23 +10,10 @@ from tests.admin.conftest import user_with
 from tests.s3.replication.links import link
 from tests.support.comparer import snapshot
 from tests.support.fault_proxy import Exchange, Fault, FaultProxy, passing
-from tests.support.replication import ON, Site, keys, listing, put_rules, rule, versioned
+from tests.support.replication import ON, Site, keys, listing, put_rules, replicate_deletions, rule, versioned
 from tests.support.waiting import PATIENCE_S, wait_until
 
 pytestmark = pytest.mark.full
-
-
-def replicate_deletions(site: Site, bucket: str, arn: str, **options: Any) -> None:
-    """boto3 does not know DeleteReplication."""
-
-    def add_element(params: dict[str, Any], **_: Any) -> None:
-        element = b"<DeleteReplication><Status>Enabled</Status></DeleteReplication>"
-        params["body"] = params["body"].replace(b"</Rule>", element + b"</Rule>")
-
-    s3 = site.server.client()
-    s3.meta.events.register_first("before-call.s3.PutBucketReplication", add_element)
-    put_rules(s3, bucket, rule(arn, **options))
-    s3.meta.events.unregister("before-call.s3.PutBucketReplication", add_element)
 
 
 @pytest.mark.parametrize("is_local", [False, True])

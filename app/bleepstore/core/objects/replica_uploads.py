@@ -87,7 +87,7 @@ def complete_upload(
             lock=upload.lock,
         )
         try:
-            published = replicas.publish(store, bucket, new, condition)
+            published = replicas.publish(store, bucket, new, condition, is_migrated=origin.is_migrated)
         except (ConditionalRequestConflict, NoSuchUpload):  # another request has added parts, or completed the upload
             upload = find_upload(store, upload.bucket, upload.key, upload.upload_id)
             continue

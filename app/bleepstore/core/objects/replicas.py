@@ -1,13 +1,14 @@
 """Stores replicas: versions and delete markers that keep the id, time and ETag that another server gave them.
 
-Every function is safe to repeat, and marks its change in the feed as a replica's. See specs/replicas.md.
+Every function is safe to repeat, and marks its change in the feed as a replica's, unless it adds a migrated version.
+See specs/replicas.md.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 from typing import Final, NamedTuple
 
 from bleepstore.core.buckets import object_lock
@@ -59,6 +60,7 @@ class Origin(NamedTuple):
     version_id: str
     modified_ms: int
     etag: str
+    is_migrated: bool = False
 
 
 class Ciphertext(NamedTuple):
@@ -111,7 +113,8 @@ def put_object(
             received.content, new.attributes, new.tags, new.acl, checksum, None, new.lock,
             encryption and encryption._replace(seal=received.seal), new.writer,
         )  # fmt: skip
-        return Stored(publish(store, bucket, version, condition), etag, version.size_bytes, checksum)
+        published = publish(store, bucket, version, condition, is_migrated=origin.is_migrated)
+        return Stored(published, etag, version.size_bytes, checksum)
 
 
 def stored_before(store: Store, bucket: Bucket, key: str, origin: Origin) -> Stored | None:
@@ -178,12 +181,14 @@ def add_marker(
     modified_ms: int,
     owner_id: str,
     condition: Condition | None = None,
+    *,
+    is_migrated: bool = False,
 ) -> Published:
     """Add the replica of a delete marker. Raises: the errors of `publish`."""
     if bucket.versioning is Versioning.UNVERSIONED:
         raise _unversioned()
     marker = NewVersion(bucket.name, key, version_id, owner_id, modified_ms, 0, "", Content())
-    return publish(store, bucket, marker, condition)
+    return publish(store, bucket, marker, condition, is_migrated=is_migrated)
 
 
 def check_removal(store: Store, bucket: Bucket, key: str, version_id: str) -> None:
@@ -196,11 +201,14 @@ def check_removal(store: Store, bucket: Bucket, key: str, version_id: str) -> No
         raise InvalidRequest("The key's version null is not a replica, so replication does not delete it.")
 
 
-def publish(store: Store, bucket: Bucket, new: NewVersion, condition: Condition | None = None) -> Published:
+def publish(
+    store: Store, bucket: Bucket, new: NewVersion, condition: Condition | None = None, *, is_migrated: bool = False
+) -> Published:
     """Commit `new` as a replica with the id `new.version_id` and the modification time `new.created_ms`.
 
     Its content may be shared with other versions. An object without retention gets the bucket's default retention.
-    With If-Match in `condition`, a replica with the id "null" replaces that version.
+    With If-Match in `condition`, a replica with the id "null" replaces that version. If it `is_migrated`, replication
+    treats it as an existing object of this bucket.
 
     Raises: InvalidRequest (the id is taken by other content, or the bucket has no Object Lock), and the errors of
     `require_destination`, `check_origin` and `MetadataStore.publish`.
@@ -214,14 +222,16 @@ def publish(store: Store, bucket: Bucket, new: NewVersion, condition: Condition 
         new = new._replace(replaces=Replacement(now_ms, store.date_ms()))
     if new.lock is not None:
         object_lock.require(bucket)
-    with _as_replica():
+    with _as_replica(is_migrated=is_migrated):
         if new.is_delete_marker:
             lock, operation = None, op_id(store, bucket, new.key, subject="marker")
         else:
             lock = lock_for_new_object(new.lock, object_lock.configuration(bucket), now_ms)
             upload_id = "" if new.completes is None else new.completes.upload_id
             operation = op_id(store, bucket, new.key, size_bytes=new.size_bytes, etag=new.etag, upload_id=upload_id)
-    state = State({}, is_replica=True, arrived_ms=now_ms if store.all_nodes.know_arrivals() else 0)
+    state = State(
+        {}, is_replica=True, arrived_ms=now_ms if store.all_nodes.know_arrivals() else 0, is_migrated=is_migrated
+    )
     attributes = new.attributes._replace(restored=None, replication=state.dump())
     new = new._replace(attributes=attributes, lock=lock, is_replica=True)
     try:
@@ -289,9 +299,14 @@ class _OwnRequest:
 
 
 @contextmanager
-def _as_replica() -> Iterator[None]:
+def _as_replica(*, is_migrated: bool = False) -> Iterator[None]:
     request = REQUEST.get()
-    token = REQUEST.set(request if request is not None and request.is_replica else _OwnRequest())
+    if request is None or not request.is_replica:
+        request = _OwnRequest()
+    if is_migrated:  # replication skips the changes of replicas, but must hear of this one
+        request = _OwnRequest(*(getattr(request, each.name) for each in fields(_OwnRequest)))
+        request.is_replica = False
+    token = REQUEST.set(request)
     try:
         yield
     finally:

@@ -149,7 +149,7 @@ def consumer_name(bucket: str, destination_id: str) -> str:
 def is_waiting(bucket: Bucket, version: Version) -> bool:
     """Return whether a destination still lacks a version that the bucket's rules select, or may be meant to select."""
     rules, state = rules_of(bucket), State.of(version)
-    is_original = not (state.is_replica or version.is_delete_marker)
+    is_original = state.is_original and not version.is_delete_marker
     for destination_id in rules.enabled:
         rule, copy = rules.rule_of(destination_id, version, state), rules.copy_at(destination_id, version, state)
         if rule and (copy.status != COMPLETED if copy else rule.existing_objects and is_original):

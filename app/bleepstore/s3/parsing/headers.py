@@ -308,6 +308,11 @@ def object_headers(
         headers.append(("x-amz-restore", _restore_state(attributes.restored)))
     if attributes.replication:
         headers.append(("x-amz-replication-status", attributes.replication_status))
+        if attributes.replication_status == "REPLICA":
+            from bleepstore.domain import replication_state  # imported lazily: most servers receive no replicas
+
+            if replication_state.State.of(version).is_migrated:
+                headers.append((replication_state.MIGRATED_HEADER, "true"))
     if attributes.website_redirect is not None:
         headers.append(("x-amz-website-redirect-location", attributes.website_redirect))
     if version.tags:

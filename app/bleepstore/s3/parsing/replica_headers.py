@@ -9,6 +9,7 @@ from typing import Final
 from bleepstore.domain import digests
 from bleepstore.domain.encryption import CRC, SSE_C, Encryption, Seal
 from bleepstore.domain.errors import InvalidArgument
+from bleepstore.domain.replication_state import MIGRATED_HEADER
 from bleepstore.domain.types import Checksum
 from bleepstore.s3.request import Headers
 
@@ -41,6 +42,10 @@ def etag(headers: Headers, *, is_multipart: bool = False) -> str:
     if not (_MULTIPART_ETAG if is_multipart else _SINGLE_ETAG).fullmatch(value):
         raise invalid(headers, ETAG, "32 hexadecimal digits, followed by -N only for a multipart upload")
     return value
+
+
+def is_migrated(headers: Headers) -> bool:
+    return headers.get(MIGRATED_HEADER) == "true"
 
 
 def customer_encryption(headers: Headers) -> Encryption | None:

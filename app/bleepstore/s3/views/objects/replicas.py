@@ -53,7 +53,7 @@ NAMES_VERSION: Final = ("versionId",)
 @bp.put(OBJECT, action=REPLICATE_OBJECT, parameters=NAMES_VERSION)
 def put_object(request: S3Request) -> S3Response:
     headers = request.headers
-    origin = Origin(_begin(request), source.modified_ms(headers), source.etag(headers))
+    origin = Origin(_begin(request), source.modified_ms(headers), source.etag(headers), source.is_migrated(headers))
     reject_write_offset(headers)
     checksum_algorithm(headers)  # called only to reject an unknown algorithm
     new = _new_object(request)
@@ -98,7 +98,10 @@ def delete_object(request: S3Request) -> S3Response:
     rights.require_marker(request)
     bucket, modified_ms = request.bucket, source.modified_ms(request.headers)
     owner_id, condition = request.principal.id or bucket.owner_id, commit_condition(request, version_id)
-    replicas.add_marker(request.store, bucket, request.key, version_id, modified_ms, owner_id, condition)
+    is_migrated = source.is_migrated(request.headers)
+    replicas.add_marker(
+        request.store, bucket, request.key, version_id, modified_ms, owner_id, condition, is_migrated=is_migrated
+    )
     return S3Response(204, [(VERSION_ID, version_id), (DELETE_MARKER, "true")])
 
 
@@ -138,7 +141,8 @@ def complete_multipart_upload(request: S3Request) -> S3Response:
     )
     upload, headers = _upload(request), request.headers
     require_kms(request, upload, GENERATE, DECRYPT)
-    origin = Origin(replica_id_of(upload), source.modified_ms(headers), source.etag(headers, is_multipart=True))
+    modified_ms, etag = source.modified_ms(headers), source.etag(headers, is_multipart=True)
+    origin = Origin(replica_id_of(upload), modified_ms, etag, source.is_migrated(headers))
     stored = replica_uploads.complete_upload(
         request.store,
         request.bucket,
