@@ -182,3 +182,15 @@ def test_a_public_acl_that_minio_ignored_publishes_nothing(ours):
     with ours.running():
         ours.client().put_object(Bucket="objects", Key="upload", Body=b"x", ACL="public-read")
         assert [ours.status(f"/objects/{key}") for key in ("upload", "public/a")] == [403, 200]
+
+
+def test_the_start_names_the_policies_that_refuse_less_than_in_minio(ours):
+    """Earlier releases stored a policy from MinIO's API as IAM does."""
+    with ours.running():
+        root = Caller(ours.port, 0, "root", Keys(ours.access_key, ours.secret_key))
+        for name in ("no-get", "no-delete", "only-get"):
+            done(root.iam("CreatePolicy", PolicyName=name, PolicyDocument=json.dumps(document(name))))
+        done(root.minio("PUT", "add-canned-policy?name=no-delete", document("no-delete")))
+    assert "refuse less" not in ours.log()
+    with ours.running():
+        assert "refuse less than they would in MinIO: policy no-get. " in ours.log()

@@ -38,8 +38,10 @@ def as_sent(record: ManagedPolicy | AccessKey) -> str:
 
 def unrestricted(identities: Identities) -> Iterator[ManagedPolicy | AccessKey]:
     """Yield the policies and keys that would allow less if their text were sent to MinIO's API."""
-    for record in (*identities.all(ManagedPolicy), *identities.all(AccessKey, containing="Statement")):
-        if (text := _document(record)) and restricted(policy := json.loads(text)) != policy:
+    kinds: tuple[type[ManagedPolicy | AccessKey], ...] = ManagedPolicy, AccessKey
+    for record in (each for kind in kinds for each in identities.all(kind, containing="Statement")):
+        text = _document(record)
+        if ("Deny" in text or "Not" in text) and restricted(policy := json.loads(text)) != policy:
             yield record
 
 
