@@ -145,6 +145,6 @@ def test_a_live_migration_can_be_finished_from_the_drive(filled, here):
         keys = {"AWS_ACCESS_KEY_ID": minio.access_key, "AWS_SECRET_ACCESS_KEY": minio.secret_key}
         command(here, "migrate", minio.endpoint, **keys)
     report = migrate(here, minio.data_dir, "--delete")
-    assert {each["change"] for each in report["changes"]} == {"public_access_block changed"}
+    assert report["changes"] == []
     assert sum(each["copied"] for each in report["buckets"]) == 1  # photo/thumb
     assert view(here) == served

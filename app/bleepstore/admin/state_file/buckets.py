@@ -18,7 +18,7 @@ from bleepstore.config.state_file import bucket_settings
 from bleepstore.config.state_file.bucket_settings import SETTINGS, SMALL_OBJECTS, SMALL_OBJECTS_HEADER
 from bleepstore.config.state_file.schema import Entry, Invalid, Location
 from bleepstore.core import iterate
-from bleepstore.core.buckets import crud, policy, quotas
+from bleepstore.core.buckets import crud, policy, public_access, quotas
 from bleepstore.core.encryption.selection import configuration as own_encryption
 from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
 from bleepstore.domain.identities import ROOT
@@ -107,8 +107,16 @@ def _write(setting: str, space: Workspace, name: str, value: Any) -> None:
             space.s3("DELETE", name, [(subresource, ""), ("id", gone)])
     elif value or default is not None:
         _put(setting, space, name, value or default)
+    elif setting == _BLOCK and _ignores_acls_by_default(space, name):
+        _put(setting, space, name, {"IgnorePublicAcls": True})
     else:
         space.s3("DELETE", name, [(subresource, "")])
+
+
+def _ignores_acls_by_default(space: Workspace, name: str) -> bool:
+    """Return whether a bucket has the setting that this server gives new buckets. Only a declared block ends it."""
+    is_default = space.store.features[public_access.DefaultBlock].block is not None
+    return is_default and bool((_read(_BLOCK, space, name) or {}).get("IgnorePublicAcls"))
 
 
 def _put(setting: str, space: Workspace, name: str, value: Any, query: Pairs = (), at: Location = ()) -> None:
