@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets import crud as buckets
+from bleepstore.core.buckets.version_grants import COUNTERPARTS
 from bleepstore.core.store import Store
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import AccessDenied, MalformedPolicy, NoSuchBucketPolicy
@@ -93,6 +94,8 @@ def with_canned(policy: str | None, name: str | None, bucket: str, prefix: str) 
     """
     statements = json.loads(policy)["Statement"] if policy else []
     before = {grant for each in _as_list(statements) for grant in _grants_in(each, bucket)}
+    for_versions = {each for each in before if each.action in COUNTERPARTS.values()}  # from a copy of MinIO's policy
+    before -= for_versions
     # All prefixes share the bucket's other actions. Each goes with the last prefix that needs it.
     own = _canned_grants("public", bucket, prefix)
     shared = {each for each in own if each.action in _UPLOADS}
@@ -100,7 +103,12 @@ def with_canned(policy: str | None, name: str | None, bucket: str, prefix: str) 
     needed = _UPLOADS if any(each.action in _WRITES for each in kept) else _LISTINGS if kept else ()
     kept |= {each for each in before & shared if each.action in needed}
     after = kept | (_canned_grants(name, bucket, prefix) if name else set())
+    after |= for_versions - _for_versions(own - after)
     return _document(after) if after else None
+
+
+def _for_versions(grants: set[_Grant]) -> set[_Grant]:
+    return {each._replace(action=COUNTERPARTS[each.action]) for each in grants if each.action in COUNTERPARTS}
 
 
 def _canned_grants(name: str, bucket: str, prefix: str) -> set[_Grant]:
@@ -124,7 +132,8 @@ def _grants_in(statement: dict[str, Any], bucket: str) -> set[_Grant]:
 
     def is_canned(grant: _Grant) -> bool:
         prefix = str(grant.prefixes[0]) if grant.prefixes else grant.resource.partition("/")[2].removesuffix("*")
-        return grant in _canned_grants("public", bucket, prefix)
+        public = _canned_grants("public", bucket, prefix)
+        return grant in public | _for_versions(public)
 
     if not (
         statement.get("Effect") == "Allow"

@@ -27,7 +27,15 @@ def get_bucket_policy(request: S3Request) -> S3Response:
 @bp.put("/<bucket>", subresource="policy", action="s3:PutBucketPolicy")
 def put_bucket_policy(request: S3Request) -> S3Response:
     document = read_all(request.payload, xml.CONFIGURATION_MAX_BYTES)
-    bucket_policy.put_policy(request.store, request.bucket, document)
+    wanted: bytes | None = document
+    if "minio-go" in request.user_agent:
+        from bleepstore.core.buckets.version_grants import without_leftovers
+
+        wanted = without_leftovers(request.bucket.documents.get("policy"), document)
+    if wanted is None:
+        bucket_policy.delete_policy(request.store, request.bucket)
+    else:
+        bucket_policy.put_policy(request.store, request.bucket, wanted)
     return S3Response(204)
 
 
