@@ -15,6 +15,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap.lost_database import check_database
+from bleepstore.bootstrap.minio_policies import warn_of_unrestricted
 from bleepstore.bootstrap.store_factory import (
     build_store,
     check_master_keys,
@@ -106,6 +107,7 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
             _print(text)
         check_master_keys(config, store, requires_all=master_pid is not None)  # a restore needs no master keys
         prepare_identity_key(config, store, _print)
+        warn_of_unrestricted(config, store, _print)
         if store.metadata.identities("policy", "", 1):
             _warn_of_replaced_policies(store)
         if master_pid is not None:  # a restore must succeed on a machine without the origins
