@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 
 import pytest
 
 from bleepstore.core.identities.attachments import INLINE_MAX_CHARS, INLINE_STORED_MAX_CHARS
-from bleepstore.domain.identities import ManagedPolicy, PolicyVersion
+from bleepstore.domain.identities import ManagedPolicy, PolicyVersion, Role
 from bleepstore.metadata.features.identities import IdentityEdit
 from tests.admin.callers import IAM_ARN, Caller, allow, document, done, text
 from tests.admin.conftest import TOKEN, Run
@@ -24,18 +25,27 @@ OTHER = "111122223333"
 def test_a_trust_policy_for_another_account_trusts_no_local_principal(
     root: Caller, administered: RunningServer
 ) -> None:
-    """S-26. Fails if `_TrustReader` ignores the account."""
+    """S-26. Only an earlier release stores such a policy. Fails if the reader of policies ignores the account."""
     user, first = root.user(allow("sts:AssumeRole")), root.role(allow("sts:AssumeRole"))
     session, name = user.assume(first), first.rpartition("/")[2]
     foreign = [
         OTHER, f"arn:aws:iam::{OTHER}:root", f"arn:aws:iam::{OTHER}:user/{user.name}", f"arn:aws:iam::{OTHER}:user/unknown",
         f"arn:aws:iam::{OTHER}:role/{name}", f"arn:aws:sts::{OTHER}:assumed-role/{name}/job",
     ]  # fmt: skip
-    role = root.role(trusts=foreign)
+
+    def trusting(principals: list[str]) -> str:
+        arn, statement = root.role(), {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": principals}}
+        with identities_of(administered) as identities:
+            old = identities.need(Role, arn.rpartition("/")[2])
+            edit = IdentityEdit(Role.kind, old.name, old.dump(), replace(old, trust=text(statement)).dump())
+            assert identities.metadata.change_identities([edit])
+        return arn
+
+    role = trusting(foreign)
     for caller in (root, user, session):
         assert caller.sts("AssumeRole", RoleArn=role, RoleSessionName="job").status == 403
     wait_until(lambda: f"the trust policy names the account {OTHER}" in administered.log(), "the line in the log")
-    assert user.assume(root.role(trusts=[*foreign, f"{IAM_ARN}root"])).is_valid
+    assert user.assume(trusting([*foreign, f"{IAM_ARN}root"])).is_valid
 
 
 def test_no_api_replaces_a_built_in_policy(root: Caller) -> None:

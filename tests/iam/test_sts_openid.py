@@ -180,12 +180,10 @@ def test_flattened_tag_claims_become_session_tags_and_require_tag_session(
     assert refusal(sts, twice, arn) == "ValidationError"
 
 
-def test_a_provider_of_another_account_is_not_trusted(
-    account: Account, sts: Any, configured: OpenIdProvider, name: str
-) -> None:
+def test_a_provider_of_another_account_is_refused(account: Account, configured: OpenIdProvider, name: str) -> None:
     who = {"Federated": f"arn:aws:iam::111122223333:oidc-provider/{configured.host}"}
-    role = account.root.create_role(RoleName=name, AssumeRolePolicyDocument=trust(who, "sts:AssumeRoleWithWebIdentity"))
-    assert refusal(sts, configured.token(), role["Role"]["Arn"]) == "AccessDenied"
+    with pytest.raises(ClientError, match=r"MalformedPolicyDocument.*another account.*000000000000"):
+        account.root.create_role(RoleName=name, AssumeRolePolicyDocument=trust(who, "sts:AssumeRoleWithWebIdentity"))
 
 
 @pytest.mark.parametrize(

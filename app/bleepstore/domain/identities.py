@@ -35,6 +35,7 @@ class Kind(enum.StrEnum):
     KEY = "key"
     PROVIDER = "provider"
     SESSIONS = "sessions"
+    TRUST_IDS = "trust_ids"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -132,6 +133,18 @@ class Role(PolicyTarget):
     description: str = ""
     session_max_s: int = 3_600
     boundary: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TrustBinding(IdentityRecord):
+    """The `ids` to which a role's trust policy is bound (policy/bindings.py). `name` is the role's unique id.
+
+    This is a record of its own, because earlier releases cannot load a role with an unknown field.
+    """
+
+    kind = Kind.TRUST_IDS
+
+    ids: str | None = None
 
 
 class PolicyVersion(NamedTuple):

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from bleepstore.domain.errors import InvalidArgument, InvalidBucketName, InvalidURI, KeyTooLongError
 from bleepstore.domain.types import NULL_VERSION
 
-ACCOUNT_ID = "000000000000"  # the AWS account id; a single account owns the resources of all users
+ACCOUNT_ID = "000000000000"  # the AWS account id of root, and of the users and roles that the store keeps
 AUTO_REGION = "auto"  # means the server's region, whatever its name; Bun and clients of Cloudflare R2 use it
 KMS_ARN_PREFIX = "arn:aws:kms:"
 VAULT_MOUNT = "transit/"  # Vault's default mount; it is optional at the start of a master key name
@@ -74,13 +74,13 @@ def broken_bucket_rule(name: str) -> str | None:
     return None
 
 
-def check_account_regional_name(name: str, region: str) -> None:
+def check_account_regional_name(name: str, region: str, owner_id: str = "") -> None:
     """Validate the name of a new bucket in the account-regional namespace. Raises: InvalidBucketName.
 
     Source: "Account regional namespace naming rules", AWS S3 user guide.
     """
-    suffix = f"-{ACCOUNT_ID}-{region}-an"
-    if not name.endswith(suffix):
+    suffix = f"-{account_id_of(owner_id)}-{region}-an"
+    if not name.endswith((suffix, f"-{ACCOUNT_ID}-{region}-an")):
         raise InvalidBucketName(
             f"{InvalidBucketName.default} In the account-regional namespace its name ends with {suffix}.",
             BucketName=name,
@@ -235,3 +235,17 @@ def canonical_id(name: str) -> str:
     The id is 64 hexadecimal digits, derived only from the user's name.
     """
     return hashlib.sha256(b"bleepstore canonical user id\0" + name.encode()).hexdigest()
+
+
+def account_id_of(owner_id: str) -> str:
+    """Return the AWS account id for a canonical id. Each tenant (a user of the configuration) has one of its own.
+
+    Policies store these numbers, so the result for a given canonical id must never change.
+    """
+    if owner_id in ("", _ROOT_ID):
+        return ACCOUNT_ID
+    digest = hashlib.sha256(b"bleepstore account id\0" + owner_id.encode()).digest()
+    return str(10**11 + int.from_bytes(digest) % (9 * 10**11))
+
+
+_ROOT_ID = canonical_id("root")

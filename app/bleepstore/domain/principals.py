@@ -31,6 +31,10 @@ class CallerIdentity(Protocol):
         """The user's name, or an empty string for a role session."""
 
     @property
+    def unique_id(self) -> str:
+        """The id of the stored user or role, which no other identity ever gets."""
+
+    @property
     def roles(self) -> Collection[str]:
         """For a role session, the two names that a policy can use for it: "ROLE" and "ROLE/SESSION"."""
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from bleepstore.domain.errors import AccessDenied, S3Error
 from bleepstore.domain.identities import SESSION_ARN_PREFIX, Role
 from bleepstore.domain.identity_errors import InvalidIdentityToken, ValidationError
-from bleepstore.domain.names import ACCOUNT_ID
+from bleepstore.domain.names import ACCOUNT_ID, account_id_of
 from bleepstore.iam.call import Call
 from bleepstore.iam.sts_sessions import (
     DAY_S,
@@ -58,20 +58,27 @@ def get_caller_identity(call: Call) -> str:
         raise AccessDenied
     ids = None if caller.member is None else caller.member.values.get("aws:userid")
     user_id = ids[0] if ids else ACCOUNT_ID if caller.is_root else caller.id
-    return f"{element('Arn', call.arn)}{element('UserId', user_id)}{element('Account', ACCOUNT_ID)}"
+    account = account_id_of(caller.id)
+    return f"{_own(call, 'Arn', call.arn)}{_own(call, 'UserId', user_id)}{element('Account', account)}"
+
+
+def _own(call: Call, name: str, text: str) -> str:
+    """Return an element with an ARN or a federated user's id, which has a tenant's own number if a tenant calls."""
+    return element(name, text.replace(f"{ACCOUNT_ID}:", f"{account_id_of(call.principal.id)}:", 1))
 
 
 def get_access_key_info(call: Call) -> str:
     """Return the account id for an access key.
 
-    The server has only one account, so the result is the same for every key, even one that does not exist.
+    Any key but the caller's own counts as the store's, so that the result does not reveal which keys exist.
     """
     if call.principal.is_anonymous:
         raise AccessDenied
     reject_federated(call)
     if not _ACCESS_KEY.fullmatch(call.need("AccessKeyId")):
         raise ValidationError("AccessKeyId must have 16 to 128 letters, digits and underscores.")
-    return element("Account", ACCOUNT_ID)
+    is_own = call.need("AccessKeyId") == call.principal.access_key
+    return element("Account", account_id_of(call.principal.id) if is_own else ACCOUNT_ID)
 
 
 def decode_authorization_message(call: Call) -> str:  # noqa: ARG001 - as for all actions
@@ -107,7 +114,7 @@ def get_federation_token(call: Call) -> str:
         values=tags.values(),
         may_call_iam=False,
     )
-    who = f"{element('Arn', arn)}{element('FederatedUserId', f'{ACCOUNT_ID}:{name}')}"
+    who = _own(call, "Arn", arn) + _own(call, "FederatedUserId", f"{ACCOUNT_ID}:{name}")
     return f"{issue(call, spec)}<FederatedUser>{who}</FederatedUser>"
 
 

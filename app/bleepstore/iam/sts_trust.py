@@ -13,6 +13,7 @@ from typing import Final
 
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import IdentityPolicies
+from bleepstore.core.identities import bindings
 from bleepstore.domain.identities import Role
 from bleepstore.domain.names import ACCOUNT_ID, shown
 from bleepstore.domain.policy import identity as identity_policies
@@ -36,7 +37,7 @@ def may_assume(call: Call, role: Role, action: str, values: Keys) -> bool:
     if not call.request.enforces_access:
         return True
     caller, known = call.principal, _with_request(call, values)
-    trust = identity_policies.load_trust(role.trust)
+    trust = call.identities.trust_of(role)
     verdict = trust.verdict(caller, action, _ROLE, known)
     if verdict is Verdict.DENIED:
         return False
@@ -81,6 +82,8 @@ def log_denial(call: Call, role: Role | None, action: str) -> None:
         reason = f"there is no such role in this store, whose account is {ACCOUNT_ID}"
     elif others := identity_policies.other_accounts(role.trust):
         reason += f"; the trust policy names the account {others[0]}, but this store is {ACCOUNT_ID}"
+    elif bindings.renewed(call.identities, bindings.of_role(call.identities, role)) is not None:
+        reason += "; a name in the trust policy has changed hands, and counts only once the policy is stored again"
     _log.info("role.refused", extra={**_fields(call), "reason": reason})
 
 

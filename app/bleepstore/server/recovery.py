@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap.lost_database import check_database
 from bleepstore.bootstrap.minio_policies import warn_of_unrestricted
+from bleepstore.bootstrap.policy_review import review_if_few
 from bleepstore.bootstrap.store_factory import (
     build_store,
     check_master_keys,
@@ -110,8 +111,9 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
         warn_of_unrestricted(config, store, _print)
         if store.metadata.identities("policy", "", 1):
             _warn_of_replaced_policies(store)
-        if master_pid is not None:  # a restore must succeed on a machine without the origins
+        if master_pid is not None:  # a restore must succeed on a machine without the origins and the tenants
             check_origins(config, store, _print)
+            review_if_few(store, _print)
         check_state_file(config, store)
         main = store.storage.members()[MAIN]
         if main.cleans_at_start and MAIN not in unavailable:

@@ -137,6 +137,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         self._front = front_of(self.wsgi)
         if (lifecycle := getattr(self._front or self.wsgi, "lifecycle", None)) is not None:
             lifecycle.open()
+            if self.age == 1:
+                lifecycle.review_policies()
         gc.collect()
         gc.freeze()
         gc.set_threshold(YOUNG_OBJECTS_MAX, *gc.get_threshold()[1:])

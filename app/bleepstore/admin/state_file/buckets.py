@@ -20,6 +20,7 @@ from bleepstore.config.state_file.schema import Entry, Invalid, Location
 from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, policy, public_access, quotas
 from bleepstore.core.encryption.selection import configuration as own_encryption
+from bleepstore.core.identities import bindings
 from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
 from bleepstore.domain.identities import ROOT
 from bleepstore.domain.types import Bucket
@@ -176,7 +177,7 @@ def _prepare_block(space: Workspace, name: str, value: Entry | None) -> None:
 
 
 def _write_policy(space: Workspace, name: str, value: str | Entry | None) -> None:
-    old = bucket_policy(space.store.metadata.bucket(name))
+    old = bucket_policy(bucket := space.store.metadata.bucket(name))
     if isinstance(value, str) and not space.prunes and old and any(each.denies for each in old.statements):
         raise InvalidState(
             f"{value} would remove the policy's Deny statements; give the whole document, or use --prune"
@@ -184,6 +185,13 @@ def _write_policy(space: Workspace, name: str, value: str | Entry | None) -> Non
     document = json.loads(policy.canned(value, name)) if isinstance(value, str) else value
     if document != _read("policy", space, name):  # a public access block would refuse even the same policy
         (_write if document is None else _put)("policy", space, name, document)
+    elif (ids := bindings.renewed(space.identities, bindings.of_bucket(bucket))) is not None:
+        bindings.add_ids(space.store.metadata, bucket, policy.policy_text(bucket), ids)
+        space.identities.log(space.by, "PutBucketPolicy", f"bucket/{name}")
+
+
+def _has_stale_policy(space: Workspace, name: str) -> bool:
+    return bindings.renewed(space.identities, bindings.of_bucket(space.store.metadata.bucket(name))) is not None
 
 
 BUCKETS: Final = Section(
@@ -200,7 +208,7 @@ BUCKETS: Final = Section(
         "versioning": Field(partial(_read, "versioning"), _write_versioning, Omitted.KEPT),
         "object_lock": Field(partial(_read, "object_lock"), _write_object_lock),
         "acl": Field(partial(_read, "acl"), lambda space, name, grants: _put("acl", space, name, grants or [])),
-        "policy": Field(partial(_read, "policy"), _write_policy),
+        "policy": Field(partial(_read, "policy"), _write_policy, is_stale=_has_stale_policy),
         _BLOCK: Field(partial(_read, _BLOCK), partial(_write, _BLOCK), prepare=_prepare_block),
         "replication": Field(partial(_read, "replication"), partial(_write, "replication"), is_stale=has_stale_rules),
         "quota": quota_field(quotas.bucket_quota, quotas.set_bucket_quota),

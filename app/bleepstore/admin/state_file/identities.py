@@ -16,7 +16,7 @@ from bleepstore.admin.state_file.sections import Field, Omitted, Section, fixed_
 from bleepstore.admin.state_file.workspace import Workspace
 from bleepstore.config.state_file.schema import Entry
 from bleepstore.core.buckets import quotas
-from bleepstore.core.identities import attachments, groups, minio_users, policies, roles, users
+from bleepstore.core.identities import attachments, bindings, groups, minio_users, policies, roles, users
 from bleepstore.core.identities.transaction import IdentityTransaction, change, check_name
 from bleepstore.domain.identities import ROOT, Group, IdentityRecord, ManagedPolicy, PolicyTarget, Role, User
 from bleepstore.domain.policy.identity import ADMIN_POLICY_MAX_CHARS
@@ -148,7 +148,15 @@ def _set_groups(space: Workspace, name: str, wanted: list[str] | None) -> None:
 
 
 def _set_trust(space: Workspace, name: str, trust: Entry) -> None:
-    roles.update_trust(space.identities, space.by, name, text_of(trust))
+    if trust == json.loads(space.identities.need(Role, name).trust):
+        roles.bind_trust_again(space.identities, space.by, name)
+    else:
+        roles.update_trust(space.identities, space.by, name, text_of(trust))
+
+
+def _has_stale_trust(space: Workspace, name: str) -> bool:
+    identities = space.identities
+    return bindings.renewed(identities, bindings.of_role(identities, identities.need(Role, name))) is not None
 
 
 def _role_field(attribute: str, default: Any) -> Field:
@@ -208,7 +216,7 @@ ROLES: Final = Section(
     {
         "description": _role_field("description", ""),
         "session_max_s": _role_field("session_max_s", roles.SESSION_MIN_S),
-        "trust": Field(_reader(Role, "trust", json.loads), _set_trust),
+        "trust": Field(_reader(Role, "trust", json.loads), _set_trust, is_stale=_has_stale_trust),
         **_principal_fields(Role),
     },
 )

@@ -91,6 +91,8 @@ class Order:
             return Phase.ADMIT if step.value else Phase.RESTRICT
         if action in _ACCESS_FIELDS:
             old = self._stored(section, step.name, action)
+            if action in ("policy", "trust") and old and old == step.value:
+                return Phase.GRANT  # the step can only bind the policy to new users
             return _access_phase(self._terms(step.name, action, old), self._terms(step.name, action, step.value))
         return _PHASES[action][step.value is None] if action in _PHASES else Phase.CONFIGURE
 

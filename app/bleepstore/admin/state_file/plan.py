@@ -190,7 +190,9 @@ def _changes(copy: Workspace, effect: _Effect) -> Iterator[Change]:
         public = section.fields[step.action].public
         verb = "removed" if after is None and step.action != "enabled" else "changed"
         text = {"key": f"set{remarks}", "policy": "changed"}.get(section.noun, f"{step.action} {verb}")
-        if before == after:
+        if before == after and step.action in ("policy", "trust"):
+            text += "; the same names mean other users or roles now"
+        elif before == after:
             text += "; the same rules have another destination now"
         elif after and step.action in (WHOLE, "object_lock", "quota") and (lost := _lost(before, after)):
             text += f"; does not have {lost} any more"

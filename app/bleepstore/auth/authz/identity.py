@@ -43,6 +43,7 @@ class IamIdentity:
     user: str = ""
     roles: frozenset[str] = frozenset()
     values: Mapping[str, tuple[str, ...] | None] = field(default_factory=dict)
+    unique_id: str = ""
 
     def permits(
         self,

@@ -29,6 +29,7 @@ from bleepstore.auth.authz.requirements import (
 from bleepstore.domain import acl
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.config.public_access import DOCUMENT as BLOCK_DOCUMENT, block_of
+from bleepstore.domain.policy.condition_keys import OWNER_ID
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Version
@@ -48,6 +49,7 @@ else:  # most servers have no policies
 ACL_DOCUMENT = "acl"
 OWNERSHIP_DOCUMENT = "ownership_controls"
 POLICY_DOCUMENT = "policy"
+POLICY_IDS_DOCUMENT = "policy_ids"  # see domain/policy/bindings.py
 REQUEST_PAYMENT_DOCUMENT = "request_payment"  # present only while Requester Pays is enabled
 
 BUCKET_OWNER_ENFORCED = "BucketOwnerEnforced"
@@ -305,7 +307,7 @@ def has_policy(bucket: Bucket) -> bool:
 
 def bucket_policy(bucket: Bucket) -> Policy | None:
     text = bucket.documents.get(POLICY_DOCUMENT)
-    return None if text is None else parser.load(text)
+    return None if text is None else parser.load(text, bucket.documents.get(POLICY_IDS_DOCUMENT))
 
 
 def by_policy(
@@ -400,12 +402,14 @@ def values_of(
     """
     if on_object:
         context = ContextOverride(context, _NO_LISTING)
-    documents = {} if bucket is None else bucket.documents
+    documents, owner = ({}, None) if bucket is None else (bucket.documents, (bucket.owner_id,))
+
+    def value(name: str) -> tuple[str, ...] | None:
+        return owner if name == OWNER_ID else context.policy_value(name, version)
+
     if abac.DOCUMENT not in documents:
-        return lambda name: context.policy_value(name, version)
-    return lambda name: (
-        abac.bucket_tag(documents, name) if abac.is_bucket_tag(name) else context.policy_value(name, version)
-    )
+        return value
+    return lambda name: abac.bucket_tag(documents, name) if abac.is_bucket_tag(name) else value(name)
 
 
 def without_policy(bucket: Bucket) -> Bucket:

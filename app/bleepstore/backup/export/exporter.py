@@ -32,6 +32,7 @@ from bleepstore.metadata.system_property import Transfer
 FORMAT: Final = 1
 PAGE: Final = 500
 BLOCKS_NOTE: Final = "blocks/"  # block checksums are notes in the file, because every release skips unknown notes
+TRUST_IDS_NOTE: Final = "trust_ids/"  # and so are the ids of trust policies
 
 Line = dict[str, Any]
 
@@ -86,13 +87,15 @@ class Exporter:
         for line in self._identities():
             users.add(line["record"].get("id", ""))
             yield _text(line)
+        for name, text in identities_of(self._metadata, Kind.TRUST_IDS, PAGE):
+            yield _text({"kind": "note", "name": TRUST_IDS_NOTE + name, "text": text})
         yield from self._buckets()
         yield from map(_text, self._limits(users))
         for name, text in identities_of(self._metadata, BLOCKS_KIND, PAGE):
             yield _text({"kind": "note", "name": BLOCKS_NOTE + name, "text": text})
 
     def _identities(self) -> Iterator[Line]:
-        for kind in sorted(Kind):
+        for kind in sorted(set(Kind) - {Kind.TRUST_IDS}):
             for name, text in identities_of(self._metadata, kind, PAGE):
                 record = json.loads(text)
                 if not self._has_secrets:

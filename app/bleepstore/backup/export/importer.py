@@ -25,7 +25,7 @@ from typing import Any, Final
 
 from bleepstore import runtime
 from bleepstore.backup.export import import_checks, import_multipart
-from bleepstore.backup.export.exporter import BLOCKS_NOTE
+from bleepstore.backup.export.exporter import BLOCKS_NOTE, TRUST_IDS_NOTE
 from bleepstore.backup.export.file_reader import (
     BackendLine,
     CheckedFile,
@@ -202,6 +202,7 @@ class Importer:
         if replaces or self._state.is_new or not all(map(self._has_bucket, self._file.buckets)):
             restore_hold.start(self._metadata)  # before the first rule or target, because the import may be abandoned
         tasks.drop_history_jobs(self._metadata)  # their buckets and callers may be replaced
+        properties.POLICIES_BOUND.update(self._metadata, lambda _: "")  # the file may be an earlier release's
         if replaces and not self._done:
             self._remove_identities()
             self._save(keeps_identities=False)
@@ -285,6 +286,10 @@ class Importer:
     def _note(self, name: str, text: str) -> None:
         if name.startswith(BLOCKS_NOTE):
             self._edit(BLOCKS_KIND, name.removeprefix(BLOCKS_NOTE), text)
+            return
+        if name.startswith(TRUST_IDS_NOTE):
+            if not self._state.keeps_identities:
+                self._edit(Kind.TRUST_IDS, name.removeprefix(TRUST_IDS_NOTE), text)
             return
         if name == properties.KEY_CHECKS.name:
             key_checks.import_check_values(self._metadata, text)
@@ -392,7 +397,8 @@ class Importer:
                 f"The bucket {bucket} is read-only, which the metadata engine {self._metadata.name} does not support."
             )
         # READ_ONLY comes first, because a bucket that follows an origin must never be writable (I17).
-        for kind, text in sorted(documents.items(), key=lambda each: each[0] != READ_ONLY):
+        # A policy comes last, so that an abandoned import does not leave it without its ids.
+        for kind, text in sorted(documents.items(), key=lambda each: (each[0] != READ_ONLY, each[0] == "policy")):
             if kind == ORIGIN:
                 tasks.record(self._metadata, tasks.ORIGINS)
                 properties.ORIGINS_CHANGED.offer(self._metadata, new_op_id())

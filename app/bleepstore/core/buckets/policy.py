@@ -1,8 +1,9 @@
-"""Bucket policies. A policy is validated strictly, then stored as the client sent it."""
+"""Bucket policies. A policy is validated strictly, then stored as the client sent it, with the ids of its principals."""
 
 from __future__ import annotations
 
 import json
+import re
 from itertools import groupby
 from typing import Any, NamedTuple
 
@@ -12,11 +13,11 @@ from bleepstore.core.buckets.version_grants import COUNTERPARTS
 from bleepstore.core.store import Store
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import AccessDenied, MalformedPolicy, NoSuchBucketPolicy
-from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
 from bleepstore.runtime import Yielder
 from bleepstore.util.text_files import decoded
 
+_WHOLE_ACCOUNT = re.compile(r"account/[0-9]+")  # earlier releases take every account for root's
 # Canned anonymous-access policies, by name. Each is a pair: the actions allowed on the bucket, and on its objects.
 _LISTINGS = ("s3:GetBucketLocation", "s3:ListBucket")
 _UPLOADS = ("s3:GetBucketLocation", "s3:ListBucketMultipartUploads")
@@ -36,32 +37,55 @@ class _Grant(NamedTuple):
     action: str
 
 
-def put_policy(store: Store, bucket: Bucket, document: bytes) -> None:
+def put_policy(store: Store, bucket: Bucket, document: bytes, *, keeps_principals: bool = False) -> None:
     """Replace the bucket's policy. `document` may be in UTF-16, and may start with a byte order mark or blank lines.
+
+    The policy is bound to the users and roles that have its names now. With `keeps_principals`, the names that the
+    stored policy has too are neither checked nor bound again.
 
     Raises: MalformedPolicy, NoSuchBucket, AccessDenied (the policy is public and the bucket blocks public policies).
     """
-    from bleepstore.domain.policy.conditions import Malformed  # imported here because most servers have no policy
+    from bleepstore.core.identities import bindings  # imported here because most servers have no policy
+    from bleepstore.domain.policy.conditions import Malformed
     from bleepstore.domain.policy.parser import check_syntax, load, parse
 
     try:
         written = decoded(document)
     except ValueError as error:
         raise MalformedPolicy(f"Policies must be valid JSON, but {error}.") from None
+    old = bindings.of_bucket(bucket) if keeps_principals else None
+    kept = frozenset() if old is None else old.policy.names
+
+    def is_known(name: str) -> bool:
+        return name in kept or store.directory.is_user(name)
+
     try:
         check_syntax(written)
         # A stored policy must begin with "{". Older releases require that, and they may share the database.
-        text = parse(written.lstrip().encode(), bucket.name, store.directory.is_user, Yielder().pause)
+        text = parse(written.lstrip().encode(), bucket.name, is_known, Yielder().pause)
     except Malformed as error:
         raise MalformedPolicy(str(error)) from None
-    if block_of(bucket.documents).blocks_public_policy and load(text).is_public:
+    policy = load(text)
+    if block_of(bucket.documents).blocks_public_policy and policy.is_public:
         raise AccessDenied("The policy is public, and the bucket's public access block has BlockPublicPolicy set.")
-    store.metadata.put_document(bucket.name, access.POLICY_DOCUMENT, text, new_op_id())
+    if any(map(_WHOLE_ACCOUNT.fullmatch, policy.names - kept)) and not store.all_nodes.know_accounts():
+        raise MalformedPolicy(
+            "A policy can name a user's own account number only once every node of the cluster has been upgraded. "
+            "Until then, name the user's ARN."
+        )
+    ids = None
+    if policy.names and store.metadata.keeps_identities:
+        ids = bindings.present_ids(store.identities().id_of, policy.names)
+        if old is not None and old.ids is not None:
+            ids = {name: each for name in policy.names if (each := (old.ids if name in kept else ids).get(name))}
+    bindings.store_bucket_policy(store.metadata, bucket.name, text, ids)
 
 
 def delete_policy(store: Store, bucket: Bucket) -> None:
     """Delete the bucket's policy. Raises: NoSuchBucket."""
-    store.metadata.put_document(bucket.name, access.POLICY_DOCUMENT, None, new_op_id())
+    from bleepstore.core.identities import bindings
+
+    bindings.store_bucket_policy(store.metadata, bucket.name, None, None)
 
 
 def policy_text(bucket: Bucket) -> str:

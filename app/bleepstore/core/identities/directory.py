@@ -274,12 +274,9 @@ class Identities(Records):
             **tag_values(user.tags),
             **(values or {}),
         }
-        return Principal(
-            self.root.id,
-            name,
-            access_key,
-            member=IamIdentity(user.arn, self.root, IdentityPolicies(policies, restrictions), name, values=own),
-        )
+        own_policies = IdentityPolicies(policies, restrictions)
+        identity = IamIdentity(user.arn, self.root, own_policies, name, values=own, unique_id=user.id)
+        return Principal(self.root.id, name, access_key, member=identity)
 
     def _of_session(self, session: Session, access_key: str) -> Principal | None:
         origin = self._untied_origin(session) if session.ties is None else self._origin(session.ties, session.limits)
@@ -371,6 +368,7 @@ class Identities(Records):
             IdentityPolicies(list(self.policies_of(role)), limits),
             roles=frozenset({role.name, name}),
             values=own,
+            unique_id=role.id,
         )
         return Principal(self.root.id, name, access_key, member=identity)
 

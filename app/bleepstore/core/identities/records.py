@@ -16,12 +16,17 @@ from bleepstore.domain.identities import (
     IdentityRecord,
     ManagedPolicy,
     PolicyVersion,
+    Role,
+    TrustBinding,
     User,
     UserSessions,
 )
 from bleepstore.domain.identity_errors import NoSuchEntity
+from bleepstore.domain.names import account_id_of
 from bleepstore.domain.openid import OpenId
 from bleepstore.domain.policy import identity as identity_policies
+from bleepstore.domain.policy.bindings import ACCOUNT, ROLE
+from bleepstore.domain.policy.model import Policy
 from bleepstore.domain.principals import Origin, Principal
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.runtime import paced
@@ -117,15 +122,32 @@ class Records:
         return Origin(revocation="" if sessions_of is None else sessions_of.revocation)
 
     def is_known(self, name: str) -> bool:
-        """Return whether a user with this name exists.
-
-        If `name` has the form "role/NAME" or "provider/NAME", check for a role or an identity provider instead.
-        """
+        """Return whether a principal exists. `name` is as for `id_of`, or "provider/NAME"."""
         kind, slash, rest = name.partition("/")
-        if slash and kind in ("role", "provider"):
-            is_configured = kind == "provider" and self.openid is not None and rest == self.openid.name
+        if slash and kind == "provider":
+            is_configured = self.openid is not None and rest == self.openid.name
             return is_configured or self.metadata.identity(kind, rest) is not None
-        return name in self.fixed or name == ROOT or self.metadata.identity("user", name) is not None
+        return self.id_of(name) is not None
+
+    def id_of(self, name: str) -> str | None:
+        """Return the unique id of the user, role or tenant that has a name of `Policy.names`, or None."""
+        if name.startswith(ACCOUNT):
+            for user, each in self.fixed.items():
+                account = ACCOUNT + account_id_of(each.principal.id)
+                if name in (account, f"{account}/{user}"):
+                    return each.principal.id
+            return None
+        if name == ROOT:
+            return self.root.id
+        found = self.find(Role, name.removeprefix(ROLE)) if name.startswith(ROLE) else self.user(name)
+        return None if found is None else found.id
+
+    def trust_of(self, role: Role) -> Policy:
+        """Return a role's trust policy, bound to its ids."""
+        stored = self.find(TrustBinding, role.id)
+        # The ids may already be those of a newer text, and an older one would then match by name alone.
+        role = self.find(Role, role.name) or role
+        return identity_policies.load_trust(role.trust, stored.ids if stored else None)
 
 
 def _built_in() -> Iterator[tuple[str, ManagedPolicy]]:

@@ -6,12 +6,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from bleepstore.core.identities import attachments
+from bleepstore.core.identities import attachments, bindings
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.transaction import IdentityTransaction, change
-from bleepstore.domain.identities import Actor, Kind, Provider, Role, new_id
+from bleepstore.domain.identities import Actor, Kind, Provider, Role, TrustBinding, new_id
 from bleepstore.domain.identity_errors import DeleteConflict, MalformedPolicyDocument, ValidationError
 from bleepstore.domain.policy import identity as identity_policies
+from bleepstore.domain.policy.bindings import binding
 from bleepstore.domain.policy.conditions import Malformed
 from bleepstore.domain.types import Tags
 
@@ -47,6 +48,7 @@ def create_role(
         if boundary:
             attachments.use_boundary(txn, boundary)
         txn.add(role)
+        _bind(txn, role)
         return role
 
     return change(identities, by, "CreateRole", f"role/{name}", edit)
@@ -73,11 +75,24 @@ def update_role(
 
 
 def update_trust(identities: Identities, by: Actor, name: str, trust: str) -> None:
-    """Replace a role's trust policy. Raises: NoSuchEntity, MalformedPolicyDocument."""
+    """Replace a role's trust policy, and bind it to the present ids. Raises: NoSuchEntity, MalformedPolicyDocument."""
     text = _trust(identities, trust)
 
     def edit(txn: IdentityTransaction) -> None:
-        txn.put(replace(txn.need(Role, name), trust=text))
+        txn.put(role := replace(txn.need(Role, name), trust=text))
+        _bind(txn, role)
+
+    change(identities, by, "UpdateAssumeRolePolicy", f"role/{name}", edit)
+
+
+def bind_trust_again(identities: Identities, by: Actor, name: str) -> None:
+    """Bind a role's trust policy to those who have its names now. Raises: NoSuchEntity."""
+
+    def edit(txn: IdentityTransaction) -> None:
+        role = txn.need(Role, name)
+        txn.find(TrustBinding, role.id)
+        if (ids := bindings.renewed(identities, bindings.of_role(identities, role))) is not None:
+            txn.put(TrustBinding(name=role.id, ids=binding(role.trust, ids)))
 
     change(identities, by, "UpdateAssumeRolePolicy", f"role/{name}", edit)
 
@@ -128,6 +143,14 @@ def _trust(identities: Identities, text: str) -> str:
         return identity_policies.check_trust(text, identities.is_known)
     except Malformed as error:
         raise MalformedPolicyDocument(str(error)) from None
+
+
+def _bind(txn: IdentityTransaction, role: Role) -> None:
+    stored = txn.find(TrustBinding, role.id)
+    if names := identity_policies.load_trust(role.trust).names:
+        txn.put(TrustBinding(name=role.id, ids=binding(role.trust, bindings.present_ids(txn.identities.id_of, names))))
+    elif stored is not None:
+        txn.drop(stored)
 
 
 def _check_session(session_max_s: int) -> None:

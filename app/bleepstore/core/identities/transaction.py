@@ -10,9 +10,22 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final, TypeVar
 
+from bleepstore.core.identities.bindings import bind_old_policies
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.errors import S3Error
-from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, IdentityRecord, ManagedPolicy, Provider, User
+from bleepstore.domain.identities import (
+    ROOT,
+    AccessKey,
+    Actor,
+    Group,
+    IdentityRecord,
+    Kind,
+    ManagedPolicy,
+    Provider,
+    Role,
+    TrustBinding,
+    User,
+)
 from bleepstore.domain.identity_errors import (
     ConcurrentModification,
     EntityAlreadyExists,
@@ -95,6 +108,8 @@ class IdentityTransaction:
 
     def drop(self, record: IdentityRecord) -> None:
         self._current[type(record), record.name] = None
+        if isinstance(record, Role) and (binding := self.find(TrustBinding, record.id)):
+            self.drop(binding)
 
     def count(self, of: type[Group | ManagedPolicy], name: str, change: int) -> None:
         """Add `change` to a group's member count or a stored policy's attachment count.
@@ -145,6 +160,10 @@ def _commit(identities: Identities, edit: Callable[[IdentityTransaction], T]) ->
         edits = txn.edits()
         if len(edits) > IDENTITY_EDITS_MAX:
             raise LimitExceeded(f"This would change more than {IDENTITY_EDITS_MAX} identities at once.")
+        if any(
+            each.kind in (Kind.USER, Kind.ROLE) and (each.expected is None) != (each.text is None) for each in edits
+        ):
+            bind_old_policies(identities)
         if identities.metadata.change_identities(edits):
             return result
     raise ConcurrentModification

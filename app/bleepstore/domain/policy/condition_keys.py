@@ -14,6 +14,8 @@ service authorisation reference.
 from __future__ import annotations
 
 CALLER = "bleepstore:Caller"  # not one of AWS's: see auth/authz/fingerprints.py
+# The canonical ids of the caller and of the bucket's owner, for `accounts.py`. No condition can have these keys.
+CALLER_ID, OWNER_ID = "id of the caller", "id of the owner"
 # Some of these keys are set on every request. Others require a signature, temporary credentials, or the corresponding
 # header or parameter.
 PRESENT = (

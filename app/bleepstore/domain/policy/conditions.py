@@ -15,6 +15,7 @@ import math
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from functools import partial
+from typing import Protocol
 
 from bleepstore.domain.names import KMS_ARN_PREFIX, VAULT_MOUNT, key_name, shown
 from bleepstore.domain.policy.condition_keys import FAMILIES, KEYS, NARROWING
@@ -43,6 +44,15 @@ class Quantifier(enum.Enum):
     ANY = enum.auto()  # ForAnyValue: at least one
 
 
+class Clause(Protocol):
+    """Something that must hold for a statement to apply: a `Condition`, or several that are evaluated together."""
+
+    is_narrow: bool
+
+    def asks(self, names: tuple[str, ...]) -> bool: ...
+    def holds(self, values: Values) -> bool: ...
+
+
 class Condition:
     """A policy condition: one operator applied to one condition key.
 
@@ -59,6 +69,7 @@ class Condition:
         "key",
         "operator",
         "quantifier",
+        "texts",
     )
 
     def __init__(
@@ -75,6 +86,7 @@ class Condition:
         self.key = key
         self.quantifier = quantifier
         self.if_exists = if_exists
+        self.texts = tuple(pattern.text for pattern in wanted)
         self._negates = operator in _NEGATED
         make = _TESTS[_NEGATED.get(operator, operator)]
         self._make: MakeTest = partial(_in_any_spelling, make) if key == _KEY_ID else make
@@ -97,6 +109,10 @@ class Condition:
         The prefixes must be in lower case. Both the condition's own key and the policy variables in its values count.
         """
         return self.key.startswith(names) or any(pattern.asks(names) for pattern in self._variable_patterns)
+
+    def lists(self, value: str) -> bool:
+        """Return whether one of the condition's values without variables matches `value`, ignoring any negation."""
+        return self._matches_constant(value)
 
     def holds(self, values: Values) -> bool:
         found = values(self.key)

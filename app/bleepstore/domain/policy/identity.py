@@ -23,7 +23,6 @@ ADMIN_POLICY_MAX_CHARS = 20_480  # for managed policies created through the admi
 _FIELDS = frozenset({"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"})
 _ACTION = re.compile(r"[A-Za-z0-9-]+:[A-Za-z0-9*?]+")
 _ARN = re.compile(r"arn:[^:]*:[^:]*:[^:]*:[^:]*:.+", re.DOTALL)
-_ACCOUNT_OF = re.compile(r"(?:arn:[^:]*:(?:iam|sts)::)?([0-9]{12})(?::|$)")
 _ACCOUNT_IN_TEXT = re.compile(r'(?:::|")([0-9]{12})[:"]')
 _WITHOUT_RESOURCES = ("admin:", "kms:", "sts:")  # MinIO's policies omit Resource for these actions
 
@@ -64,26 +63,18 @@ class _TrustReader(_IdentityReader):
     """Compiles a role's trust policy.
 
     Each principal that the policy names must exist. Despite its name, the callback `checks.is_user` looks up every kind
-    of principal. Its argument is a user name, "role/NAME" or "provider/NAME".
+    of principal. Its argument is a name as in `bindings.py`, or "provider/NAME".
     """
 
     fields = frozenset({"Sid", "Effect", "Principal", "Action", "NotAction", "Condition"})
 
-    _allows = False  # whether the current statement is an Allow
-
     def _read_principals(self, entry: Mapping[str, Any]) -> tuple[Principals, bool]:
-        self._allows = entry["Effect"] == "Allow"
         return Reader._read_principals(self, entry)
 
     def _read_resources(self, _: Mapping[str, Any], __: list[Pattern]) -> tuple[Any, bool]:
         return EVERYBODY, False
 
     def _principal(self, kind: str, text: str) -> Principals:
-        account = _ACCOUNT_OF.match(text)
-        if self._allows and account is not None and account[1] != ACCOUNT_ID:
-            # An Allow that names another account matches no caller. In a Deny, the account id is ignored instead, so
-            # that the statement errs on the side of denying.
-            return Principals()
         if kind == "Federated":
             name = text.rpartition("oidc-provider/")[2]
             self._require_user(f"provider/{name}")
@@ -97,8 +88,8 @@ class _TrustReader(_IdentityReader):
 _EVERYBODY = Principals(everybody=True)
 
 # These compile a stored policy, with caching. They skip validation, which was done when the policy was stored.
-load = PolicyCache(lambda: _IdentityReader(None)).get
-load_trust = PolicyCache(lambda: _TrustReader(None)).get
+load = PolicyCache(lambda _: _IdentityReader(None)).get
+load_trust = PolicyCache(lambda ids: _TrustReader(None, ids)).get
 
 
 def check(text: str, max_chars: int = IDENTITY_POLICY_MAX_CHARS) -> str:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from bleepstore.domain.policy.conditions import Condition
+from bleepstore.domain.policy.conditions import Clause
 from bleepstore.domain.policy.globs import AnyOf, Glob
 from bleepstore.domain.policy.patterns import Pattern, Values, no_values
 from bleepstore.domain.policy.replicas import STAND_INS, ReplicaSender
@@ -35,10 +35,11 @@ ALLOWED, DENIED, SILENT = Verdict  # looking up a member of an enumeration costs
 
 @dataclass(frozen=True, slots=True)
 class Principals:
-    """The callers that a policy statement names: everybody, the root user, roles, or users by canonical id or name.
+    """The callers that a policy statement names: everybody, the root user, roles, or users by id or name.
 
     `roles` holds role names, and "ROLE/SESSION" for a single session of a role. In a trust policy, `roles` also holds
-    identity providers.
+    identity providers. `ids` holds canonical ids and the unique ids of users. `bound` holds pairs of a name, as in
+    `names` or `roles`, and the unique id that the caller must also have.
     """
 
     everybody: bool = False
@@ -49,6 +50,7 @@ class Principals:
     # never an identity provider. It exists only for `Statement.is_public`: AWS treats a grant to a provider as public.
     are_federated: bool = False
     roles: frozenset[str] = frozenset()
+    bound: frozenset[tuple[str, str]] = frozenset()
 
     def cover(self, principal: Principal, *, with_account: bool = False) -> bool:
         """Return whether these principals include the caller.
@@ -62,10 +64,15 @@ class Principals:
             return False
         identity = principal.member
         if identity is None or principal.is_account:
-            return principal.id in self.ids or principal.name in self.names or (self.root and principal.is_root)
+            return self._cover_user(principal.name, principal.id) or (self.root and principal.is_root)
         if with_account and self.cover(identity.account):
             return True
-        return (identity.user in self.names) if identity.user else not self.roles.isdisjoint(identity.roles)
+        if identity.user:
+            return self._cover_user(identity.user, identity.unique_id)
+        return any(name in self.roles or (name, identity.unique_id) in self.bound for name in identity.roles)
+
+    def _cover_user(self, name: str, unique_id: str) -> bool:
+        return (name, unique_id) in self.bound or unique_id in self.ids or name in self.names
 
 
 class PatternSet:
@@ -135,7 +142,7 @@ class Statement:
     others: bool  # NotPrincipal: the statement applies to everybody except `principals`
     actions: PatternSet
     resources: PatternSet
-    conditions: tuple[Condition, ...]
+    conditions: tuple[Clause, ...]
 
     def is_about(self, principal: Principal, action: str) -> bool:
         """Return whether the statement applies to this caller and this action. Pass `action` in lower case."""
@@ -281,6 +288,7 @@ class Policy:
     asks_request: bool
     is_public: bool  # the policy allows something to everybody, with no condition that restricts the callers
     size_chars: int = 0  # the length of the text without white space, as a measure of the cost of evaluating the policy
+    names: frozenset[str] = frozenset()  # the users, roles and other accounts that it names, as in `bindings.py`
     _by_action: dict[str, tuple[Statement, ...]] = field(default_factory=dict, init=False, compare=False, repr=False)
 
     def naming(self, action: str) -> tuple[Statement, ...]:

@@ -21,8 +21,10 @@ from dataclasses import dataclass
 from threading import Lock
 from typing import Any
 
-from bleepstore.domain.names import shown
+from bleepstore.domain.names import ACCOUNT_ID, shown
+from bleepstore.domain.policy import accounts
 from bleepstore.domain.policy.actions import ON_BUCKETS, ON_OBJECTS
+from bleepstore.domain.policy.bindings import ACCOUNT, ROLE, Ids, ids_of
 from bleepstore.domain.policy.conditions import Condition, Malformed, read_condition
 from bleepstore.domain.policy.model import SERVICE, PatternSet, Policy, Principals, Statement
 from bleepstore.domain.policy.patterns import Pattern, no_values
@@ -40,6 +42,7 @@ _FIELDS = frozenset(
 )
 _PRINCIPAL_KINDS = frozenset({"AWS", "CanonicalUser", "Federated", "Service"})
 _ACCOUNT = re.compile(r"[0-9]{12}")
+_ACCOUNT_OF = re.compile(r"(?:arn:[^:]*:(?:iam|sts)::)?([0-9]{12})(?::|$)")
 _IAM_ARN = re.compile(r"arn:aws:iam::([0-9]{12}|):(root|user/(?:[!-~]*/)?([\w+=,.@-]+))")
 _ROLE_ARN = re.compile(
     r"arn:aws:(?:iam::(?:[0-9]{12}|):role/(?:[!-~]*/)?([\w+=,.@-]+)|sts::(?:[0-9]{12}|):assumed-role/([\w+=,.@-]+)/([\w+=,.@-]+))"
@@ -50,41 +53,43 @@ _ON_BUCKETS, _ON_OBJECTS = ([action.lower() for action in actions] for actions i
 
 
 class PolicyCache:
-    """An LRU cache of compiled policies, keyed by their text and limited to LOADED_MAX_BYTES of text."""
+    """An LRU cache of compiled policies, keyed by their text and ids, and limited to LOADED_MAX_BYTES of both."""
 
-    def __init__(self, reader: Callable[[], Reader]) -> None:
+    def __init__(self, reader: Callable[[Ids | None], Reader]) -> None:
         self._reader = reader
-        self._policies: dict[str, Policy] = {}
+        self._policies: dict[tuple[str, str | None], Policy] = {}
         self._text_bytes = 0
         self._lock = Lock()
 
-    def get(self, text: str) -> Policy:
+    def get(self, text: str, bindings: str | None = None) -> Policy:
+        """Return a compiled policy. Unless `bindings` has ids for its text, its principals match by name alone."""
+        key = text, bindings
         with self._lock:
-            policy = self._policies.pop(text, None)
+            policy = self._policies.pop(key, None)
             if policy is None:
-                policy = self._reader().read(text)
-                self._text_bytes += _weight(text)
+                policy = self._reader(ids_of(text, bindings)).read(text)
+                self._text_bytes += _weight(*key)
                 while self._text_bytes > LOADED_MAX_BYTES and self._policies:
                     oldest = next(iter(self._policies))
                     del self._policies[oldest]
-                    self._text_bytes -= _weight(oldest)
-            self._policies[text] = policy
+                    self._text_bytes -= _weight(*oldest)
+            self._policies[key] = policy
             return policy
 
 
-def _weight(text: str) -> int:
-    return max(len(text), _LOADED_LEAST_BYTES)
+def _weight(text: str, bindings: str | None) -> int:
+    return max(len(text) + len(bindings or ""), _LOADED_LEAST_BYTES)
 
 
 # Compiles a stored policy, with caching. It skips validation, which was done when the policy was stored.
-load = PolicyCache(lambda: Reader(None)).get
+load = PolicyCache(lambda ids: Reader(None, ids)).get
 
 
 def parse(text: bytes, bucket: str, is_user: Callable[[str], bool], pause: Callable[[], object] = lambda: None) -> str:
     """Validate a new bucket policy and return the text to store.
 
-    `is_user` takes a user name, a user id or "role/NAME", and returns whether that principal exists. `pause` is called
-    between steps, so that validating a large policy does not block other requests.
+    `is_user` takes a canonical id or a name as in `bindings.py`, and returns whether that principal exists. `pause` is
+    called between steps, so that validating a large policy does not block other requests.
 
     Raises: Malformed if the policy is invalid.
     """
@@ -152,15 +157,20 @@ class Reader:
     """Compiles a policy from its JSON text.
 
     For a new policy, pass the inputs for validation as `checks`. For a policy that is already stored, pass None, so
-    that it is not validated again.
+    that it is not validated again, and the `ids` to which it is bound.
     """
 
     fields = _FIELDS  # the fields that a statement may have
     takes_any_key = False  # whether conditions may use the keys of other services
 
-    def __init__(self, checks: Checks | None) -> None:
+    def __init__(self, checks: Checks | None, ids: Ids | None = None) -> None:
         self._checks = checks
+        self._ids = ids
+        self._names: set[str] = set()
         self._has_variables = False
+        self._denies_named = (
+            False  # whether the current statement is a Deny with Principal, which must not miss anybody
+        )
 
     def read(self, text: str) -> Policy:
         if not text.startswith("{"):
@@ -190,7 +200,7 @@ class Reader:
         statements = tuple(self._statement(entry) for entry in entries)
         asks = any(statement.conditions or statement.resources.has_variables for statement in statements)
         is_public = any(statement.is_public for statement in statements)
-        return Policy(statements, asks, is_public, sum(map(len, text.split())))
+        return Policy(statements, asks, is_public, sum(map(len, text.split())), frozenset(self._names))
 
     def _statement(self, entry: Any) -> Statement:
         self._pause()
@@ -211,18 +221,20 @@ class Reader:
         resources = [self._resource(text) for text in texts_of(named_resources, "resource")]
         if self._checks is not None and not other_actions and not other_resources:
             self._check_actions(actions, resources, self._checks.bucket)
+        denies = effect == "Deny"
         return Statement(
-            effect == "Deny",
+            denies,
             who,
             others,
             PatternSet(actions, negated=other_actions),
-            PatternSet(resources, negated=other_resources),
-            tuple(self._conditions(entry.get("Condition", {}))),
+            accounts.resources(resources, negated=other_resources, denies=denies),
+            accounts.clauses(self._conditions(entry.get("Condition", {})), denies=denies),
         )
 
     def _read_principals(self, entry: Mapping[str, Any]) -> tuple[Principals, bool]:
         """Return a statement's principals, and whether they were given as NotPrincipal."""
         who, others = either(entry, "Principal")
+        self._denies_named = entry["Effect"] == "Deny" and not others
         return self._principals(who), others
 
     def _read_resources(self, entry: Mapping[str, Any], actions: list[Pattern]) -> tuple[Any, bool]:
@@ -273,7 +285,11 @@ class Reader:
             return Principals(everybody=True)
         if not isinstance(value, dict) or not value or not _PRINCIPAL_KINDS.issuperset(value):
             raise Malformed("Invalid principal in policy")
-        found = [self._principal(kind, text) for kind, texts in value.items() for text in texts_of(texts, "principal")]
+        found = [
+            self._of_other_account(kind, text) or self._principal(kind, text)
+            for kind, texts in value.items()
+            for text in texts_of(texts, "principal")
+        ]
         return Principals(
             any(one.everybody for one in found),
             frozenset().union(*(one.ids for one in found)),
@@ -281,7 +297,26 @@ class Reader:
             any(one.root for one in found),
             any(one.are_federated for one in found),
             frozenset().union(*(one.roles for one in found)),
+            frozenset().union(*(one.bound for one in found)),
         )
+
+    def _of_other_account(self, kind: str, text: str) -> Principals | None:
+        """Return whom a principal with another account's number matches, or None to read it as one of this store's."""
+        account = _ACCOUNT_OF.match(text) if kind in ("AWS", "Federated") else None
+        if account is None or account[1] == ACCOUNT_ID:
+            return None
+        arn = _IAM_ARN.fullmatch(text)
+        user = arn[3] if arn and kind == "AWS" else None
+        is_whole = kind == "AWS" and not user and (arn is not None or text == account[1])
+        name = ACCOUNT + account[1] + ("" if is_whole else f"/{user or ''}")
+        self._names.add(name)
+        if self._checks is not None and not self._checks.is_user(name):
+            raise Malformed(
+                f"Invalid principal in policy: {shown(text)} is in another account. This store's is {ACCOUNT_ID}."
+            )
+        if self._ids is not None and name in self._ids:  # a tenant
+            return self._user(user, name) if user else Principals(ids=frozenset({self._ids[name]}))
+        return None if self._denies_named else Principals(are_federated=kind == "Federated")
 
     def _principal(self, kind: str, text: str) -> Principals:
         if kind == "Service":
@@ -296,8 +331,7 @@ class Reader:
         role = _ROLE_ARN.fullmatch(text)
         if kind == "AWS" and role is not None:
             name, assumed, session = role.groups()
-            self._require_user(f"role/{name or assumed}")
-            return Principals(roles=frozenset({name or f"{assumed}/{session}"}))
+            return self._role(name or assumed, name or f"{assumed}/{session}")
         arn = _IAM_ARN.fullmatch(text)
         if kind != "AWS" or (arn is None and not _ACCOUNT.fullmatch(text)):
             if self._checks is None:
@@ -305,9 +339,22 @@ class Reader:
             raise Malformed("Invalid principal in policy")
         if arn is None or arn.group(2) == "root":
             return Principals(root=True)
-        name = arn.group(3)
-        self._require_user(name)
-        return Principals(names=frozenset({name}))
+        self._require_user(arn[3])
+        return self._user(arn[3], arn[3])
+
+    def _user(self, name: str, bound_as: str) -> Principals:
+        self._names.add(bound_as)
+        ids = [self._ids[bound_as]] if self._ids and bound_as in self._ids else []
+        if self._ids is None or self._denies_named:
+            return Principals(names=frozenset({name}), ids=frozenset(ids))
+        return Principals(bound=frozenset((name, each) for each in ids))
+
+    def _role(self, role: str, sessions: str) -> Principals:
+        self._require_user(bound_as := ROLE + role)
+        self._names.add(bound_as)
+        if self._ids is None or self._denies_named:  # a role cannot be renamed, so its name is enough for a Deny
+            return Principals(roles=frozenset({sessions}))
+        return Principals(bound=frozenset({(sessions, self._ids[bound_as])} if bound_as in self._ids else ()))
 
     def _require_user(self, name_or_id: str) -> None:
         if self._checks is not None and not self._checks.is_user(name_or_id):

@@ -19,7 +19,7 @@ from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.config.reports import PARQUET, Destination, Kind
 from bleepstore.domain.encryption import EncryptionSpec
 from bleepstore.domain.errors import InvalidArgument, NoSuchBucket
-from bleepstore.domain.names import ACCOUNT_ID
+from bleepstore.domain.names import ACCOUNT_ID, account_id_of
 from bleepstore.domain.types import Bucket
 
 # Terraform accepts only a full ARN as an inventory's key. This is the form in which policies name the server's keys.
@@ -64,8 +64,9 @@ def bucket_for(store: Store, source: Bucket, destination: Destination) -> Bucket
         raise _invalid("does not exist", destination) from None
     if bucket.owner_id != source.owner_id:
         raise _invalid("must have the same owner as the source bucket", destination)
-    if destination.account_id not in (None, ACCOUNT_ID, bucket.owner_id):
-        raise _invalid(f"belongs to the account {ACCOUNT_ID}, but the configuration names another", destination)
+    account = account_id_of(bucket.owner_id)
+    if destination.account_id not in (None, ACCOUNT_ID, account, bucket.owner_id):
+        raise _invalid(f"belongs to the account {account}, but the configuration names another", destination)
     if READ_ONLY in bucket.documents:
         raise _invalid(f"is read-only, because {bucket.documents[READ_ONLY]}", destination)
     return bucket

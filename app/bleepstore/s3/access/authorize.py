@@ -20,7 +20,7 @@ from bleepstore.domain.errors import (
     S3Error,
     ServiceUnavailable,
 )
-from bleepstore.domain.names import ACCOUNT_ID, is_version_id
+from bleepstore.domain.names import ACCOUNT_ID, account_id_of, is_version_id
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.parsing.headers import is_form
@@ -151,10 +151,10 @@ def authorise(request: S3Request) -> None:
 def _is_owner(expected: str, bucket: Bucket) -> bool:
     """Return whether `expected`, the value of an expected-bucket-owner header, identifies the bucket's owner.
 
-    Two values match: the owner's canonical id, and the constant ACCOUNT_ID. ACCOUNT_ID matches for every bucket,
-    because all users share this AWS account id, and STS reports it to each of them.
+    The owner's canonical id and account number match. So does the store's number, which also names a tenant in its own
+    buckets.
     """
-    return expected in (bucket.owner_id, ACCOUNT_ID)
+    return expected in (bucket.owner_id, ACCOUNT_ID, account_id_of(bucket.owner_id))
 
 
 def _require_payment(request: S3Request, bucket: Bucket) -> None:

@@ -1,7 +1,8 @@
 """Computes the values of policy condition keys for a request.
 
 This module is imported only when a policy needs a value. Condition keys that it does not list, such as those for VPCs,
-never have a value. Source: specs/policies.md.
+never have a value. Every account has the store's number here; `domain/policy/accounts.py` derives those of tenants.
+Source: specs/policies.md.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import ACCOUNT_ID
 from bleepstore.domain.object_lock import Lock
-from bleepstore.domain.policy.condition_keys import CALLER, EXISTING_TAG, NEW_BUCKET_TAG, REQUEST_TAG
+from bleepstore.domain.policy.condition_keys import CALLER, CALLER_ID, EXISTING_TAG, NEW_BUCKET_TAG, REQUEST_TAG
 from bleepstore.domain.tags import parse_tagging_header
 from bleepstore.domain.types import Tags, Version
 from bleepstore.s3.parsing import copy_source
@@ -291,6 +292,7 @@ _READERS: dict[str, Callable[[S3Request], tuple[str, ...] | None]] = {
     "aws:username": _user_name,
     "aws:userid": _user_id,
     CALLER.lower(): lambda request: (fingerprint(request.principal),),
+    CALLER_ID: lambda request: (request.principal.id,),
     "aws:principaltype": _principal_type,
     "aws:principalarn": _principal_arn,
     "aws:principalaccount": _principal_account,

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 else:
     bucket_policy = LazyModule("bleepstore.core.buckets.policy")
 
+KEEP_PRINCIPALS = "x-bleepstore-keep-principals"  # for a client that edits some statements and sends the others back
+
 bp = S3Blueprint("bucket_policy")
 
 
@@ -35,7 +37,8 @@ def put_bucket_policy(request: S3Request) -> S3Response:
     if wanted is None:
         bucket_policy.delete_policy(request.store, request.bucket)
     else:
-        bucket_policy.put_policy(request.store, request.bucket, wanted)
+        keeps_principals = request.headers.get(KEEP_PRINCIPALS) == "true"
+        bucket_policy.put_policy(request.store, request.bucket, wanted, keeps_principals=keeps_principals)
     return S3Response(204)
 
 
