@@ -98,7 +98,7 @@ def create_bucket(store: Store, spec: BucketSpec, more: Mapping[str, str] | None
     # region that GetBucketLocation returns.
     region = _region_for(store.region, None if backend is not None else spec.location)
     if spec.is_account_regional:
-        check_account_regional_name(spec.name, region)
+        check_account_regional_name(spec.name, region, spec.owner_id)
     if spec.ownership is not None:
         _check_ownership(spec.ownership)
     validate_tags(spec.tags, BUCKET_TAGS_MAX)
