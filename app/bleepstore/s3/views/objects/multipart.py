@@ -241,7 +241,10 @@ def _upload(request: S3Request) -> Upload:
 
 def require_upload(request: S3Request, upload: Upload) -> None:
     """Check that the caller may use an upload. Raises: AccessDenied."""
-    is_initiator = _is_caller(request, upload.initiator_id)
+    caller = request.principal
+    # The initiator is recorded by its ARN, which a new user with the same name has too.
+    is_successor = caller.member is not None and caller.member.user and upload.writer not in (None, caller.writer_id)
+    is_initiator = _is_caller(request, upload.initiator_id) and not is_successor
     if request.method in ("PUT", "POST") and policies_apply(request):
         # The bucket and identity policies must also allow a PutObject with the upload's properties, such as its tags.
         stored_headers.require(
