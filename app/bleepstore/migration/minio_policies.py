@@ -82,6 +82,21 @@ def for_anonymous(policy: Any) -> Any:
     return policy | {"Statement": kept} if kept else None
 
 
+def with_our_account(policy: Any) -> Any:
+    """Return the result of `for_anonymous` without other accounts' numbers, which MinIO accepts and this store refuses.
+
+    Its grants are for everybody, and in a Deny every number means ours, so no caller's rights change.
+    """
+
+    def renumbered(statement: Entry) -> Entry:
+        text = json.dumps(statement["Principal"])
+        return statement | {"Principal": json.loads(re.sub(r'(?<=[":])[0-9]{12}(?=[":])', "0" * 12, text))}
+
+    if not (isinstance(policy, dict) and isinstance(policy.get("Statement"), list)):
+        return policy
+    return policy | {"Statement": [renumbered(each) if "Principal" in each else each for each in policy["Statement"]]}
+
+
 def _is_for_all(principal: Any) -> bool:
     return "*" in _texts(principal.get("AWS", ()) if isinstance(principal, dict) else principal)
 

@@ -90,7 +90,7 @@ def _policy_of_minio(policy: Any, bucket: str, report: Report) -> Any:
         )
     if kept and any(each.get("Effect") == "Deny" for each in kept["Statement"]):
         report.note("Its policy has a Deny, which also binds users here; in MinIO it did not", f"bucket {bucket}")
-    return minio_policies.translated(kept)
+    return minio_policies.translated(minio_policies.with_our_account(kept))
 
 
 def _with_tag_values(value: Any) -> Any:
