@@ -73,9 +73,9 @@ def test_a_copy_of_the_database_drops_only_these(transfer: Transfer, dropped: se
 @pytest.mark.parametrize(
     ("transfer", "kept"),
     [
-        (Transfer.EXPORT, "backup_runs master_keys store"),
+        (Transfer.EXPORT, "backup_runs master_keys store slashes"),
         (Transfer.SECRET_EXPORT, "identity_key configured_key_epochs console_logouts notification_targets"),
-        (Transfer.REHEARSAL, "identity_key notification_targets"),
+        (Transfer.REHEARSAL, "identity_key notification_targets policies_bound slashes"),
     ],
 )
 def test_other_transfers_keep_only_these(transfer: Transfer, kept: str) -> None:
