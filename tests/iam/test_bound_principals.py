@@ -7,7 +7,20 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.iam.stores import BANK, FOREIGN, OURS, SHOP, SHOP_NUMBER, TENANTS, Keys, Site, arn, assuming, reading
+from tests.iam.stores import (
+    BANK,
+    FOREIGN,
+    OURS,
+    SHOP,
+    SHOP_NUMBER,
+    TENANTS,
+    Keys,
+    Site,
+    arn,
+    assuming,
+    is_allowed,
+    reading,
+)
 from tests.support.iam_users import policy
 
 pytestmark = pytest.mark.each_engine
@@ -186,3 +199,20 @@ def test_a_tenants_federated_user_is_not_the_stores(site, name):
         assert found["FederatedUser"]["FederatedUserId"] == f"{number}:guest"
         guest = Keys(*(found["Credentials"][each] for each in ("AccessKeyId", "SecretAccessKey", "SessionToken")))
         assert site.reads(guest, name) == (number == OURS)
+
+
+def test_a_new_user_with_a_former_name_is_not_the_initiator_of_an_upload(site, name):
+    first = site.client("s3", site.user(name))
+    site.bucket(name, reading("Allow", arn(f"user/{name}"), Action="s3:PutObject"))
+    upload = {"Bucket": name, "Key": "k", "UploadId": first.create_multipart_upload(Bucket=name, Key="k")["UploadId"]}
+    assert is_allowed(first.list_parts, **upload)
+    second = site.client("s3", site.replace_user(name))
+    assert not is_allowed(second.list_parts, **upload)
+    assert not is_allowed(second.abort_multipart_upload, **upload)
+
+
+def test_a_tenant_may_use_its_number_in_the_account_regional_namespace(site, name):
+    bucket = {"Bucket": f"{name}-{SHOP_NUMBER}-us-east-1-an", "BucketNamespace": "account-regional"}
+    with pytest.raises(ClientError, match="InvalidBucketName"):
+        site.client("s3", BANK).create_bucket(**bucket)
+    site.client("s3", SHOP).create_bucket(**bucket)
