@@ -53,7 +53,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     end_in_order()
     key = base64.b64encode(os.urandom(32)).decode()
     with tempfile.TemporaryDirectory(dir=options.data_dir) as folder:
-        environ = {"BLEEPSTORE_ENCRYPTION_KEYS": f"bench:{key}"}
+        environ = {"BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false", "BLEEPSTORE_ENCRYPTION_KEYS": f"bench:{key}"}
         server = RunningServer(Path(folder) / "data", options.flags, environ, workers=2).start()
         try:
             client = Client(server)

@@ -180,7 +180,10 @@ def _ratios(new: RunningServer, old: RunningServer, requests: Requests) -> Itera
 def flips(folder: Path) -> Iterator[Result]:
     """Flip one random bit in each of FLIPS objects of several sizes and checksums. Some are encrypted or in parts."""
     dice, keys = random.Random(0), [str(number) for number in range(FLIPS)]
-    with _serving(folder, environ={"BLEEPSTORE_ENCRYPTION_KEYS": f"bench:{'A' * 43}="}) as server:
+    with _serving(
+        folder,
+        environ={"BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false", "BLEEPSTORE_ENCRYPTION_KEYS": f"bench:{'A' * 43}="},
+    ) as server:
         s3 = server.client()
         for key in keys:
             (size,) = dice.choices((70_000, MIB, 9 * MIB), (90, 8, 2))

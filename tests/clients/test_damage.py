@@ -143,7 +143,11 @@ def downloaders(server, home):
 def test_clients_get_the_right_bytes_or_an_error(start_server, tmp_path, backend):
     dice, is_tiered = random.Random(backend), backend in ("hot", "cold")
     with storages.running("tiered" if is_tiered else backend, tmp_path) as environ:
-        environ = {**environ, "BLEEPSTORE_ENCRYPTION_KEYS": f"test:{'A' * 43}="}
+        environ = {
+            **environ,
+            "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false",
+            "BLEEPSTORE_ENCRYPTION_KEYS": f"test:{'A' * 43}=",
+        }
         if backend == "cold":  # large blobs are then read from the cold tier, without a refill
             environ["BLEEPSTORE_STORAGE_TIERED_HOT_MAX_BYTES"] = "30MiB"
         server = start_server("--server.default_buckets", "data", environ=environ, workers=2)

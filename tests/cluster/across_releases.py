@@ -19,7 +19,10 @@ from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
 from tests.support.webhooks import Receiver
 
-MASTER_KEY = {"BLEEPSTORE_ENCRYPTION_KEYS": "main:AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="}
+MASTER_KEY = {
+    "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false",
+    "BLEEPSTORE_ENCRYPTION_KEYS": "main:AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=",
+}
 PART_BYTES = 5 << 20
 RETRIES = {"retries": {"total_max_attempts": 10}}  # a busy machine can cause an election at any time
 # The size of each kind of object, and the further arguments of its PutObject.

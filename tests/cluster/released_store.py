@@ -15,6 +15,7 @@ SETTINGS = {
     "BLEEPSTORE_STORAGE_UPLOAD_EXPIRY_DAYS": "3650",
     "BLEEPSTORE_AUTH_USERS": '[{"name": "ann", "access_key": "ann-key", "secret_key": "ann-secret-of-a-test"}]',
     "BLEEPSTORE_ENCRYPTION_KEYS": "released:AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=",
+    "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false",
 }
 
 

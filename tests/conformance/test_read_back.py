@@ -41,7 +41,11 @@ READ_BY = {
 def server(shared_server: StartServer) -> RunningServer:
     """A server that has encryption keys and a storage class for transitions, and accepts buckets in any region."""
     backends = json.dumps({"cold": {"backend": "memory", "storage_class": "GLACIER"}})
-    environ = {"BLEEPSTORE_ENCRYPTION_KEYS": ring("main"), "BLEEPSTORE_STORAGE_BACKENDS": backends}
+    environ = {
+        "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false",
+        "BLEEPSTORE_ENCRYPTION_KEYS": ring("main"),
+        "BLEEPSTORE_STORAGE_BACKENDS": backends,
+    }
     return shared_server("--server.region", "", environ=environ | webhooks(hook=Receiver()))
 
 

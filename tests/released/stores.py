@@ -50,6 +50,10 @@ class StoreServer(RunningServer):
         interpreter, option, module, *_ = super().command()
         return [interpreter, option, module, "serve", "--config", "bleepstore.yaml", "--port", str(self.port)]
 
+    def environment(self) -> dict[str, str]:
+        """Turn the default off, as it was when the releases recorded each bucket's encryption."""
+        return {"BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false"} | super().environment()
+
     def _storage(self) -> dict[str, str]:
         return {}  # the configuration file selects the backend, regardless of the test run's backend
 

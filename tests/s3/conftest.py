@@ -183,8 +183,10 @@ def crowd(request: pytest.FixtureRequest, endpoint: Any) -> Crowd:
 
 @pytest.fixture(scope="session")
 def encrypting(shared_server: StartServer) -> RunningServer:
-    """A shared server with the master keys "first" and "second"."""
-    return shared_server(environ={"BLEEPSTORE_ENCRYPTION_KEYS": ring("first", "second")})
+    """A shared server with the master keys "first" and "second". It encrypts only on request."""
+    return shared_server(
+        environ={"BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false", "BLEEPSTORE_ENCRYPTION_KEYS": ring("first", "second")}
+    )
 
 
 def _person(server: RunningServer, id_: str, access_key: str, secret_key: str) -> Person:

@@ -66,7 +66,9 @@ def check_uploads(account, condition, good, bad):
 @pytest.mark.ci
 @pytest.mark.parametrize("name", DEMANDS)
 def test_parts_are_authorised_by_the_encryption_of_their_upload(shared_server, name):
-    check_uploads(account_of(shared_server("--encryption.keys", KEYS)), *DEMANDS[name])
+    check_uploads(
+        account_of(shared_server("--encryption.keys", KEYS, "--encryption.by_default", "false")), *DEMANDS[name]
+    )
 
 
 @pytest.mark.full
@@ -81,6 +83,7 @@ def test_parts_are_authorised_by_the_kms_key_name_that_their_upload_used(start_s
         environ = {
             "AWS_ACCESS_KEY_ID": "kms",
             "AWS_SECRET_ACCESS_KEY": "kms",
+            "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false",
             "BLEEPSTORE_ENCRYPTION_KMS": "aws",
             "BLEEPSTORE_ENCRYPTION_KMS_KEY_ID": default,
             "BLEEPSTORE_ENCRYPTION_KMS_REGION": "eu-west-1",

@@ -134,7 +134,7 @@ class Scene:
 
 @pytest.fixture(scope="module")
 def account(shared_server):
-    server = shared_server("--encryption.keys", KEYS)
+    server = shared_server("--encryption.keys", KEYS, "--encryption.by_default", "false")
     return Account(server, Account(server, None).client(server.access_key, server.secret_key))
 
 

@@ -18,10 +18,11 @@ MASTER_KEY = f"main:{'A' * 43}="
 
 
 def administered(**more: str) -> dict[str, str]:
-    """Return the variables of a server with the administration API and a master key."""
+    """Return the variables of a server with the administration API, and a master key that it uses on request."""
     return {
         "BLEEPSTORE_SERVER_ADMIN_BIND": f"127.0.0.1:{free_port()}",
         "BLEEPSTORE_ENCRYPTION_KEYS": MASTER_KEY,
+        "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false",
         **more,
     }
 

@@ -24,6 +24,7 @@ def settings(**more: str) -> dict[str, str]:
         "BLEEPSTORE_AUTH_ADMIN_TOKEN": TOKEN,
         "BLEEPSTORE_SERVER_ADMIN_BIND": f"127.0.0.1:{free_port()}",
         "BLEEPSTORE_ENCRYPTION_KEYS": f"main:{secrets.token_hex(21)}A=",
+        "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false",
         **more,
     }
 

@@ -261,6 +261,7 @@ def _node_upgrades(config: Config) -> NodeUpgrades:
 
     if not config.is_cluster:
         return NodeUpgrades()
+    from bleepstore.cluster.master_keys import SharedKey
     from bleepstore.cluster.record_format import ACCOUNTS, ARRIVALS, FINDINGS, GUARDS, RecordFormat
 
     directory = config.cluster.data_dir
@@ -269,6 +270,7 @@ def _node_upgrades(config: Config) -> NodeUpgrades:
         check_guards=RecordFormat(directory, GUARDS).is_shared,
         know_accounts=RecordFormat(directory, ACCOUNTS).is_shared,
         observe_findings=RecordFormat(directory, FINDINGS).is_shared,
+        have_master_key=SharedKey(directory).is_shared,
     )
 
 
@@ -346,7 +348,8 @@ def _keys(encryption: Encryption) -> Keys:
         key_ring(encryption) if encryption.keys else None,
         _kms(encryption, "kms", encryption.kms, encryption.kms_endpoint_url),
         former_kms=_kms(encryption, "former_kms", encryption.former_kms, encryption.former_kms_endpoint_url),
-        by_default=encryption.by_default,
+        by_default=encryption.by_default is True,
+        implies_default=encryption.by_default == "auto",
     )
 
 

@@ -71,6 +71,8 @@ class Hello:
     outsiders: str = ""  # the nodes that its URLs name but that are not members, as space-separated addresses
     code_objection: str = "it runs a release before 0.27"  # set only by empty nodes; see `founding.objection`
     has_clients: bool = True  # whether the node has just had requests; see rest.py
+    master_keys: str = ""  # their fingerprints, separated by spaces; see master_keys.py
+    encrypts_by_default: bool = False  # whether the node knows that all nodes have had its master key
 
     def to_json(self) -> dict[str, Any]:
         return {name: getattr(self, name) for name in self.__slots__}  # `asdict` would copy every value

@@ -19,6 +19,7 @@ from bleepstore.cluster import (
     founding,
     hello,
     links,
+    master_keys,
     neighbours,
     record_format,
     state,
@@ -73,6 +74,7 @@ class ClusterNode:
         self._layout = managed_rqlite.load_layout(self._directory)
         self._found: Layout | None = None  # the layout of a cluster that does not list this node
         self._formats = [record_format.RecordFormat(self._directory, n) for n in range(1, record_format.NEWEST + 1)]
+        self._keys = master_keys.KeyAnnouncement(config)
         self._run = secrets.token_hex(8)
         self._started_s = time.monotonic()
         self._settings = hello.shared_settings(config)
@@ -362,6 +364,8 @@ class ClusterNode:
             upgraded = {each.node for each in peers if each.record_format >= known.number}
             if all(each.id in upgraded or each.id == self._file.state.node for each in layout.nodes):
                 known.announce()
+        answering = {self._file.state.node, *(each.node for each in peers)}
+        self._keys.follow(peers, is_everybody=all(each.id in answering for each in layout.nodes))
         if self._file.state.is_formed:
             self._greet_due_s = self._activity.monotonic() + GREET_EVERY_S
             return
@@ -412,6 +416,8 @@ class ClusterNode:
             outsiders=" ".join(self._urls.outsiders) if self._urls else "",
             code_objection=self._code_objection,
             has_clients=self._activity.is_recent,
+            master_keys=self._keys.fingerprints,
+            encrypts_by_default=self._keys.has_begun,
         )
 
     def _layout_route(self, _: dict[str, Any]) -> dict[str, Any]:

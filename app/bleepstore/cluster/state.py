@@ -3,6 +3,7 @@
 DATA_DIR/node.json     {"format": 1, and the fields of NodeState by name}
 DATA_DIR/layout.json   the newest layout that the node knows, in case its disks are lost
 DATA_DIR/record-format-N   empty; see record_format.py
+DATA_DIR/key-fingerprints, DATA_DIR/encrypts-by-default   see master_keys.py; the server writes the first
 DATA_DIR/raft/         rqlite's directory
 DATA_DIR/secret        only on a single machine: a generated secret for its voters
 DATA_DIR/voters.port   only on a single machine: the port of `cluster.bind_addr`, for commands

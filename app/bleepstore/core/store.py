@@ -84,6 +84,7 @@ class NodeUpgrades:
     check_guards: Callable[[], bool] = lambda: True  # buckets can be read-only, and can have origins
     know_accounts: Callable[[], bool] = lambda: True  # a bucket policy can name a tenant by its account number
     observe_findings: Callable[[], bool] = lambda: True  # scans of origins observe the document ORIGIN_FINDINGS
+    have_master_key: Callable[[], bool] = lambda: True  # they can decrypt what this node encrypts with SSE-S3
 
 
 class FeatureState(Protocol):

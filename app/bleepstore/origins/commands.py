@@ -112,7 +112,8 @@ def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
     if spec.has_object_lock:
         raise InvalidBucketState("Object Lock cannot protect an origin's objects until the bucket is detached.")
     if attachment.copy is not Copy.NEVER:
-        fill.require_unencrypted(store, Bucket(0, spec.name, spec.owner_id, store.region, 0))
+        planned = Bucket(0, spec.name, spec.owner_id, store.region, 0, documents={ORIGIN: attachment.dump()})
+        fill.require_unencrypted(store, planned)
     document = attachment._replace(location=origins.location(attachment.origin)).dump()
     tasks.announce(store, tasks.ORIGINS)
     with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):  # another process has just created it

@@ -99,7 +99,15 @@ def reload(
         _log_rejected("gunicorn's configuration file cannot be used")
         return
     server.handle_hup = partial(reload, server, replace_workers, reloading, at_startup, config)
+    _announce_keys(config)
     _log.info("reload.done", extra={"users": 1 + len(config.auth.users)})
+
+
+def _announce_keys(config: Config) -> None:
+    if config.is_cluster:
+        from bleepstore.cluster.master_keys import note_reload
+
+        note_reload(config)
 
 
 def _put_in_force(server: Any, new: WsgiApp, old: WsgiApp | None) -> None:
@@ -121,7 +129,9 @@ def reread_or_keep(at_startup: Config, reread: Reread) -> Config:
     except (ConfigError, OSError) as error:
         _log_rejected(str(error))
         return at_startup
-    return _with_data_of(at_startup, wanted)
+    config = _with_data_of(at_startup, wanted)
+    _announce_keys(config)
+    return config
 
 
 def _check_credentials_remain(in_force: Config, wanted: Config) -> None:

@@ -65,6 +65,7 @@ def _config(given: dict[str, str]) -> Config:
         "server.limits.address_failures_per_min": "0",
         "observability.metrics": "false",
         "encryption.keys": f"default:{base64.b64encode(os.urandom(32)).decode()}",
+        "encryption.by_default": "false",  # the key is there only for tests that ask for encryption
     }
     return load_config(defaults | given | _FIXED, {})
 

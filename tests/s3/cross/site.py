@@ -63,7 +63,13 @@ class Site:
             for backend in ("cold", "other")
         }
         backends["cold"]["storage_class"] = COLD
-        self._set({"BLEEPSTORE_STORAGE_BACKENDS": json.dumps(backends), "BLEEPSTORE_ENCRYPTION_KEYS": f"k:{'A' * 43}="})
+        self._set(
+            {
+                "BLEEPSTORE_STORAGE_BACKENDS": json.dumps(backends),
+                "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false",
+                "BLEEPSTORE_ENCRYPTION_KEYS": f"k:{'A' * 43}=",
+            }
+        )
         if self.service:
             own = {"BLEEPSTORE_STORAGE_AWS_PREFIX": f"{name}/", "BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "65536"}
             self._set(tiers.tiered(self.service, keep_hours=0) | own)

@@ -123,7 +123,8 @@ def test_objects_can_be_copied_between_all_kinds_of_encryption(
     reading = {"Bucket": bucket, **key_for_reading(target)}
     found = s3.get_object(Key="copy", **reading)
     assert found["Body"].read() == data
-    assert found.get("ServerSideEncryption") == KINDS[target].get("ServerSideEncryption")
+    expected = "s3" if target == "none" and source != "none" else target
+    assert found.get("ServerSideEncryption") == KINDS[expected].get("ServerSideEncryption")
     if size == "blob":
         id_ = s3.create_multipart_upload(Bucket=bucket, Key="part", **KINDS[target])["UploadId"]
         copy |= {"CopySource": f"{bucket}/copy"} | {

@@ -42,6 +42,7 @@ def server(cold: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Run
     environ = {
         "BLEEPSTORE_STORAGE_BACKENDS": json.dumps({"cold": entry}),
         "BLEEPSTORE_ENCRYPTION_KEYS": f"k:{'A' * 43}=",
+        "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false",
     }
     flags = ("--lifecycle.day_seconds", "4", "--storage.garbage_grace_s", "0")
     running = RunningServer(tmp_path_factory.mktemp("classes") / "data", flags, environ, workers=2)

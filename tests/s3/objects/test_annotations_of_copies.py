@@ -26,7 +26,7 @@ TEXTS = {"a": b"first text", "b": b"second text " * 30_000}
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    environ = {"BLEEPSTORE_ENCRYPTION_KEYS": RING}
+    environ = {"BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false", "BLEEPSTORE_ENCRYPTION_KEYS": RING}
     running = RunningServer(tmp_path_factory.mktemp("annotated") / "data", environ=environ)
     try:
         yield running.start()
@@ -91,7 +91,7 @@ def test_object_copied_onto_itself_keeps_its_annotations(s3: Any, bucket: str, b
     copy(s3, bucket, "k", MetadataDirective="REPLACE", Metadata={"new": "1"}, **after)
     assert texts(s3, bucket, "k") == TEXTS
     found = s3.get_object_annotation(Bucket=bucket, Key="k", AnnotationName="a")
-    assert found.get("ServerSideEncryption") == after.get("ServerSideEncryption")
+    assert found.get("ServerSideEncryption") == (after or before).get("ServerSideEncryption")
 
 
 def test_sse_c_copy_is_rejected_unless_annotations_are_excluded(s3: Any, bucket: str) -> None:

@@ -192,7 +192,9 @@ def test_append_beyond_10000_parts_is_rejected_until_the_object_is_copied(start_
 
 @pytest.mark.ci
 def test_append_extends_encrypted_objects(start_server: StartServer) -> None:
-    server = start_server(environ={"BLEEPSTORE_ENCRYPTION_KEYS": ring("master")})
+    server = start_server(
+        environ={"BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false", "BLEEPSTORE_ENCRYPTION_KEYS": ring("master")}
+    )
     s3 = server.client()
     s3.create_bucket(Bucket="sealed")
     customer = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}

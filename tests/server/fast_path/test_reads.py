@@ -27,7 +27,7 @@ HOLD = "x-amz-object-lock-legal-hold"
 
 @pytest.fixture(scope="module")
 def filled(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    environ = {"BLEEPSTORE_ENCRYPTION_KEYS": ring("first")}
+    environ = {"BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false", "BLEEPSTORE_ENCRYPTION_KEYS": ring("first")}
     server = RunningServer(tmp_path_factory.mktemp("reads") / "data", environ=environ).start()
     s3 = server.client()
     s3.create_bucket(Bucket="sealed")

@@ -84,6 +84,7 @@ def seed_more(server: RunningServer) -> None:
 def ways(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ways]:
     home = tmp_path_factory.mktemp("released-reads")
     flags = *FLAGS, "--encryption.keys", ring("first"), "--server.trusted_proxies", "127.0.0.1"
+    flags += "--encryption.by_default", "false"
     with both_ways(home, seed_more, *flags, release=unpack_release(BEFORE_PATCHES, home / "release")) as both:
         yield both
 

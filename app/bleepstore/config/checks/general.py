@@ -127,7 +127,7 @@ def _check_openid(config: Config, given: Mapping[str, Given]) -> None:
 
 def _check_encryption(config: Config, given: Mapping[str, Given]) -> None:
     encryption = config.encryption
-    if encryption.by_default and not (encryption.keys or encryption.kms):
+    if encryption.by_default is True and not (encryption.keys or encryption.kms):
         raise ConfigError(f"{source_of(given, 'encryption.by_default')}: needs encryption.keys or encryption.kms")
     if encryption.kms and not encryption.kms_key_id:
         raise ConfigError(

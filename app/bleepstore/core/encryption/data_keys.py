@@ -70,6 +70,7 @@ class Keys:
         *,
         former_kms: MasterKeys | None = None,
         by_default: bool = False,
+        implies_default: bool = False,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self._ring = None if ring is None or ring.is_remote else ring
@@ -78,6 +79,7 @@ class Keys:
         # Each service has its own threads, so a service that hangs delays only the requests that need its keys.
         self._threads = {id(each): runtime.Threads(runtime.REMOTE_THREADS, THREAD_WAIT_MAX_S) for each in self._all}
         self.by_default = by_default  # encrypt objects even if neither the request nor the bucket asks for encryption
+        self.implies_default = implies_default and self.has(SSE_S3)  # the same, with the exceptions in selection.py
         self._monotonic = monotonic
         self._cache: OrderedDict[tuple[str, str, str], _CachedKey] = OrderedDict()
 

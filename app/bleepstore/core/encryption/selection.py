@@ -33,10 +33,20 @@ def configuration_in_force(store: Store, bucket: Bucket) -> Configuration | None
 
     Raises: InternalError if the configuration cannot be parsed.
     """
-    server_default = (
-        Configuration(SSE_S3, has_bucket_key=False) if store.keys.by_default or store.encrypted_at_rest else None
+    is_encrypted = store.encrypted_at_rest or encrypts_by_default(store, bucket)
+    return configuration(bucket) or (Configuration(SSE_S3, has_bucket_key=False) if is_encrypted else None)
+
+
+def encrypts_by_default(store: Store, bucket: Bucket) -> bool:
+    """Return whether the server's default is SSE-S3 in this bucket.
+
+    A default that only a master key implies breaks nothing that works without it: a bucket with an origin could no
+    longer copy from it, and a node without the key could not read the objects.
+    """
+    keys = store.keys
+    return keys.by_default or (
+        keys.implies_default and rules_of(bucket).attachment is None and store.all_nodes.have_master_key()
     )
-    return configuration(bucket) or server_default
 
 
 def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
@@ -64,7 +74,7 @@ def choose_encryption(store: Store, bucket: Bucket, requested: EncryptionSpec | 
     found = configuration(bucket)
     spec = requested
     if found is None:
-        spec = requested or (EncryptionSpec(SSE_S3) if store.keys.by_default else None)
+        spec = requested or (EncryptionSpec(SSE_S3) if encrypts_by_default(store, bucket) else None)
     elif requested is None:
         spec = EncryptionSpec(found.kind, found.key_id)
     elif requested.kind in found.blocked:
@@ -74,6 +84,11 @@ def choose_encryption(store: Store, bucket: Bucket, requested: EncryptionSpec | 
     # A server without master keys accepts SSE-S3 if the operator has declared that the storage is encrypted at rest.
     is_left_to_storage = store.encrypted_at_rest and spec == EncryptionSpec(SSE_S3) and not store.keys.has(SSE_S3)
     return None if is_left_to_storage else spec
+
+
+def for_copy_of_encrypted(store: Store) -> EncryptionSpec | None:
+    """Return the encryption for a copy of an encrypted object, where `choose_encryption` has chosen none."""
+    return EncryptionSpec(SSE_S3) if store.keys.has(SSE_S3) else None
 
 
 def is_md5(described: Encryption | None) -> bool:

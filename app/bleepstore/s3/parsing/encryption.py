@@ -36,20 +36,31 @@ SOURCE_CUSTOMER: Final = "x-amz-copy-source-server-side-encryption-customer-"
 def data_key_for(request: S3Request, source_key: bytes | None = None) -> DataKey | None:
     """Return the data key that will encrypt a new object or upload, or None if it is to be stored unencrypted.
 
-    For a copy of an encrypted object, pass the source's data key as `source_key`. The copy then reuses that data key.
+    For a copy of an encrypted object, pass the source's data key as `source_key`. The copy then reuses that data key,
+    and is encrypted whenever the server has a master key.
 
-    Raises: InvalidArgument, InvalidRequest, AccessDenied, S3NotImplemented, and the errors of `Keys.make`.
+    Raises: the errors of `chosen_encryption` and `Keys.make`.
     """
-    store, bucket = request.store, request.bucket
-    is_asked = request.headers.beginning_with(PREFIX)
-    if not (is_asked or store.keys.by_default or DOCUMENT in bucket.documents):
-        return None
-    spec = encryption.choose_encryption(store, bucket, _asked(request) if is_asked else None)
+    store, spec = request.store, chosen_encryption(request)
+    if spec is None and source_key is not None:
+        spec = encryption.for_copy_of_encrypted(store)
     if spec is None:
         return None
     made = store.keys.make(spec) if source_key is None else store.keys.wrap(source_key, spec)
     require_kms_for_new(request, made.encryption, request.key)  # checked last, once an alias or default key is resolved
     return made
+
+
+def chosen_encryption(request: S3Request) -> EncryptionSpec | None:
+    """Return the encryption that the request, its bucket or the server chooses for a new object, or None.
+
+    Raises: InvalidArgument, InvalidRequest, AccessDenied, S3NotImplemented.
+    """
+    store, bucket = request.store, request.bucket
+    is_asked = request.headers.beginning_with(PREFIX)
+    if not (is_asked or store.keys.by_default or store.keys.implies_default or DOCUMENT in bucket.documents):
+        return None
+    return encryption.choose_encryption(store, bucket, _asked(request) if is_asked else None)
 
 
 def with_bucket_key(request: S3Request, new: NewObject) -> NewObject:

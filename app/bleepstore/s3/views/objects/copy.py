@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import wraps
 from typing import TYPE_CHECKING
 
+from bleepstore.core.encryption.selection import encrypts_by_default
 from bleepstore.domain import conditions, encryption
 from bleepstore.domain.errors import BlobMissing, InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Lookup, Version, Versioning
@@ -132,4 +133,5 @@ def _changes_object(request: S3Request, source: Version) -> bool:
     """
     if request.headers.beginning_with(_CHANGING_HEADERS) or encryption.DOCUMENT in request.bucket.documents:
         return True
-    return request.store.keys.by_default and (source.encryption is None or source.encryption.kind != encryption.SSE_S3)
+    is_sse_s3 = source.encryption is not None and source.encryption.kind == encryption.SSE_S3
+    return not is_sse_s3 and encrypts_by_default(request.store, request.bucket)
