@@ -2,6 +2,9 @@
 
 The request is authorised against the bucket as this worker last saw it, and the commit checks that the bucket is still
 the same. No error rests on that assumption: if the bucket has changed, the request starts again with the same body.
+
+A rejected commit has already carried the body to the database's log, or a blob to the disks. Only a body that leaves the
+worker encrypted may therefore rely on the assumption: the bucket may demand encryption by now.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ from bleepstore.core import lookup
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.s3.parsing.body import RequestPayload
+from bleepstore.s3.parsing.encryption import chosen_encryption
 from bleepstore.s3.parsing.headers import requests_extraction
 from bleepstore.s3.request import S3Request, S3Response
 
@@ -25,9 +29,11 @@ def attempt(request: S3Request, bucket: Bucket, serve: Callable[[S3Request], S3R
     payload = request.make_payload()
     if not isinstance(payload, RequestPayload) or not _is_one_small_commit(request, payload):
         return None
-    request.make_payload = payload.repeatable()
     assuming = copy(request)
     assuming.looked_up = Lookup(bucket, None)
+    if payload.size_bytes and not _is_encrypted(assuming):
+        return None
+    request.make_payload = assuming.make_payload = payload.repeatable()
     token = lookup.ASSUMED_BUCKET.set(bucket)
     try:
         return serve(assuming)
@@ -47,6 +53,13 @@ def _is_one_small_commit(request: S3Request, payload: RequestPayload) -> bool:
         return False
     try:
         return payload.size_bytes is not None and payload.size_bytes <= BODY_MAX_BYTES
+    except S3Error:
+        return False
+
+
+def _is_encrypted(request: S3Request) -> bool:
+    try:
+        return chosen_encryption(request) is not None
     except S3Error:
         return False
 
