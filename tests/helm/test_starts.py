@@ -111,7 +111,7 @@ def test_root_keys_come_from_an_existing_secret(start_pod: Any) -> None:
 
 
 def test_master_keys_come_from_a_secret(start_pod: Any) -> None:
-    pod = start_pod("default", "--set=encryption.existingSecret=masters", "--set=config.encryption.by_default=true")
+    pod = start_pod("default", "--set=encryption.existingSecret=masters")
     s3 = boto_client(pod.endpoint, *keys_of(pod))
     s3.create_bucket(Bucket="photos")
     assert s3.put_object(Bucket="photos", Key="k", Body=b"k")["ServerSideEncryption"] == "AES256"

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
+from tests.s3.conftest import ring
 from tests.s3.encryption.key_services import IDENTITY, KMS, kms
 from tests.support import nowhere
 from tests.support.servers import RunningServer, boto_client
@@ -59,7 +60,7 @@ def test_aws_kms_wraps_the_data_keys(kms: Any, server: RunningServer) -> None:
         s3.put_object(Bucket="b-ucket", Key="k", Body=b"k", SSEKMSKeyId="00000000-0000-0000-0000-000000000000", **KMS)
 
 
-def test_unreachable_kms_is_reported_and_unencrypted_writes_still_work(server: RunningServer) -> None:
+def test_unreachable_kms_is_reported_and_nothing_is_stored_in_plain_instead(server: RunningServer) -> None:
     s3 = boto_client(server.endpoint, server.access_key, server.secret_key)
     s3.create_bucket(Bucket="b-ucket")
     server.kill9()
@@ -68,4 +69,8 @@ def test_unreachable_kms_is_reported_and_unencrypted_writes_still_work(server: R
     with pytest.raises(ClientError, match="key management service is not responding"):
         s3.put_object(Bucket="b-ucket", Key="k", Body=b"k", **KMS)
     assert f"kms.unreachable url=http://{nowhere.ADDRESS} reason=EndpointConnectionError" in server.log()
-    s3.put_object(Bucket="b-ucket", Key="plain", Body=b"k")
+    with pytest.raises(ClientError, match="key management service is not responding"):
+        s3.put_object(Bucket="b-ucket", Key="default", Body=b"k")
+    server.environ = {**server.environ, "BLEEPSTORE_ENCRYPTION_KEYS": ring("first")}
+    server.restart()
+    assert s3.put_object(Bucket="b-ucket", Key="default", Body=b"k")["ServerSideEncryption"] == "AES256"

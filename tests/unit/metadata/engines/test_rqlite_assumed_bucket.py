@@ -1,4 +1,4 @@
-"""A small PUT skips the read of its bucket, but behaves as if it had read it. Another server changes the bucket."""
+"""A small encrypted PUT skips the read of its bucket, but behaves as if it had read it. Another server changes the bucket."""
 
 # ruff: noqa: F811 - tests take the imported fixtures as parameters
 
@@ -89,7 +89,7 @@ def keys(pair: Pair, bucket: str) -> list[str]:
     return [each["Key"] for each in pair.other.list_object_versions(Bucket=bucket).get("Versions", [])]
 
 
-def test_small_puts_do_not_read_their_bucket(pair: Pair, bucket: str) -> None:
+def test_small_encrypted_puts_do_not_read_their_bucket(pair: Pair, bucket: str) -> None:
     pair.look_ups.clear()
     assert put(pair, bucket, "raw") == (200, "")
     pair.writer.client().put_object(Bucket=bucket, Key="sdk", Body=BODY)
