@@ -32,11 +32,12 @@ from bleepstore.s3.views.objects.writing import (
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.core.objects import copies, multipart as uploads
+    from bleepstore.core.objects import copies, multipart as uploads, twin_uploads
     from bleepstore.s3.access import stored_headers
 else:
     copies = LazyModule("bleepstore.core.objects.copies")
     uploads = LazyModule("bleepstore.core.objects.multipart")
+    twin_uploads = LazyModule("bleepstore.core.objects.twin_uploads")
     stored_headers = LazyModule("bleepstore.s3.access.stored_headers")
 
 bp = S3Blueprint("multipart")
@@ -86,6 +87,8 @@ def upload_part_copy(request: S3Request) -> S3Response:
         span = ranges.parse_copy_source_range(header, source.size_bytes)
         start, length = span.start, span.length
     data_key, source_key = key_of(request, upload), key_of(request, source, SOURCE_CUSTOMER)
+    upload = twin_uploads.for_part_from(request.store, upload, source)
+    data_key = data_key or key_of(request, upload)
     payload = copies.SourcePayload(request.store, source, start, length, source_key)
     try:
         part, _ = uploads.upload_part(request.store, upload, number, payload, data_key)
@@ -100,19 +103,22 @@ def complete_multipart_upload(request: S3Request) -> S3Response:
     listed = xml.read.read_complete_multipart_upload(
         read_all(request.payload, xml.read.COMPLETE_MAX_BYTES, has_checksum=False)
     )
-    upload = _upload(request)
-    require_kms(request, upload, GENERATE, DECRYPT)
+    named = _upload(request)
+    require_kms(request, named, GENERATE, DECRYPT)
     expected = expected_object(request)
+    parts = [uploads.ListedPart(part.number, part.etag, part.checksums) for part in listed]
+    upload = twin_uploads.for_completion(request.store, named, parts)
     stored = uploads.complete_upload(
         request.store,
         request.bucket.name,
         request.key,
-        _upload_id(request),
-        [uploads.ListedPart(part.number, part.etag, part.checksums) for part in listed],
+        upload.upload_id,
+        parts,
         expected,
         write_condition(request),
         object_lock.configuration(request.bucket),
     )
+    twin_uploads.abort_replaced(request.store, named, upload)
     request.object_bytes = stored.size_bytes
     if request.is_from_minio_java and not (upload.checksum_algorithm or expected.checksum):
         stored = stored._replace(checksum=None)
@@ -136,11 +142,10 @@ def completion_document(request: S3Request, stored: Stored) -> bytes:
 def abort_multipart_upload(request: S3Request) -> S3Response:
     named = request.bucket.name, request.key, _upload_id(request)
     try:
-        uploads.require_open(_upload(request))
-        uploads.abort_upload(request.store, *named)
+        twin_uploads.abort_upload(request.store, uploads.require_open(_upload(request)))
     except (NoSuchUpload, AccessDenied):
         # Whoever was allowed to abort the upload may repeat the request (decision 0082).
-        initiator_id = uploads.initiator_of_aborted(request.store, *named)
+        initiator_id = twin_uploads.initiator_of_aborted(request.store, *named)
         if initiator_id is None or not (_is_caller(request, initiator_id) or may_use_any_upload(request)):
             raise
     return S3Response(204)
@@ -158,7 +163,7 @@ def list_parts(request: S3Request) -> S3Response:
     parameters = request.query
     limit = limit_parameter(parameters, "max-parts", PARTS_PAGE_MAX)
     after = marker_parameter(parameters, "part-number-marker")
-    parts, is_truncated = uploads.list_parts(request.store, upload, after, limit)
+    parts, is_truncated = twin_uploads.list_parts(request.store, upload, after, limit)
     document = xml.listings.list_parts_result(
         upload,
         parts,
@@ -190,7 +195,7 @@ def list_multipart_uploads(request: S3Request) -> S3Response:
         after_upload_id=upload_id_marker or None,
         limit=limit_parameter(parameters, "max-uploads", UPLOADS_PAGE_MAX),
     )
-    page = uploads.list_uploads(request.store, query)
+    page = twin_uploads.list_uploads(request.store, query)
     if request.is_prefix_trimmed:
         query, page = slashes.uploads_as_named(query, page)
     document = xml.listings.list_multipart_uploads_result(
@@ -227,7 +232,7 @@ def _upload(request: S3Request) -> Upload:
     Source: "Multipart upload API and permissions", AWS S3 user guide.
     """
     try:
-        upload = uploads.find_upload(request.store, request.bucket.name, request.key, _upload_id(request))
+        upload = twin_uploads.find_upload(request.store, request.bucket.name, request.key, _upload_id(request))
     except NoSuchUpload:
         # Report a missing upload only to callers who may use other users' uploads or write to the key.
         if may_use_any_upload(request) or may(request, "s3:PutObject", request.key):
