@@ -15,6 +15,7 @@ from bleepstore.config.kinds import (
     AutoOr,
     Choice,
     Flag,
+    FlagOr,
     Integer,
     Setting,
     Size,
@@ -206,8 +207,11 @@ class Encryption:
         is_secret=True,
     )
     keys_file: str = setting("", FilePath(), "file to read the master keys from, one per line")
-    by_default: bool = setting(
-        False, Flag(), "encrypt all new objects, even if neither the request nor the bucket specifies encryption"
+    by_default: bool | str = setting(
+        "auto",
+        FlagOr("auto"),
+        "encrypt new objects even if neither the request nor the bucket asks for it: true, false, or auto (if all "
+        "nodes have a master key, except in buckets with an origin)",
     )
     kms: str = setting(
         "",

@@ -97,7 +97,8 @@ def test_commands_find_the_store_even_after_minios_files_are_gone(ours, tmp_path
         shutil.rmtree(ours.data_dir / name)
     command(ours, "export", str(tmp_path / "export.jsonl"))
     assert "photo/thumb" in (tmp_path / "export.jsonl").read_text()
-    plain = RunningServer(ours.data_dir, environ={"MINIO_KMS_SECRET_KEY": ours.environment()["MINIO_KMS_SECRET_KEY"]})
+    key = {"MINIO_KMS_SECRET_KEY": ours.environment()["MINIO_KMS_SECRET_KEY"]}
+    plain = RunningServer(ours.data_dir, ["--encryption.by_default", "false"], key)
     logged = len(plain.log())
     try:
         assert view(plain.start()) == sample.served()

@@ -224,6 +224,7 @@ DEFAULTS = {
     "server.region": "",
     "server.cors_origins": "*",
     "auth.allow_v2": "true",
+    "encryption.by_default": "false",  # a master key alone encrypts nothing in MinIO
 }
 
 
