@@ -32,7 +32,7 @@ auth:
   formerIdentityKeyKey: "" # the entry that holds the previous string, needed for the first start after a change
 
 encryption:
-  existingSecret: "" # a Secret with the master keys, one NAME:BASE64 per line; config.encryption determines when they are used
+  existingSecret: "" # a Secret with the master keys, one NAME:BASE64 per line; the first encrypts all new objects
   keysKey: master-keys # the entry in that Secret that holds the master keys
 
 # Buckets to create at startup if they do not exist: {name: photos, policy: none, versioning: true}. Buckets are never
