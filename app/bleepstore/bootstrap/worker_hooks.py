@@ -131,13 +131,6 @@ class Lifecycle:
         if self.provisioner is not None:
             _provision(self.store, self.provisioner, waits=not self.is_reload)
 
-    def review_policies(self) -> None:
-        """Start the review of the stored policies, unless recovery has done it. Call this in one worker of a server."""
-        from bleepstore import runtime
-        from bleepstore.bootstrap.policy_review import review_if_many
-
-        runtime.spawn(review_if_many, self.store)
-
     def leave(self) -> None:
         """Hand over the feed's consumers and flush buffered traces before the worker exits.
 

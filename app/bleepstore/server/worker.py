@@ -32,6 +32,7 @@ from gunicorn.workers.base import Worker
 
 from bleepstore import runtime
 from bleepstore.bootstrap.extensions import front_of
+from bleepstore.bootstrap.policy_review import review_if_many
 from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.runtime.fork import exit_now
@@ -137,8 +138,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         self._front = front_of(self.wsgi)
         if (lifecycle := getattr(self._front or self.wsgi, "lifecycle", None)) is not None:
             lifecycle.open()
-            if self.age == 1:
-                lifecycle.review_policies()
+        if self.age == 1 and isinstance(lifecycle, Lifecycle):
+            runtime.spawn(review_if_many, lifecycle.store)
         gc.collect()
         gc.freeze()
         gc.set_threshold(YOUNG_OBJECTS_MAX, *gc.get_threshold()[1:])

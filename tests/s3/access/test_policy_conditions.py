@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from bleepstore.domain.names import account_id_of, canonical_id
 from bleepstore.domain.policy.condition_keys import PRESENT
 from tests.conftest import StartServer
 from tests.s3.conftest import Crowd
@@ -44,7 +45,7 @@ def test_deny_applies_for_each_condition_key_that_every_request_has(crowd: Crowd
     [
         {"Bool": {"aws:ViaAWSService": "false", "aws:PrincipalIsAWSService": "false"}},
         {"StringEquals": {"aws:RequestedRegion": "us-east-1"}},
-        {"StringEquals": {"aws:PrincipalAccount": "000000000000", "s3:ResourceAccount": "000000000000"}},
+        {"StringEquals": {"aws:PrincipalAccount": account_id_of(canonical_id("bob")), "s3:ResourceAccount": "0" * 12}},
         {"DateGreaterThan": {"aws:CurrentTime": "2020-01-01T00:00:00Z", "aws:EpochTime": "1577836800"}},
     ],
 )
