@@ -218,7 +218,7 @@ def test_sharing_a_folder_with_a_wildcard_in_its_name_publishes_no_other(site, r
     assert "now public" in root.post(at(bucket, "/share/folder", prefix="a*/"), server=server, listed="1").text
     paths = ("/a*/x", "?prefix=a*/", "/ab/x", "?prefix=ab/")
     assert [requests.get(f"{server}/{bucket}{path}").status_code for path in paths] == [200, 200, 403, 403]
-    root.post(action_on(root.get(at(bucket, "/settings/access")), "statement=0"))
+    root.post(action_on(root.get(at(bucket, "/settings/access")), "folder="))
     assert {requests.get(f"{server}/{bucket}{path}").status_code for path in paths} == {403}
 
 

@@ -59,6 +59,20 @@ PAGES = {
     "new-bucket": ("/", lambda tab: tab.press("Create bucket")),
     "folder": (FOLDER, _select),
     "delete": (FOLDER, _select, lambda tab: tab.press("Delete"), lambda tab: tab.see("This affects")),
+    "public-folders": (at("website"),),
+    "public-rows": (at("website", "/settings/access"),),
+    "share-folder": (
+        at("website", prefix="press/logos/"),
+        lambda tab: tab.press("Share"),
+        lambda tab: tab.press("Let them list the names too", "checkbox"),
+        lambda tab: tab.press("Make public"),
+        lambda tab: tab.see("can still be listed"),
+    ),
+    "publish": (
+        at("website"),
+        lambda tab: tab.press("Select drafts", "checkbox"),
+        lambda tab: tab.submit("Move", {"To folder": "press"}, "Move", "This makes objects public"),
+    ),
     "upload": (FOLDER, _upload),
     "sorted": (f"{FOLDER}&sort=-size",),
     "unsorted": (f"{FOLDER}&unsorted=1",),
@@ -179,6 +193,10 @@ def _filled(site: Site) -> Site:
     Jobs(site.server, "reports").run({"S3DeleteObjectTagging": {}}, rows(BUCKET, ["weather/storm.mp4"]))
     _add_history(site)
     client = site.client()
+    site.bucket(dict.fromkeys(("drafts/a", "manual/v1/a", "press/logos/a", "robots.txt"), b""), name="website")
+    site.s3.put_object(Bucket="website", Key="index.html", ACL="public-read")
+    for prefix in ("manual/v1/", "press/", "press/logos/"):
+        assert client.post(at("website", "/share/folder"), prefix=prefix, server=site.server.endpoint, listed="1").ok
     for path, fields in {
         "/groups": {"name": "analysts"},
         "/group/members/add": {"group": "analysts", "user": "weather-app"},

@@ -24,11 +24,10 @@ def render(template: str, /, **values: Any) -> str:
     return "".join(giving_way(steps))
 
 
-def done(message: str, location: str | None = None) -> flask.Response:
+def done(message: str, location: str | None = None, *, is_warning: bool = False) -> flask.Response:
     """Answer a successful action. console.js shows the message, and loads `location` or the current page again."""
-    return flask.Response(
-        status=204, headers={"HX-Trigger": json.dumps({"done": {"message": message[:300], "location": location}})}
-    )
+    detail = {"message": message[:300], "location": location, "isWarning": is_warning}
+    return flask.Response(status=204, headers={"HX-Trigger": json.dumps({"done": detail})})
 
 
 def cached_url(endpoint: str, **values: Any) -> str:

@@ -8,6 +8,7 @@ import flask
 from werkzeug import Response
 
 from bleepstore.console import forms, gateway
+from bleepstore.console.access import anonymous
 from bleepstore.console.context import may
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects import listing, paths, reach, sorting
@@ -45,6 +46,7 @@ def folder(bucket: str) -> str | Response:
         prefix=prefix,
         page=page,
         can=can,
+        exposures={} if isinstance(page, Failure) else anonymous.of_rows(bucket, [each.key for each in page.rows]),
         is_indexing=is_indexing,
         is_unfinished=job_id and (is_unavailable or may("admin:ForkBucket")),
         job=attempt(gateway.admin, "GET", "bucket-jobs", job_id) if job_id and may("admin:ForkBucket") else None,

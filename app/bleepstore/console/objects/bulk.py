@@ -7,11 +7,11 @@ state, and closing the dialog stops the work.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import groupby, islice
 from operator import attrgetter
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import unquote
 
 import flask
@@ -19,7 +19,7 @@ import flask
 from bleepstore.console import forms, gateway, xml
 from bleepstore.console.buckets.rules import Setting
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects import copying, paths, reach, selection
+from bleepstore.console.objects import copying, paths, publishing, reach, selection
 from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.properties import ENCRYPTION
 from bleepstore.console.objects.selection import Selected
@@ -31,6 +31,8 @@ bp = flask.Blueprint("bulk", __name__)
 COUNT_MAX: Final = 100_000
 STEP_S: Final = 1.0
 DELETE_KEYS: Final = 500  # in one step
+EXAMINED_FIRST: Final = 10_000  # objects that the first step checks for becoming public
+EXAMINED_STEP: Final = 500  # and each later step
 PROBLEMS_MAX: Final = 20  # that the dialog lists
 
 _ACTION: Final = "<any(delete, purge, copy, move, rename):action>"  # to purge is to delete all versions
@@ -50,6 +52,18 @@ class Progress:
     def fail(self, key: str, message: str) -> None:
         self.failed += 1
         self.problems = [*self.problems, f"{key}: {message}"][:PROBLEMS_MAX]
+
+
+class Plan(NamedTuple):
+    """Where a copy, a move or a rename puts the objects."""
+
+    bucket: str
+    to_bucket: str
+    moved: dict[str, str]  # the new name of each ticked object or folder
+    folders: tuple[str, ...]  # the ticked folders
+
+    def key_of(self, each: Selected) -> str:
+        return self.moved[each.item] + each.key[len(each.item) :]
 
 
 @bp.post(f"/ask/{_ACTION}")
@@ -90,8 +104,17 @@ def step(bucket: str, action: str) -> str | flask.Response:
     if action in ("delete", "purge"):
         has_more = _delete_some(bucket, remaining, progress)
     else:
-        has_more = _transfer_some(bucket, action, remaining, _destinations(bucket, action, items), progress)
-    summary = f"{_PAST[action]} {counted(progress.succeeded, 'version' if action == 'purge' else 'object')}."
+        plan, is_cut_short = _plan(bucket, action, items), False
+        if not forms.text("publish") and publishing.is_possible(bucket, plan.to_bucket, plan.moved):
+            # The step handles only examined objects. The first step looks far ahead, to ask before anything has moved.
+            ahead = list(islice(remaining, EXAMINED_STEP if progress.after else EXAMINED_FIRST))
+            pairs = [(each.key, plan.key_of(each)) for each in ahead]
+            if key := publishing.first_published(bucket, plan.to_bucket, pairs, is_copy=action == "copy"):
+                shown = {"action": action, "example": f"{plan.to_bucket}/{key}"}
+                return render("objects/publish", progress=progress, summary=_summary(action, progress), **shown)
+            remaining, is_cut_short = iter(ahead), next(remaining, None) is not None
+        has_more = _transfer_some(action, remaining, plan, progress) or is_cut_short
+    summary = _summary(action, progress)
     if has_more or progress.failed:
         return render("objects/progress", progress=progress, summary=summary, has_more=has_more)
     is_gone = forms.text("from_object") and action != "copy"  # the page of that object would now show an error
@@ -99,6 +122,10 @@ def step(bucket: str, action: str) -> str | flask.Response:
         summary,
         flask.url_for("browse.folder", bucket=bucket, prefix=paths.parent(items[0]) or None) if is_gone else None,
     )
+
+
+def _summary(action: str, progress: Progress) -> str:
+    return f"{_PAST[action]} {counted(progress.succeeded, 'version' if action == 'purge' else 'object')}."
 
 
 def _selected(bucket: str, action: str, items: list[str], after: str = "") -> Iterator[Selected]:
@@ -151,8 +178,8 @@ def _delete(bucket: str, batch: list[Selected]) -> Iterator[tuple[str, str]]:
             yield each.key, failure.message
 
 
-def _destinations(bucket: str, action: str, items: list[str]) -> Callable[[Selected], Address]:
-    """Return a function that gives an object's new address. Raises: Failure if that is inside the selection."""
+def _plan(bucket: str, action: str, items: list[str]) -> Plan:
+    """Raises: Failure if the destination is inside the selection."""
     to_bucket = forms.required("to_bucket") if action == "copy" else bucket
     name = forms.exact("new_name").strip("/") if len(items) == 1 else ""
     moved = {}
@@ -162,29 +189,19 @@ def _destinations(bucket: str, action: str, items: list[str]) -> Callable[[Selec
     folders = tuple(filter(selection.is_folder, items))
     if to_bucket == bucket and any(new in moved or new.startswith(folders) for new in moved.values()):
         raise Failure("Choose another name, or a folder outside of what you have selected.")
-
-    def destination_of(each: Selected) -> Address:
-        key = moved[each.item] + each.key[len(each.item) :]
-        if to_bucket == bucket and key.startswith(folders):  # a/a/ moves up, and has a folder a/ of its own
-            raise Failure(f"{key} would be inside what you have selected.")
-        return Address(to_bucket, key)
-
-    return destination_of
+    return Plan(bucket, to_bucket, moved, folders)
 
 
-def _transfer_some(
-    bucket: str,
-    action: str,
-    remaining: Iterator[Selected],
-    destination_of: Callable[[Selected], Address],
-    progress: Progress,
-) -> bool:
+def _transfer_some(action: str, remaining: Iterator[Selected], plan: Plan, progress: Progress) -> bool:
     """Copy or rename objects for STEP_S, and return whether more may follow. Nothing is overwritten."""
-    until_s, to_bucket = time.monotonic() + STEP_S, forms.text("to_bucket") or bucket
+    until_s, bucket, to_bucket = time.monotonic() + STEP_S, plan.bucket, plan.to_bucket
     dropped = (ENCRYPTION,) if to_bucket != bucket and _has_default_kms_key(to_bucket) else ()
     for each in remaining:
+        source, destination = Address(bucket, each.key), Address(to_bucket, plan.key_of(each))
         try:
-            source, destination = Address(bucket, each.key), destination_of(each)
+            # For example, a/a/ moves up, and has a folder a/ of its own.
+            if to_bucket == bucket and destination.key.startswith(plan.folders):
+                raise Failure(f"{destination.key} would be inside what you have selected.")
             if action == "copy":
                 described = {name: value for name, value in source.head().items() if not name.startswith(dropped)}
                 copying.copy(source, destination, described, _IF_ABSENT)

@@ -7,6 +7,7 @@ import re
 import flask
 
 from bleepstore.console import context, forms, gateway, xml
+from bleepstore.console.access import anonymous
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects import copying, kinds, paths, properties, reach
 from bleepstore.console.objects.address import Address
@@ -44,7 +45,7 @@ def page(bucket: str) -> str:
         "objects/object",
         **shown,
         kind=kinds.classify(address.key, head.get("content-type", ""))[0],
-        is_public=reach.is_public(address),
+        exposure=anonymous.of_object(address),
         tags=attempt(copying.tags_of, address),
         metadata=properties.user_metadata(head),
         locks=[name for name in ("retention", "legal-hold") if can.has_object_lock and _may_read(address, name)],

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from dataclasses import replace
 from fnmatch import fnmatchcase
 from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -16,17 +15,16 @@ from bleepstore.auth.authz import resource as access
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import S3_ARN
 from bleepstore.console import gateway
+from bleepstore.console.access.anonymous import Anonymous
 from bleepstore.console.context import may, might
-from bleepstore.console.objects.address import Address
 from bleepstore.core import iterate, lookup
-from bleepstore.core.buckets import crud, object_lock
+from bleepstore.core.buckets import object_lock
 from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.config.origins import State
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.policy.model import Statement
 from bleepstore.domain.policy.patterns import Pattern
-from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Versioning
 from bleepstore.runtime import paced
@@ -61,12 +59,14 @@ class Reach(NamedTuple):
     sees_versions: bool  # the bucket has had versioning, and the visitor may list versions here
     search_prefix: str  # the widest folder around this one that the visitor may search
     folders: list[str]  # folders further down that the visitor can use, if they may not list this one
+    anonymous: Anonymous
 
 
 class Marks(NamedTuple):
     """What the list of buckets shows beside a name."""
 
     is_public: bool  # and the visitor may call GetBucketPolicyStatus
+    admits_any_key: bool  # likewise
     is_read_only: bool
     origin_state: State | None
     fork: Fork | None
@@ -106,27 +106,10 @@ def in_folder(bucket: str, prefix: str) -> Reach:
                 prefix,
             ),
             folders=[] if lists else [each for each in named if each.startswith(prefix) and each != prefix],
+            anonymous=Anonymous(request, found),
         )
 
     return gateway.run("ConsolePermissions", "", gateway.target(bucket), view)
-
-
-def is_public(address: Address) -> bool:
-    """Return whether an ACL or a policy lets the visitor's browser download an object without a key."""
-
-    def view(request: S3Request) -> bool:
-        version = lookup.version(request.store, *address).version
-        action = "s3:GetObjectVersion" if address.version else "s3:GetObject"
-        return access.permits(
-            ANONYMOUS,
-            action,
-            request.bucket,
-            version,
-            address.key,
-            PolicyContext(replace(request, principal=ANONYMOUS)),
-        )
-
-    return gateway.run("ConsolePermissions", "", gateway.target(address.bucket), view)
 
 
 def marks_of(names: Iterable[str]) -> dict[str, Marks]:
@@ -135,9 +118,13 @@ def marks_of(names: Iterable[str]) -> dict[str, Marks]:
         for name in paced(names):
             with suppress(NoSuchBucket):
                 bucket = lookup.bucket(request.store, name)
-                is_open = crud.is_public(bucket) and _may(request, "s3:GetBucketPolicyStatus", bucket)
+                clients, may_know = Anonymous(request, bucket), _may(request, "s3:GetBucketPolicyStatus", bucket)
                 found[name] = Marks(
-                    is_open, READ_ONLY in bucket.documents, _origin_state(bucket), rules_of(bucket).fork
+                    may_know and clients.is_public,
+                    may_know and bool(clients.bucket_acl),
+                    READ_ONLY in bucket.documents,
+                    _origin_state(bucket),
+                    rules_of(bucket).fork,
                 )
         return found
 

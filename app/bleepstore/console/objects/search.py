@@ -12,6 +12,7 @@ import flask
 
 from bleepstore import runtime
 from bleepstore.console import forms, gateway
+from bleepstore.console.access import anonymous
 from bleepstore.console.errors import Failure
 from bleepstore.console.objects import listing, paths, reach
 from bleepstore.console.pacing import give_way
@@ -116,7 +117,17 @@ def hits(bucket: str) -> str:
         else {**flask.request.args.to_dict(), "after": result.last, "found": found, "scanned": scanned}
     )
     waits = bool(result.hits) and found % ROUND_HITS == 0
-    return render("objects/hits", bucket=bucket, hits=result.hits, found=found, scanned=scanned, rest=rest, waits=waits)
+    exposures = anonymous.of_rows(bucket, [each.key for each in result.hits])
+    return render(
+        "objects/hits",
+        bucket=bucket,
+        hits=result.hits,
+        exposures=exposures,
+        found=found,
+        scanned=scanned,
+        rest=rest,
+        waits=waits,
+    )
 
 
 def _scan(query: ListQuery, criteria: Criteria, wanted: int, request: S3Request) -> Slice:

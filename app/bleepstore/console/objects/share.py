@@ -15,6 +15,7 @@ from bleepstore.auth.presigned_parser import EXPIRES_MAX_S
 from bleepstore.auth.signing import presign
 from bleepstore.config.sections.storage import endpoint
 from bleepstore.console import forms, gateway
+from bleepstore.console.access import anonymous
 from bleepstore.console.buckets import public
 from bleepstore.console.context import region, store, visitor
 from bleepstore.console.errors import Failure
@@ -55,17 +56,27 @@ def link(bucket: str) -> str:
         url=url,
         qr_code=_qr_code(url),
         file=_file_name(address.key),
+        exposure=anonymous.of_object(address),
         until_ms=(now_s + valid_s) * 1000,
     )
 
 
 @bp.post("/share/folder")
 def folder(bucket: str) -> str:
-    server, prefix, is_listed = _server(), forms.exact("prefix"), bool(forms.text("listed"))
-    public.publish(bucket, prefix, is_listed=is_listed)
+    server, prefix, is_listed = _server(), paths.as_folder(forms.exact("prefix")), bool(forms.text("listed"))
+    clients = public.publish(bucket, prefix, is_listed=is_listed)
+    has_list = is_listed and clients.may("s3:ListBucket", prefix)
     base = server + gateway.target(bucket, prefix or None).removesuffix("/") + "/"
-    url = server + gateway.target(bucket, None, {"list-type": "2", "prefix": prefix}) if is_listed else base
-    return render("objects/shared", url=url, qr_code=_qr_code(url), base=base)
+    url = server + gateway.target(bucket, None, {"list-type": "2", "prefix": prefix}) if has_list else base
+    return render(
+        "objects/shared",
+        url=url,
+        qr_code=_qr_code(url),
+        base=base,
+        exposure=clients.below(prefix),
+        is_listed=is_listed,
+        shows_names=has_list if is_listed else clients.lists(prefix),
+    )
 
 
 def _server() -> str:

@@ -85,7 +85,7 @@ on("done", "*", async (element, { detail }) => {
   const unsaved = [...document.querySelectorAll("[data-edited]")].filter((form) => !form.contains(element));
   await visit(detail.location);
   const titles = detail.location ? "" : unsaved.map(putBack).join(", ");
-  notify(titles ? `${detail.message} Not saved: ${titles}.` : detail.message, Boolean(titles));
+  notify(titles ? `${detail.message} Not saved: ${titles}.` : detail.message, detail.isWarning || titles !== "");
 });
 
 on("input", "section.card > form[hx-post]", (form) => (form.dataset.edited = ""));
@@ -119,6 +119,7 @@ on(
 );
 on("htmx:afterSettle", "dialog .result", (result) => {
   const dialog = result.closest("dialog");
+  if (result.querySelector("[data-changes-page]")) dialog.dataset.changedPage = "";
   (result.querySelector("[data-copies]") ?? dialog.querySelector("[data-closes]")).focus();
 });
 on("submit", "#bulk", (dialog) => (dialog.dataset.started = "true"));
@@ -126,6 +127,8 @@ on("close", "#bulk", (dialog) => {
   dialog.remove(); // so that no further step is requested
   if (dialog.dataset.started) visit();
 });
+
+on("close", "dialog[data-changed-page]", () => visit());
 
 on("htmx:confirm", "*", (element, event) => {
   const { question, verb, issueRequest } = event.detail;
