@@ -83,7 +83,16 @@ def message(response):
 
 @pytest.fixture
 def new(site, root):
-    return lambda *keys: Bucket(site, root, *keys)
+    made = []
+
+    def create(*keys):
+        made.append(Bucket(site, root, *keys))
+        return made[-1]
+
+    yield create
+    for each in made:  # a public bucket would be on the start page of every other test's user
+        site.s3.delete_bucket_policy(Bucket=each.name)
+        site.s3.put_bucket_acl(Bucket=each.name, ACL="private")
 
 
 def test_folder_has_one_row_and_removing_it_removes_all_its_statements(new):
@@ -291,6 +300,17 @@ def test_copy_into_another_bucket_asks_a_user_who_cannot_read_its_policy(site, n
     client = site.client(site.user(*in_folder(source.name, "team/"), *in_folder(target.name, "team/")))
     assert QUESTION in client.bulk(source.name, "copy", "team/x", to_bucket=target.name, to_folder="team")
     assert site.contents(target.name) == {}
+
+
+def test_changing_a_folder_gives_a_new_user_nothing_of_a_former_one(site, new):
+    it, name = new("a/x", "own/x"), site.user().access_key
+    it.set_policy(it.statement("Allow", "own/*", Principal={"AWS": f"arn:aws:iam::000000000000:user/{name}"}))
+    it.share("a/")
+    site.admin.ask("DELETE", f"/admin/users/{name}")
+    assert it.remove("a/*") == REMOVED
+    successor = site.client(site.user(name=name))
+    assert "now public" in it.share("a/")
+    assert successor.get(at(it.name, "/content", key="own/x")).status_code == 403
 
 
 def test_there_is_no_question_if_nothing_becomes_public(root, new):

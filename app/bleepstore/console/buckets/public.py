@@ -21,6 +21,7 @@ from bleepstore.console.pacing import giving_way
 from bleepstore.console.pages import done, render
 from bleepstore.domain.policy import parser
 from bleepstore.runtime import paced
+from bleepstore.s3.views.buckets.policy import KEEP_PRINCIPALS
 
 bp = flask.Blueprint("public", __name__)
 
@@ -192,8 +193,9 @@ def _text(policy: BucketPolicy, statements: list[Any]) -> str:
 
 def _write(bucket: str, policy: BucketPolicy, statements: list[Any]) -> None:
     if statements != policy.statements:
-        _store(bucket, _text(policy, statements))
+        # Otherwise the statements for a former user would pass to a new user with that name.
+        _store(bucket, _text(policy, statements), {KEEP_PRINCIPALS: "true"})
 
 
-def _store(bucket: str, text: str) -> None:
-    gateway.s3("PUT" if text else "DELETE", gateway.target(bucket, None, {"policy": ""}), text.encode())
+def _store(bucket: str, text: str, headers: gateway.Fields | None = None) -> None:
+    gateway.s3("PUT" if text else "DELETE", gateway.target(bucket, None, {"policy": ""}), text.encode(), headers)

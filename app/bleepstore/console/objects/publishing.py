@@ -9,7 +9,8 @@ from bleepstore.console import gateway
 from bleepstore.console.access.anonymous import Anonymous
 from bleepstore.console.pacing import giving_way
 from bleepstore.core import lookup
-from bleepstore.domain.types import Version
+from bleepstore.domain import slashes
+from bleepstore.domain.types import Bucket, Version
 from bleepstore.s3.access.authorize import may
 from bleepstore.s3.request import S3Request
 
@@ -22,7 +23,10 @@ def is_possible(bucket: str, to_bucket: str, moved: Mapping[str, str]) -> bool:
             return False
         before, after = Anonymous(request, lookup.bucket(request.store, bucket)), Anonymous(request, request.bucket)
         # A moved object keeps its ACL, which a Deny may have overridden so far.
-        return any(after.below(new) or before.is_denied_below(old) for old, new in giving_way(moved.items()))
+        return any(
+            after.below(_stored(request.bucket, new)) or before.is_denied_below(old)
+            for old, new in giving_way(moved.items())
+        )
 
     return gateway.run("ConsolePermissions", "", gateway.target(to_bucket), view)
 
@@ -38,7 +42,7 @@ def first_published(bucket: str, to_bucket: str, pairs: Sequence[tuple[str, str]
             if source is None or source.is_delete_marker or not may(request, "s3:GetObject", key, source):
                 # The answer must not reveal whether an object exists that the visitor cannot read.
                 source = Version(bucket, key, "null", 0, True, False, target.owner_id, 0)
-            result = source._replace(key=new_keys[key])
+            result = source._replace(key=_stored(target, new_keys[key]))
             if is_copy:
                 result = result._replace(acl=None, owner_id=request.principal.id)
             if after.of(result) > before.of(source):
@@ -46,3 +50,7 @@ def first_published(bucket: str, to_bucket: str, pairs: Sequence[tuple[str, str]
         return None
 
     return gateway.run("ConsolePermissions", "", gateway.target(bucket), view)
+
+
+def _stored(bucket: Bucket, key: str) -> str:
+    return slashes.cleaned(key) if slashes.affects(bucket, key) else key
