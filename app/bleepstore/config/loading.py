@@ -95,6 +95,10 @@ def load_with_sources(
     config = minio.completed(config, given, environ)
     if any(name.startswith("MINIO_NOTIFY_") for name in config.ignored_variables):
         config = _with_minio_targets(config, sources, environ)
+    if config.ignored_variables:
+        from bleepstore.config.minio.restrictions import in_variables
+
+        config = replace(config, unsupported_variables=tuple(in_variables(config.ignored_variables, environ)))
     auth = replace(config.auth, literal_identity_keys=expanded.identity_keys)
     return replace(config, auth=auth, sources=sources, literal_paths=expanded.kept_paths), sources
 

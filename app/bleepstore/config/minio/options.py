@@ -232,7 +232,6 @@ def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, 
     """Return the configuration with the final adjustments for MinIO compatibility.
 
     * The names of the MINIO_ variables that had no effect are recorded in `ignored_variables`.
-    * Those that ask for something unsupported are also recorded in `unsupported_variables`.
     * MINIO_BROWSER=off switches the console off.
     * MINIO_STORAGE_CLASS_STANDARD gives the parity of a new pool.
     * The default CORS origin "*" is removed if authentication is off or the secret key is the default. Otherwise any
@@ -260,11 +259,7 @@ def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, 
         directory = os.path.abspath(config.data_dir).removesuffix(f"/{NODE_DIRECTORY}")
         used |= {name for name in (VOLUMES, DATA_DIR) if os.path.abspath(environ.get(name, "")) == directory}
     names = {name for name, value in environ.items() if name.startswith("MINIO_") and value}
-    if not (ignored := tuple(sorted(names - used))):
-        return config
-    from bleepstore.config.minio.restrictions import in_variables
-
-    return replace(config, ignored_variables=ignored, unsupported_variables=tuple(in_variables(ignored, environ)))
+    return replace(config, ignored_variables=tuple(sorted(names - used)))
 
 
 def _parity(storage_class: str) -> int:

@@ -137,7 +137,7 @@ def in_stored(subsystem: str, target: str, values: Mapping[str, str]) -> Iterato
 
 
 def variables_of(config: Config) -> list[Unsupported]:
-    return [Unsupported(name, kind) for name, kind in config.unsupported_variables if name in config.ignored_variables]
+    return [Unsupported(name, kind) for name, kind in config.unsupported_variables]
 
 
 def objection(setting: Unsupported, skipped: Collection[str], config: Config, *, copies_grants: bool = True) -> str:
