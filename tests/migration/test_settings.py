@@ -136,7 +136,7 @@ def test_limits_from_an_earlier_run_neither_lock_nor_refuse_new_copies(minio, ol
         assert "would get the bucket's default" in migrate(here, minio, *flags, status=1)["errors"]
     mc("retention clear --default old/locked", "quota clear old/plain")
     old.put_object(Bucket="plain", Key="k", Body=bytes(2_000))
-    here.client().put_bucket_acl(Bucket="plain", ACL="public-read")
+    here.client().put_bucket_tagging(Bucket="plain", Tagging={"TagSet": [{"Key": "only", "Value": "here"}]})
     assert migrate(here, minio, "--dry-run")["counts"] == {"copied": 2}
-    assert [each["examples"] for each in migrate(here, minio)["notes"]] == [["bucket plain: acl"]]
+    assert [each["examples"] for each in migrate(here, minio)["notes"]] == [["bucket plain: tags"]]
     assert "ObjectLockMode" not in here.client().head_object(Bucket="locked", Key="k")

@@ -118,6 +118,7 @@ def test_console_port_serves_the_api_docs_but_not_s3(like_minio: LikeMinio) -> N
     for path, code in shown.items():
         assert status(like_minio, path, port=like_minio.console_port) == code
     like_minio.client().create_bucket(Bucket="docs", ACL="public-read-write")
+    like_minio.client().delete_public_access_block(Bucket="docs")
     for method, path in (
         ("GET", "/docs/"),
         ("PUT", "/docs/k"),
