@@ -36,7 +36,11 @@ def abilities(endpoint, key, secret="a-long-secret"):
 
 
 def state_of(here, section):
-    return {each.pop("name"): each for each in json.loads(command(here, "admin", "dump", "--json")[0])[section]}
+    """Leave out the public access block that every bucket from MinIO has."""
+    found = {each.pop("name"): each for each in json.loads(command(here, "admin", "dump", "--json")[0])[section]}
+    for bucket in found.values() if section == "buckets" else ():
+        assert bucket.pop("public_access_block")["IgnorePublicAcls"]
+    return found
 
 
 def test_the_same_keys_may_do_the_same_on_both_sides(minio, old, mc, here, tmp_path):

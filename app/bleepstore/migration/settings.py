@@ -151,7 +151,8 @@ class SettingsMerge:
             wanted[key] = {"name": entry["name"], **lacking}
             if ignores_acls and _BLOCK not in entry:
                 if key not in here:
-                    wanted[key][_BLOCK] = _IGNORES_ACLS
+                    # A dry run creates nothing here, so its report gets the new buckets from the final merge.
+                    (entry if self._report.is_dry else wanted[key])[_BLOCK] = _IGNORES_ACLS
                 elif not here[key].get(_BLOCK, {}).get("IgnorePublicAcls"):
                     self._report.note(_OBEYS_ACLS, _subject(key))
         self._drop_refused(wanted)

@@ -140,7 +140,7 @@ def fill(server):
     s3.create_bucket(Bucket="data")
     s3.put_object(Bucket="data", Key="open/secret")
     s3.put_bucket_versioning(Bucket="data", VersioningConfiguration={"Status": "Enabled"})
-    for name in POLICIES:
+    for name in (*POLICIES, *ACCOUNTS):
         s3.put_object(Bucket="data", Key=f"{name}/own")
     s3.put_bucket_policy(Bucket="data", Policy=json.dumps({"Version": "2012-10-17", "Statement": BUCKET_POLICY}))
     return {"VersionId": s3.put_object(Bucket="data", Key="k", Tagging="kind=secret")["VersionId"]}
