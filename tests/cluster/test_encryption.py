@@ -82,6 +82,7 @@ def test_the_default_begins_when_the_last_node_gets_the_key_and_then_stays(unfor
     first.environ = {"BLEEPSTORE_ENCRYPTION_KEYS": ring("second", "first")}
     first.restart()
     assert encrypts(first), "a new master key ends nothing"
+    first.client().delete_object(Bucket="data", Key=first.name)  # a node without that key would refuse to start
     second.kill9()
     (second.directory / "encrypts-by-default").unlink()  # as on a node that has just joined
     assert encrypts(second.start())
