@@ -12,7 +12,8 @@ import requests
 
 from bleepstore.console.objects.bulk import EXAMINED_STEP
 from bleepstore.core.buckets.policy import with_canned
-from tests.console.site import ROOT, Client, action_on, at, hidden, in_folder, names
+from tests.console.site import ROOT, Client, Site, action_on, at, hidden, in_folder, names, settings
+from tests.migration.slashes.stores import Administered
 
 REMOVED = "Removed the public access."
 QUESTION = "This makes objects public"
@@ -255,6 +256,18 @@ def test_bucket_that_admits_every_key_is_not_called_public(site, root, new):
     it = new()
     site.s3.put_bucket_acl(Bucket=it.name, ACL="authenticated-read")
     assert (marks(root.get("/", params={"after": it.name[:-1]}))[it.name], it.lists("")) == ("Open to all users", False)
+
+
+@pytest.mark.full
+def test_folder_is_shared_on_the_server_command_although_it_ignores_public_acls(tmp_path):
+    environ = {**settings(tmp_path), "MINIO_BROWSER": "on"}
+    with Administered(tmp_path / "data", environ=environ).running() as server:
+        site = Site(server)
+        it = Bucket(site, site.client(), "a/x")
+        site.s3.put_object(Bucket=it.name, Key="acl", ACL="public-read")
+        assert "now public" in it.share("a/")
+        assert (it.marks(), it.downloads("a/x"), it.downloads("acl")) == ({"a": "Public"}, True, False)
+        assert (it.remove("a/*"), it.downloads("a/x")) == (REMOVED, False)
 
 
 @pytest.mark.full
