@@ -173,7 +173,8 @@ def test_no_key_gains_a_right_and_few_are_lost(tmp_path, release):
     assert after - before == set()
     # The bucket's Deny now binds users too. AWS needs further actions to list versions, and to copy an object's tags.
     lost = {each for each in before - after if each[1] != "get secret version"}
-    assert lost <= {("deny-others", "list versions"), ("no-secrets", "copy version"), ("no-tags", "copy version")}
+    listings = {("deny-others", "list versions"), ("respelt", "list versions")}
+    assert lost <= {*listings, ("no-secrets", "copy version"), ("no-tags", "copy version")}
     assert "also binds users here" in ours.log()
     assert "Grants to named principals are left out" in ours.log()
 
