@@ -26,6 +26,7 @@ class Sample:
 
     def __init__(self, folder: Path) -> None:
         self.environ = settings(folder) | {"BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "3600"}
+        self.environ["BLEEPSTORE_ENCRYPTION_BY_DEFAULT"] = "false"  # the tests recognise bytes that have lost their row
         self.server = RunningServer(folder / "data", environ=self.environ).start()
         try:
             site = Site(self.server)
