@@ -34,6 +34,7 @@ def server(tmp_path_factory):
     users = [{"name": "ann", **ANN._asdict()}, {"name": "bob", **BOB._asdict()}]
     environ = {f"BLEEPSTORE_SERVER_{name}_BIND": f"127.0.0.1:{free_port()}" for name in ("CONSOLE", "ADMIN")}
     environ |= {"BLEEPSTORE_AUTH_USERS": json.dumps(users), "BLEEPSTORE_AUTH_ALLOW_V2": "true"}
+    environ["BLEEPSTORE_SERVER_DOMAIN"] = "s3.example.org"
     server = RunningServer(tmp_path_factory.mktemp("public") / "data", environ=environ, **ROOT._asdict()).start()
     try:
         server.client().create_bucket(Bucket="private")
@@ -75,6 +76,22 @@ def test_each_forwarding_header_is_noticed_although_the_signature_is_cached(serv
             for request, status in [(direct, 200)] * 5 + [(signed.wire(), 403)] * 5 + [(direct, 200)]:
                 wire.send(request)
                 assert wire.answer().status == status
+
+
+def listed_under(server, host, keys=ROOT):
+    answer = ask(server.port, signing.sign(signing.Draft("GET", "/", host=host), keys).wire())
+    return answer.status, answer.body.decode()
+
+
+@for_each("host", ["page.example.com:9000", "Page.Example.Com.", "localhost.example.com", "nots3.example.org"])
+def test_a_host_name_that_a_stranger_could_own_is_refused(server, host):
+    assert_refused(*listed_under(server, host))
+    assert listed_under(server, host, BOB)[0] == 200
+
+
+@for_each("host", ["127.0.0.1:1", "[::ffff:127.0.0.1]", "minio:9000", "host.docker.internal", "s3.example.org"])
+def test_addresses_private_names_and_the_servers_domain_are_accepted(server, host):
+    assert listed_under(server, host)[0] == 200
 
 
 def test_similar_requests_that_share_a_template_are_refused(server):

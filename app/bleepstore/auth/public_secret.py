@@ -1,16 +1,20 @@
 """Keeps the default secret key, which is public, from working through a proxy (decision 0099).
 
-A server with that key listens only on loopback, but a reverse proxy or a tunnel connects from there too.
+A server with that key listens only on loopback, but a reverse proxy or a tunnel connects from there too. So does a
+web page whose own host name resolves to loopback (DNS rebinding).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import re
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY
+from bleepstore.config.values.addresses import domains_in
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.identities import ROOT, SESSION_KEY_PREFIX
+from bleepstore.domain.names import shown
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -22,6 +26,8 @@ _FORWARDING: Final = frozenset(
         "x-envoy-external-address", "x-original-forwarded-for",
     }
 )  # fmt: skip
+_QUALIFIED_NAME: Final = re.compile(r"([^:]*\.[a-z][a-z0-9-]*)\.?(?::[0-9]*)?")  # no IP address matches
+_PRIVATE_DOMAINS: Final = (".localhost", ".local", ".localdomain", ".internal", ".test", ".lan", ".home.arpa")
 
 
 def is_forwarding_header(name: str) -> bool:
@@ -34,6 +40,7 @@ class PublicSecret(NamedTuple):
 
     users: frozenset[str] = frozenset()
     access_keys: frozenset[str] = frozenset()
+    domains: tuple[str, ...] = ()  # with a leading dot: those that no stranger can register, and the server's own
 
     @classmethod
     def from_config(cls, config: Config) -> PublicSecret:
@@ -41,15 +48,24 @@ class PublicSecret(NamedTuple):
         keys = {each.name: each.access_key for each in auth.users if each.secret_key == DEFAULT_SECRET_KEY}
         if auth.secret_key == DEFAULT_SECRET_KEY:
             keys[ROOT] = auth.access_key
-        return cls(frozenset(keys), frozenset(keys.values())) if auth.enabled else cls()
+        domains = _PRIVATE_DOMAINS + tuple(f".{each}" for each in domains_in(config.server.domain))
+        return cls(frozenset(keys), frozenset(keys.values()), domains) if auth.enabled else cls()
 
-    def require_direct(self, principal: Principal, header_names: Iterable[str]) -> None:
+    def require_direct(self, principal: Principal, headers: Mapping[str, str]) -> None:
         """Refuse an authenticated caller who relies on the default secret key behind a proxy. Raises: AccessDenied."""
         # A session does not record which of its user's keys obtained it, so all sessions of these users count.
         is_session = principal.access_key.startswith(SESSION_KEY_PREFIX) and principal.origin.user in self.users
-        if (is_session or principal.access_key in self.access_keys) and any(map(is_forwarding_header, header_names)):
+        if (is_session or principal.access_key in self.access_keys) and (sign := self._sign_of_proxy(headers)):
             raise AccessDenied(
                 "The default secret key is public, so neither it nor its sessions work through a proxy, and this "
-                "request has a forwarding header such as X-Forwarded-For. Give the server a secret key of its own, "
-                "with auth.secret_key or BLEEPSTORE_AUTH_SECRET_KEY."
+                f"request has {sign}. Give the server a secret key of its own, with auth.secret_key or "
+                "BLEEPSTORE_AUTH_SECRET_KEY."
             )
+
+    def _sign_of_proxy(self, headers: Mapping[str, str]) -> str | None:
+        if any(map(is_forwarding_header, headers)):
+            return "a forwarding header such as X-Forwarded-For"
+        name = _QUALIFIED_NAME.fullmatch(headers.get("host", "").lower())
+        if name and not f".{name[1]}".endswith(self.domains):
+            return f"the public host name {shown(name[1])}, which is not in server.domain"
+        return None
