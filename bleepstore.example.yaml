@@ -263,8 +263,8 @@ encryption:
   keys: []                      # master keys, each as NAME:BASE64; the first encrypts new objects, and the others only
                                 # decrypt
   keys_file: ""                 # file to read the master keys from, one per line
-  by_default: false             # encrypt all new objects, even if neither the request nor the bucket specifies
-                                # encryption
+  by_default: auto              # encrypt new objects even if neither the request nor the bucket asks for it: true,
+                                # false, or auto (if all nodes have a master key, except in buckets with an origin)
   kms: ""                       # key management service for aws:kms: aws or vault; empty: use the master keys
   kms_key_id: ""                # default KMS key, for requests that do not specify one
   kms_region: ""                # region of AWS KMS
@@ -334,7 +334,8 @@ observability:
   metrics: true                 # collect metrics and serve /metrics
   metrics_bind: ""              # HOST:PORT or :PORT of a separate listener for metrics and health checks; the S3 port
                                 # then serves no metrics; empty: use the S3 port
-  metrics_token: ""             # bearer token required to read metrics; empty: no token is required
+  metrics_token: ""             # bearer token required to read metrics; empty: no token is required, but metrics on the
+                                # S3 port name no buckets
   metrics_token_file: ""        # file to read metrics_token from
   bucket_labels_max: 100        # maximum number of bucket labels in metrics, assigned in order of first request; other
                                 # buckets are labelled __other__
@@ -343,6 +344,8 @@ observability:
                                 # http://collector:4318/v1/traces; needs the extra `traces`; empty: disabled
   traces_sample_percent: 100    # percentage of requests to trace, unless the caller has made the sampling decision
   audit_file: ""                # audit log file, with one JSON line per request; empty: disabled
+  metrics_public: false         # name buckets and targets in the metrics on the S3 port, for anybody, unless
+                                # metrics_token is set
 
 # The certificate for outgoing connections. See docs/operate/client-certificates.md.
 client:
