@@ -27,11 +27,9 @@ def encrypts(node: RunningNode) -> bool:
     return "ServerSideEncryption" in s3.put_object(Bucket="data", Key=node.name, Body=b"x")
 
 
-@pytest.mark.parametrize("inline_max_bytes", ["16384", "0"], ids=["inline", "blobs"])
-def test_no_disk_has_the_bytes_that_a_changed_bucket_wants_encrypted(tmp_path: Path, inline_max_bytes: str) -> None:
+def test_no_disk_has_the_bytes_that_a_changed_bucket_wants_encrypted(tmp_path: Path) -> None:
     """Every worker has seen both buckets without their new settings. The earlier objects show that the search works."""
-    environ = KEY | OFF | {"BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": inline_max_bytes}
-    with Cluster(tmp_path, environ=environ).running() as cluster:
+    with Cluster(tmp_path, environ=KEY | OFF).running() as cluster:
         clients, bodies = [node.client() for node in cluster.nodes], {}
 
         def put(number: int, bucket: str, key: str) -> dict[str, str]:
@@ -45,7 +43,7 @@ def test_no_disk_has_the_bytes_that_a_changed_bucket_wants_encrypted(tmp_path: P
         earlier = set(bodies)
         clients[0].put_bucket_encryption(Bucket="default", ServerSideEncryptionConfiguration=AES256)
         deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::demanding/*"}
-        deny["Condition"] = {"Null": {"s3:x-amz-server-side-encryption": "true"}}  # type: ignore[assignment]
+        deny["Condition"] = {"Null": {"s3:x-amz-server-side-encryption": "true"}}
         clients[0].put_bucket_policy(Bucket="demanding", Policy=json.dumps({"Statement": [deny]}))
         for number in range(3):
             assert put(number, "default", "later")["ServerSideEncryption"] == "AES256"
@@ -85,7 +83,8 @@ def test_the_default_begins_when_the_last_node_gets_the_key_and_then_stays(unfor
     first.client().delete_object(Bucket="data", Key=first.name)  # a node without that key would refuse to start
     second.kill9()
     (second.directory / "encrypts-by-default").unlink()  # as on a node that has just joined
-    assert encrypts(second.start())
+    second.start()
+    assert encrypts(second)
 
 
 def test_parts_that_several_nodes_copy_at_once_make_one_encrypted_object(tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ import json
 import secrets
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
@@ -95,6 +96,24 @@ def test_small_encrypted_puts_do_not_read_their_bucket(pair: Pair, bucket: str) 
     pair.writer.client().put_object(Bucket=bucket, Key="sdk", Body=BODY)
     assert [each for each in pair.look_ups if bucket.encode() in each] == []
     assert keys(pair, bucket) == ["first", "raw", "sdk"]
+
+
+def test_an_unencrypted_put_reads_its_bucket_unless_it_is_empty(pair: Pair, bucket: str, tmp_path: Path) -> None:
+    """A rejected commit deletes its blob, so only the look-up shows that no plain blob was written on an assumption."""
+    (tmp_path / "plain").mkdir()
+    (tmp_path / "plain" / "objects").symlink_to((pair.writer.data_dir / "objects").resolve())
+    server = RunningServer(
+        tmp_path / "plain", environ={**pair.writer.environ, "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false"}
+    )
+    try:
+        s3 = server.start().client()
+        s3.head_bucket(Bucket=bucket)
+        for body, options, reads in ((BODY, {}, 1), (b"", {}, 0), (BODY, {"ServerSideEncryption": "AES256"}, 0)):
+            pair.look_ups.clear()
+            s3.put_object(Bucket=bucket, Key="k", Body=body, **options)
+            assert sum(bucket.encode() in each for each in pair.look_ups) == reads
+    finally:
+        server.kill9()
 
 
 def test_a_new_policy_applies_to_the_next_put(pair: Pair, bucket: str) -> None:
