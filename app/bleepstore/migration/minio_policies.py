@@ -60,6 +60,12 @@ def restricted(policy: Entry) -> Entry:
     return policy if statements == _list(policy["Statement"]) else policy | {"Statement": statements}
 
 
+def with_restricted_actions(policy: Entry) -> Entry:
+    """Like `restricted`, for a bucket policy. There, only MinIO's reading of actions can take rights away."""
+    statements = [_with_restricted_actions(each) for each in _list(policy["Statement"])]
+    return policy if statements == _list(policy["Statement"]) else policy | {"Statement": statements}
+
+
 def is_translation(stored: Entry, sent: Entry) -> bool:
     """Return whether a copy from MinIO would have turned `sent` into `stored`. Both must be valid."""
     return _meaning(stored) == _meaning(translated(sent | {"Statement": _list(sent["Statement"])}))
@@ -113,12 +119,17 @@ def _statement(given: Entry) -> Entry:
     return statement
 
 
-def _restricted(given: Entry) -> Entry:
-    """Extend the lists in which a further entry takes rights away."""
-    statement, allows = dict(given), given["Effect"] == "Allow"
-    actions, resources = ("NotAction", "NotResource") if allows else ("Action", "Resource")
+def _with_restricted_actions(given: Entry) -> Entry:
+    statement, actions = dict(given), "NotAction" if given["Effect"] == "Allow" else "Action"
     if actions in statement:
         _extend(statement, actions, _actions(_texts(statement[actions]), grants=False))
+    return statement
+
+
+def _restricted(given: Entry) -> Entry:
+    """Extend the lists in which a further entry takes rights away."""
+    statement, allows = _with_restricted_actions(given), given["Effect"] == "Allow"
+    resources = "NotResource" if allows else "Resource"
     if resources in statement:
         _extend(statement, resources, _by_name(statement[resources]) if allows else ())
         _extend(statement, resources, _whole_buckets(_texts(statement[resources])))

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 import sys
 
 import pytest
+import requests
 
 from tests.migration.sides import migrate, noted
 from tests.migration.volume.lab import OnVolume
 from tests.support.commands import admin_request, administered
+from tests.support.components import require_python
 from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
 
 
 def is_published(server, bucket):
@@ -97,3 +101,29 @@ def test_anonymous_set_changes_a_policy_from_minio_together_with_its_grants_for_
         assert statuses() == [200, 200, 200, 403]
         mc_of(ours, "anonymous set none m/objects/public")
         assert statuses() == [403, 403, 200, 403]
+
+
+def test_a_bucket_policy_that_mc_stores_refuses_what_it_refuses_in_minio(old, mc, here, tmp_path):
+    policy = {"Version": "2012-10-17", "Statement": [
+        {"Effect": effect, "Principal": {"AWS": ["*"]}, "Action": [action], "Resource": [f"arn:aws:s3:::plain/{keys}"]}
+        for effect, action, keys in [("Allow", "s3:*", "*"), ("Deny", "s3:GetObject", "private/*")]
+    ]}  # fmt: skip
+    (file := tmp_path / "policy.json").write_text(json.dumps(policy))
+    ours = OnVolume(here.data_dir, port=here.port)
+    here.client().create_bucket(Bucket="plain")
+    mc(f"anonymous set-json {file} old/plain")
+    ours.mc(*[f"anonymous set-json {file} m/plain"] * 2)
+    paths = [f"/plain/{folder}/a{query}" for folder in ("public", "private") for query in ("", "?versionId=null")]
+    for s3 in (old, here.client()):
+        for key in ("public/a", "private/a"):
+            s3.put_object(Bucket="plain", Key=key)
+        answers = [requests.get(s3.meta.endpoint_url + path, timeout=PATIENCE_S) for path in paths]
+        assert [each.status_code for each in answers] == [200, 200, 403, 403]
+
+    sdk = require_python("minio").Minio(f"127.0.0.1:{here.port}", here.access_key, here.secret_key, secure=False)
+    assert sdk.get_bucket_policy("plain") == file.read_text()
+    rewritten = here.client().get_bucket_policy(Bucket="plain")["Policy"]
+    here.client().put_bucket_policy(Bucket="plain", Policy=rewritten)
+    assert (sdk.get_bucket_policy("plain"), ours.status(paths[-1])) == (rewritten, 403)
+    here.client().put_bucket_policy(Bucket="plain", Policy=file.read_text())  # an AWS client gets AWS's reading
+    assert ours.status(paths[-1]) == 200

@@ -50,6 +50,7 @@ ACL_DOCUMENT = "acl"
 OWNERSHIP_DOCUMENT = "ownership_controls"
 POLICY_DOCUMENT = "policy"
 POLICY_IDS_DOCUMENT = "policy_ids"  # see domain/policy/bindings.py
+POLICY_SENT_DOCUMENT = "policy_sent"  # see s3/minio_bucket_policy.py
 REQUEST_PAYMENT_DOCUMENT = "request_payment"  # present only while Requester Pays is enabled
 
 BUCKET_OWNER_ENFORCED = "BucketOwnerEnforced"

@@ -13,6 +13,7 @@ from bleepstore.core.buckets.version_grants import COUNTERPARTS
 from bleepstore.core.store import Store
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import AccessDenied, MalformedPolicy, NoSuchBucketPolicy
+from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
 from bleepstore.runtime import Yielder
 from bleepstore.util.text_files import decoded
@@ -46,25 +47,11 @@ def put_policy(store: Store, bucket: Bucket, document: bytes, *, keeps_principal
     Raises: MalformedPolicy, NoSuchBucket, AccessDenied (the policy is public and the bucket blocks public policies).
     """
     from bleepstore.core.identities import bindings  # imported here because most servers have no policy
-    from bleepstore.domain.policy.conditions import Malformed
-    from bleepstore.domain.policy.parser import check_syntax, load, parse
+    from bleepstore.domain.policy.parser import load
 
-    try:
-        written = decoded(document)
-    except ValueError as error:
-        raise MalformedPolicy(f"Policies must be valid JSON, but {error}.") from None
     old = bindings.of_bucket(bucket) if keeps_principals else None
     kept = frozenset() if old is None else old.policy.names
-
-    def is_known(name: str) -> bool:
-        return name in kept or store.directory.is_user(name)
-
-    try:
-        check_syntax(written)
-        # A stored policy must begin with "{". Older releases require that, and they may share the database.
-        text = parse(written.lstrip().encode(), bucket.name, is_known, Yielder().pause)
-    except Malformed as error:
-        raise MalformedPolicy(str(error)) from None
+    text = check_policy(store, bucket, document, kept)
     policy = load(text)
     if block_of(bucket.documents).blocks_public_policy and policy.is_public:
         raise AccessDenied("The policy is public, and the bucket's public access block has BlockPublicPolicy set.")
@@ -79,6 +66,27 @@ def put_policy(store: Store, bucket: Bucket, document: bytes, *, keeps_principal
         if old is not None and old.ids is not None:
             ids = {name: each for name in policy.names if (each := (old.ids if name in kept else ids).get(name))}
     bindings.store_bucket_policy(store.metadata, bucket.name, text, ids)
+    _forget_sent(store, bucket)
+
+
+def check_policy(store: Store, bucket: Bucket, document: bytes, kept: frozenset[str] = frozenset()) -> str:
+    """Return the text to store. The names in `kept` need not exist. Raises: MalformedPolicy."""
+    from bleepstore.domain.policy.conditions import Malformed
+    from bleepstore.domain.policy.parser import check_syntax, parse
+
+    def is_known(name: str) -> bool:
+        return name in kept or store.directory.is_user(name)
+
+    try:
+        written = decoded(document)
+    except ValueError as error:
+        raise MalformedPolicy(f"Policies must be valid JSON, but {error}.") from None
+    try:
+        check_syntax(written)
+        # A stored policy must begin with "{". Older releases require that, and they may share the database.
+        return parse(written.lstrip().encode(), bucket.name, is_known, Yielder().pause)
+    except Malformed as error:
+        raise MalformedPolicy(str(error)) from None
 
 
 def delete_policy(store: Store, bucket: Bucket) -> None:
@@ -86,6 +94,12 @@ def delete_policy(store: Store, bucket: Bucket) -> None:
     from bleepstore.core.identities import bindings
 
     bindings.store_bucket_policy(store.metadata, bucket.name, None, None)
+    _forget_sent(store, bucket)
+
+
+def _forget_sent(store: Store, bucket: Bucket) -> None:
+    if access.POLICY_SENT_DOCUMENT in bucket.documents:
+        store.metadata.put_document(bucket.name, access.POLICY_SENT_DOCUMENT, None, new_op_id())
 
 
 def policy_text(bucket: Bucket) -> str:

@@ -12,33 +12,32 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.buckets import policy as bucket_policy
+    from bleepstore.s3 import minio_bucket_policy
 else:
     bucket_policy = LazyModule("bleepstore.core.buckets.policy")
+    minio_bucket_policy = LazyModule("bleepstore.s3.minio_bucket_policy")
 
 KEEP_PRINCIPALS = "x-bleepstore-keep-principals"  # for a client that edits some statements and sends the others back
+MINIO_CLIENT = "MinIO ("  # begins the User-Agent of mc and of each of MinIO's SDKs
 
 bp = S3Blueprint("bucket_policy")
 
 
 @bp.get("/<bucket>", subresource="policy", action="s3:GetBucketPolicy")
 def get_bucket_policy(request: S3Request) -> S3Response:
-    text = bucket_policy.policy_text(request.bucket)
+    is_minio = request.user_agent.startswith(MINIO_CLIENT)
+    text = minio_bucket_policy.as_sent(request.bucket) if is_minio else bucket_policy.policy_text(request.bucket)
     return S3Response(200, [("Content-Type", "application/json")], text.encode())
 
 
 @bp.put("/<bucket>", subresource="policy", action="s3:PutBucketPolicy")
 def put_bucket_policy(request: S3Request) -> S3Response:
     document = read_all(request.payload, xml.CONFIGURATION_MAX_BYTES)
-    wanted: bytes | None = document
-    if "minio-go" in request.user_agent:
-        from bleepstore.core.buckets.version_grants import without_leftovers
-
-        wanted = without_leftovers(request.bucket.documents.get("policy"), document)
-    if wanted is None:
-        bucket_policy.delete_policy(request.store, request.bucket)
+    if request.user_agent.startswith(MINIO_CLIENT):
+        minio_bucket_policy.put_policy(request.store, request.bucket, document, request.user_agent)
     else:
         keeps_principals = request.headers.get(KEEP_PRINCIPALS) == "true"
-        bucket_policy.put_policy(request.store, request.bucket, wanted, keeps_principals=keeps_principals)
+        bucket_policy.put_policy(request.store, request.bucket, document, keeps_principals=keeps_principals)
     return S3Response(204)
 
 
