@@ -29,7 +29,6 @@ from bleepstore.auth.authz.requirements import (
 from bleepstore.domain import acl
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.config.public_access import DOCUMENT as BLOCK_DOCUMENT, block_of
-from bleepstore.domain.policy.condition_keys import OWNER_ID
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Version
@@ -37,11 +36,12 @@ from bleepstore.util.lazy_import import LazyModule
 from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, sized_cache
 
 if TYPE_CHECKING:
-    from bleepstore.domain.policy import abac, model, parser, patterns
+    from bleepstore.domain.policy import abac, condition_keys, model, parser, patterns
     from bleepstore.domain.policy.model import Policy, Verdict
     from bleepstore.domain.policy.patterns import Values
 else:  # most servers have no policies
     abac = LazyModule("bleepstore.domain.policy.abac")
+    condition_keys = LazyModule("bleepstore.domain.policy.condition_keys")
     model = LazyModule("bleepstore.domain.policy.model")
     parser = LazyModule("bleepstore.domain.policy.parser")
     patterns = LazyModule("bleepstore.domain.policy.patterns")
@@ -406,7 +406,7 @@ def values_of(
     documents, owner = ({}, None) if bucket is None else (bucket.documents, (bucket.owner_id,))
 
     def value(name: str) -> tuple[str, ...] | None:
-        return owner if name == OWNER_ID else context.policy_value(name, version)
+        return owner if name == condition_keys.OWNER_ID else context.policy_value(name, version)
 
     if abac.DOCUMENT not in documents:
         return value
