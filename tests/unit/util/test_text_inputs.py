@@ -81,7 +81,8 @@ INPUTS: dict[str, tuple[str, Callable[[str], object], object]] = {
 
 @pytest.mark.parametrize("name", INPUTS)
 @for_each("way", WAYS)
-def test_an_input_parses_identically_in_every_saved_form_and_on_every_read(tmp_path: Path, name: str, way: str) -> None:
+def test_an_input_parses_identically_in_every_saved_form_and_on_every_read(tmp_path, monkeypatch, name, way):
+    monkeypatch.chdir(tmp_path)  # the project's directory may have the store of `make run`
     text, read, expected = INPUTS[name]
     with saved_as(way, text, Path(tempfile.mkdtemp(dir=tmp_path)) / "input") as path:
         assert [read(path), read(path)] == [expected, expected]
