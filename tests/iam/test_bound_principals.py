@@ -65,6 +65,21 @@ def test_a_deny_follows_both_the_user_and_the_name(site, name):
         assert (site.reads(keys, name), site.assumes(keys, name)) == (is_admitted, is_admitted)
 
 
+def test_a_deny_stays_with_a_renamed_user_when_it_is_stored_again(site, name):
+    renamed, who = site.user(name), arn(f"user/{name}")
+    reads, assumes = (reading("Allow"), reading("Deny", who)), (assuming("Allow", "*"), assuming("Deny", who))
+    site.bucket(name, *reads)
+    site.role(name, *assumes)
+    site.iam.update_user(UserName=name, NewUserName=f"{name}-2")
+    with pytest.raises(ClientError, match=f"{name} does not exist"):
+        site.put_policy(name, *reads)
+    site.user(name)
+    for count, is_admitted in ((2, False), (2, False), (1, True), (2, True)):
+        site.put_policy(name, *reads[:count])
+        site.iam.update_assume_role_policy(RoleName=name, PolicyDocument=policy(*assumes[:count]))
+        assert (site.reads(renamed, name), site.assumes(renamed, name)) == (is_admitted, is_admitted)
+
+
 def test_not_principal_does_not_exempt_a_new_user_with_a_former_name(site, name):
     first = site.user(name, reads_all=True)
     site.bucket(name, reading("Deny", arn(f"user/{name}"), "NotPrincipal"))

@@ -100,7 +100,8 @@ def _diff(row: Row) -> Iterator[str]:
     yield f"{row['kind']} {row['name']}: {row['change']}\n"
     old, new = (_as_yaml(row[side]).splitlines(keepends=True) if row.get(side) else [] for side in ("before", "after"))
     if old and old == new and "replication" not in row["after"]:
-        yield "    (a secret differs)\n"
+        is_policy = row["kind"] == "role" or (row["kind"] == "bucket" and "policy" in row["change"])
+        yield "    (a name in the policy has changed hands)\n" if is_policy else "    (a secret differs)\n"
     for line in list(difflib.unified_diff(old, new))[3:]:
         yield "    …\n" if line.startswith("@@") else f"  {line[0]} {line[1:]}"
 

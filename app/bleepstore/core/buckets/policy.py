@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from contextlib import suppress
 from itertools import groupby
 from typing import Any, NamedTuple
 
@@ -47,10 +48,13 @@ def put_policy(store: Store, bucket: Bucket, document: bytes, *, keeps_principal
     Raises: MalformedPolicy, NoSuchBucket, AccessDenied (the policy is public and the bucket blocks public policies).
     """
     from bleepstore.core.identities import bindings  # imported here because most servers have no policy
+    from bleepstore.domain.policy.conditions import Malformed
     from bleepstore.domain.policy.parser import load
 
-    old = bindings.of_bucket(bucket) if keeps_principals else None
-    kept = frozenset() if old is None else old.policy.names
+    old = None
+    with suppress(Malformed):  # a policy that cannot be read must be replaceable
+        old = bindings.of_bucket(bucket)
+    kept = old.policy.names if old is not None and keeps_principals else frozenset()
     text = check_policy(store, bucket, document, kept)
     policy = load(text)
     if block_of(bucket.documents).blocks_public_policy and policy.is_public:
@@ -65,6 +69,7 @@ def put_policy(store: Store, bucket: Bucket, document: bytes, *, keeps_principal
         ids = bindings.present_ids(store.identities().id_of, policy.names)
         if old is not None and old.ids is not None:
             ids = {name: each for name in policy.names if (each := (old.ids if name in kept else ids).get(name))}
+        ids = bindings.with_renamed(store.identities(), old, ids)
     bindings.store_bucket_policy(store.metadata, bucket.name, text, ids)
     _forget_sent(store, bucket)
 

@@ -13,11 +13,11 @@ from typing import Final, NamedTuple
 from bleepstore.auth.authz.resource import POLICY_DOCUMENT, POLICY_IDS_DOCUMENT
 from bleepstore.core.identities.records import Records
 from bleepstore.domain.errors import ConditionalRequestConflict, NoSuchBucket, S3Error
-from bleepstore.domain.identities import Role, TrustBinding
+from bleepstore.domain.identities import Role, TrustBinding, User
 from bleepstore.domain.names import ACCOUNT_ID, account_id_of, new_op_id
 from bleepstore.domain.policy import bindings, identity as identity_policies, parser
 from bleepstore.domain.policy.accounts import AccountConditions
-from bleepstore.domain.policy.bindings import ACCOUNT, ROLE, Ids
+from bleepstore.domain.policy.bindings import ACCOUNT, RENAMED, ROLE, Ids
 from bleepstore.domain.policy.conditions import Malformed
 from bleepstore.domain.policy.model import Policy
 from bleepstore.domain.types import Bucket
@@ -53,6 +53,19 @@ def present_ids(id_of: Callable[[str], str | None], names: Iterable[str]) -> Ids
     return {name: found for name in paced(sorted(names)) if (found := id_of(name))}
 
 
+def with_renamed(records: Records, old: Bound | None, ids: Ids) -> Ids:
+    """Add to a policy's new ids the users whom the `old` one denied under a name that somebody else has now."""
+    if old is None or old.ids is None:
+        return ids
+    denials = (each for each in old.policy.statements if each.denies and not each.others)
+    found = {name: each for name, each in ids.items() if not name.startswith(RENAMED)}
+    for name in found.keys() & {name for each in denials for name in each.principals.names}:
+        former = {old.ids.get(name), *old.ids.get(RENAMED + name, "").split()} - {found[name]}
+        if kept := [each for each in former if each and any(it.id == each for it in records.all(User, "", each))]:
+            found[RENAMED + name] = " ".join(sorted(kept))
+    return found
+
+
 def renewed(records: Records, bound: Bound | None) -> Ids | None:
     """Return the ids that binding a policy again would give, or None if it would change nothing.
 
@@ -60,7 +73,7 @@ def renewed(records: Records, bound: Bound | None) -> Ids | None:
     """
     if bound is None or not bound.policy.names:
         return None
-    ids = {**(bound.ids or {}), **present_ids(records.id_of, bound.policy.names)}
+    ids = with_renamed(records, bound, {**(bound.ids or {}), **present_ids(records.id_of, bound.policy.names)})
     return None if ids == bound.ids else ids
 
 
@@ -161,11 +174,14 @@ def _reasons(bound: Bound, id_of: Callable[[str], str | None], tenants: list[str
             continue
         who = f"the role {name.removeprefix(ROLE)}" if name.startswith(ROLE) else f"the user {name}"
         if name.startswith(ACCOUNT):
-            yield f"it grants nothing to the account {name.split('/')[1]}, because this store is {ACCOUNT_ID}"
+            yield (
+                f"it names the account {name.split('/')[1]}, but this store is {ACCOUNT_ID}, so that principal matches "
+                "nobody in an Allow or in NotPrincipal, and still matches in a Deny"
+            )
         elif present is None:
             yield f"it names {who}, who does not exist"
         else:
-            yield f"it grants nothing to {who} until it is stored again, because that name has changed hands"
+            yield f"the name of {who} has changed hands, so an Allow or NotPrincipal needs the policy to be stored again"
     clauses = (each for statement in bound.policy.statements for each in statement.conditions if tenants)
     for each in (each for each in clauses if isinstance(each, AccountConditions)):
         if each.selects_callers_by_account and not any(map(each.mentions, tenants)):

@@ -79,8 +79,9 @@ def update_trust(identities: Identities, by: Actor, name: str, trust: str) -> No
     text = _trust(identities, trust)
 
     def edit(txn: IdentityTransaction) -> None:
-        txn.put(role := replace(txn.need(Role, name), trust=text))
-        _bind(txn, role)
+        old = bindings.of_role(identities, role := txn.need(Role, name))
+        txn.put(role := replace(role, trust=text))
+        _bind(txn, role, old)
 
     change(identities, by, "UpdateAssumeRolePolicy", f"role/{name}", edit)
 
@@ -145,10 +146,11 @@ def _trust(identities: Identities, text: str) -> str:
         raise MalformedPolicyDocument(str(error)) from None
 
 
-def _bind(txn: IdentityTransaction, role: Role) -> None:
+def _bind(txn: IdentityTransaction, role: Role, old: bindings.Bound | None = None) -> None:
     stored = txn.find(TrustBinding, role.id)
     if names := identity_policies.load_trust(role.trust).names:
-        txn.put(TrustBinding(name=role.id, ids=binding(role.trust, bindings.present_ids(txn.identities.id_of, names))))
+        ids = bindings.with_renamed(txn.identities, old, bindings.present_ids(txn.identities.id_of, names))
+        txn.put(TrustBinding(name=role.id, ids=binding(role.trust, ids)))
     elif stored is not None:
         txn.drop(stored)
 

@@ -16,6 +16,7 @@ from typing import Final
 
 ROLE: Final = "role/"
 ACCOUNT: Final = "account/"  # followed by NUMBER, or by NUMBER/NAME for something in that account
+RENAMED: Final = "renamed/"  # followed by a name: the ids, separated by spaces, of denied users who used to have it
 TEXTS_MAX: Final = 4  # a bucket needs the ids of several texts while requests compete to replace its policy
 
 Ids = Mapping[str, str]  # a name that was unknown is left out

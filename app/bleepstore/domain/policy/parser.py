@@ -24,7 +24,7 @@ from typing import Any
 from bleepstore.domain.names import ACCOUNT_ID, shown
 from bleepstore.domain.policy import accounts
 from bleepstore.domain.policy.actions import ON_BUCKETS, ON_OBJECTS
-from bleepstore.domain.policy.bindings import ACCOUNT, ROLE, Ids, ids_of
+from bleepstore.domain.policy.bindings import ACCOUNT, RENAMED, ROLE, Ids, ids_of
 from bleepstore.domain.policy.conditions import Condition, Malformed, read_condition
 from bleepstore.domain.policy.model import SERVICE, PatternSet, Policy, Principals, Statement
 from bleepstore.domain.policy.patterns import Pattern, no_values
@@ -346,7 +346,8 @@ class Reader:
         self._names.add(bound_as)
         ids = [self._ids[bound_as]] if self._ids and bound_as in self._ids else []
         if self._ids is None or self._denies_named:
-            return Principals(names=frozenset({name}), ids=frozenset(ids))
+            renamed = self._ids.get(RENAMED + bound_as, "").split() if self._ids else []
+            return Principals(names=frozenset({name}), ids=frozenset(ids + renamed))
         return Principals(bound=frozenset((name, each) for each in ids))
 
     def _role(self, role: str, sessions: str) -> Principals:
@@ -358,7 +359,7 @@ class Reader:
 
     def _require_user(self, name_or_id: str) -> None:
         if self._checks is not None and not self._checks.is_user(name_or_id):
-            raise Malformed("Invalid principal in policy")
+            raise Malformed(f"Invalid principal in policy: {shown(name_or_id)} does not exist.")
 
     def _conditions(self, value: Any) -> Iterator[Condition]:
         if not isinstance(value, dict):
