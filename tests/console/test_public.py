@@ -307,6 +307,14 @@ def test_nothing_becomes_public_without_a_question(site, root, new, action, item
     assert it.downloads(published)
 
 
+def test_grant_for_versions_alone_is_marked_and_gets_the_question(root, new):
+    it = new("open/a", "private/b")
+    it.set_policy(it.statement("Allow", "open/*", "s3:GetObjectVersion"))
+    assert requests.get(f"{it.url}/open/a?versionId=null").ok
+    assert (len(it.marks()), len(it.marks(prefix="open/")), len(it.marks(prefix="private/"))) == (1, 1, 0)
+    assert QUESTION in root.bulk(it.name, "move", "private/b", to_folder="open")
+
+
 def test_copy_into_another_bucket_asks_a_user_who_cannot_read_its_policy(site, new):
     source, target = new("team/x"), new()
     target.share("team/")
@@ -353,6 +361,7 @@ def test_folder_is_shared_marked_and_filled_after_a_question(site, new, new_tab,
     it = new("open/a", "private/b")
     tab = new_tab(site.url, keyboard_only=keyboard_only).log_in(ROOT, at(it.name, prefix="open/"))
     tab.submit("Share", {}, "Make public", "is now public")
+    assert not it.lists("open/")
     tab.press("Close")
     tab.see("This folder is public.")
     tab.go(at(it.name))

@@ -133,6 +133,13 @@ class Anonymous:
         is_certain = by_acl or any(each.is_certain(path) for each in grants)
         return Exposure.ALL if is_certain and not self.is_denied_below(prefix, action) else Exposure.SOME
 
+    def downloads(self, version: Version) -> Exposure:
+        """Like `of`, for a current version, which a client can also ask for by its id."""
+        return self.of(version) or min(self.of(version, DOWNLOAD_VERSION), Exposure.SOME)
+
+    def downloads_below(self, prefix: str) -> Exposure:
+        return self.below(prefix) or min(self.below(prefix, DOWNLOAD_VERSION), Exposure.SOME)
+
     def is_denied_below(self, prefix: str, action: str = DOWNLOAD) -> bool:
         """Return whether a Deny may apply to a key with this prefix."""
         return any(each.denies and each.places(f"{self._bucket.name}/{prefix}") for each in self._rules_for(action))
@@ -184,7 +191,8 @@ def of_object(address: Address) -> Exposure:
         found = lookup.version(request.store, *address)
         if found.version is None or found.version.is_delete_marker:
             return Exposure.NONE
-        return Anonymous(request, found.bucket).of(found.version, DOWNLOAD_VERSION if address.version else DOWNLOAD)
+        anonymous = Anonymous(request, found.bucket)
+        return anonymous.of(found.version, DOWNLOAD_VERSION) if address.version else anonymous.downloads(found.version)
 
     return gateway.run("ConsolePermissions", "", gateway.target(address.bucket), view)
 
@@ -194,11 +202,11 @@ def of_rows(bucket: str, keys: Sequence[str]) -> dict[str, Exposure]:
 
     def view(request: S3Request) -> dict[str, Exposure]:
         anonymous = Anonymous(request, request.bucket)
-        found = {key: anonymous.below(key) for key in paced(keys) if key.endswith("/")}
-        objects = [key for key in keys if key not in found] if anonymous.obeys_acls or anonymous.below("") else []
+        found = {key: anonymous.downloads_below(key) for key in paced(keys) if key.endswith("/")}
+        objects = [key for key in keys if key not in found] if anonymous.obeys_acls or anonymous.downloads_below("") else []
         for key, each in paced(lookup.current_versions(request.store, bucket, objects, with_bytes=False)):
             if each.version is not None and not each.version.is_delete_marker:
-                found[key] = anonymous.of(each.version)
+                found[key] = anonymous.downloads(each.version)
         return found
 
     return gateway.run("ConsolePermissions", "", gateway.target(bucket), view) if keys else {}

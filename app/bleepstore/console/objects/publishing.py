@@ -24,7 +24,7 @@ def is_possible(bucket: str, to_bucket: str, moved: Mapping[str, str]) -> bool:
         before, after = Anonymous(request, lookup.bucket(request.store, bucket)), Anonymous(request, request.bucket)
         # A moved object keeps its ACL, which a Deny may have overridden so far.
         return any(
-            after.below(_stored(request.bucket, new)) or before.is_denied_below(old)
+            after.downloads_below(_stored(request.bucket, new)) or before.is_denied_below(old)
             for old, new in giving_way(moved.items())
         )
 
@@ -45,7 +45,7 @@ def first_published(bucket: str, to_bucket: str, pairs: Sequence[tuple[str, str]
             result = source._replace(key=_stored(target, new_keys[key]))
             if is_copy:
                 result = result._replace(acl=None, owner_id=request.principal.id)
-            if after.of(result) > before.of(source):
+            if after.downloads(result) > before.downloads(source):
                 return result.key
         return None
 
