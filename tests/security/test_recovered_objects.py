@@ -12,7 +12,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.server.salvage.sample import overwrite, pages_by_kind
-from tests.support.commands import command
+from tests.support.commands import admin_request, administered, command
 from tests.support.servers import boto_client
 
 pytestmark = pytest.mark.ci
@@ -77,6 +77,15 @@ def test_adopted_objects_are_roots_alone(start_server):
     bucket, key = adopted(server)
     assert bucket == "lost-and-found"
     assert server.client().get_object(Bucket=bucket, Key=key)["Body"].read().startswith(BODY)
+    assert_roots_alone(server, bucket, key)
+
+
+def test_a_state_file_that_omits_the_policy_does_not_prune_it(start_server):
+    server = start_server(environ=administered(**ENVIRON))
+    bucket, key = adopted(server)
+    body = {"state": {"buckets": [{"name": bucket}, {"name": "tenants", "owner": "tenant"}]}, "prune": True}
+    results = [admin_request(server, "POST", "state", body=body) for _ in range(2)]
+    assert ([each["problems"] for each in results], results[1]["changes"]) == ([[], []], [])
     assert_roots_alone(server, bucket, key)
 
 

@@ -21,6 +21,7 @@ from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, policy, public_access, quotas
 from bleepstore.core.encryption.selection import configuration as own_encryption
 from bleepstore.core.identities import bindings
+from bleepstore.domain.config.names import RECOVERED
 from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
 from bleepstore.domain.identities import ROOT
 from bleepstore.domain.types import Bucket
@@ -178,6 +179,8 @@ def _prepare_block(space: Workspace, name: str, value: Entry | None) -> None:
 
 def _write_policy(space: Workspace, name: str, value: str | Entry | None) -> None:
     old = bucket_policy(bucket := space.store.metadata.bucket(name))
+    if value is None and RECOVERED in bucket.documents:  # it may hold any tenant's data, so only a new policy opens it
+        return
     if isinstance(value, str) and not space.prunes and old and any(each.denies for each in old.statements):
         raise InvalidState(
             f"{value} would remove the policy's Deny statements; give the whole document, or use --prune"
