@@ -59,10 +59,12 @@ def test_the_upgrade_binds_existing_policies(site):
     site.bucket("denied", reading("Allow"), reading("Deny", arn("user/ann", FOREIGN)))
     site.bucket("exempt", reading("Allow"), reading("Deny", arn("user/ann", FOREIGN), "NotPrincipal"))
     site.bucket("own", reading("Allow", Condition={"StringEquals": {"aws:PrincipalAccount": OURS}}))
+    site.bucket("both", reading("Allow", Action=["s3:GetObject", "s3:GetObjectVersion"]))
+    site.bucket("versions", reading("Allow", Action="s3:GetObjectVersion"))
     site.delete_user("gone")
     assert [site.reads(site.ann, each) for each in ("shared", "denied", "exempt")] == [True, False, True]
 
-    expected = ["bucket/denied", "bucket/exempt", "bucket/left", "bucket/own", "bucket/shared", "role/left"]
+    expected = [*(f"bucket/{each}" for each in ("denied", "exempt", "left", "own", "shared", "versions")), "role/left"]
     assert restart(site)() == expected
     assert rights(site, site.ann) == (True, True)
     assert [site.reads(site.ann, each) for each in ("shared", "denied", "exempt")] == [False, False, False]

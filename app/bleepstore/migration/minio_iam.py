@@ -49,7 +49,8 @@ def read(source: Service, path: str | None, report: Report) -> State:
         if isinstance(source.client, VolumeClient):
             report.fail("identities", f"they cannot be copied: {error}; --skip identities leaves them all out")
         else:
-            report.fail("identities", f"MinIO does not export them ({error}); use its root keys, or --skip identities")
+            cure = "use its root keys, copy from its drives with `migrate DIR`, or --skip identities"
+            report.fail("identities", f"MinIO does not export them ({error}); {cure}")
         return {}
 
 

@@ -41,6 +41,16 @@ def test_root_credentials_may_be_read_from_files(tmp_path: Path, monkeypatch: py
     assert (config.auth.access_key, config.auth.secret_key) == ("admin", "long-enough-secret")
 
 
+def test_only_the_key_file_that_minios_image_always_names_may_be_missing(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    environ = {"MINIO_KMS_SECRET_KEY_FILE": "kms_master_key"}
+    assert not load_config({}, environ).encryption.keys
+    with pytest.raises(ConfigError, match="cannot read"):
+        load_config({}, {"MINIO_KMS_SECRET_KEY_FILE": "other"})
+    (tmp_path / "kms_master_key").write_text(f"first:{'A' * 43}=")
+    assert len(load_config({}, environ).encryption.keys) == 1
+
+
 def test_the_first_non_empty_alias_of_a_variable_wins(tmp_path: Path) -> None:
     environ = {
         "MINIO_ROOT_USER": "new", "MINIO_ACCESS_KEY": "old", "MINIO_ROOT_PASSWORD": "",

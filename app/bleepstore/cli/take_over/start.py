@@ -50,7 +50,7 @@ def prepare(config: Config) -> Record:
 def _what_is_left(volume: str, files_left: int | None) -> str:
     """Never advise a removal: files may have been added since the take-over, and a start does not look for them."""
     if files_left is None:
-        command = f"bleepstore migrate {volume} --dry-run --all-differences"
+        command = f"bleepstore migrate {volume} --data-dir {volume} --dry-run --all-differences"
         return f"Some of them may not have been copied, so keep them until you have checked with: {command}"
     report = os.path.join(volume, NODE_DIRECTORY, REPORT_NAME)
     if files_left:

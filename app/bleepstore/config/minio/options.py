@@ -57,6 +57,7 @@ UPLOAD_EXPIRY = "MINIO_API_STALE_UPLOADS_EXPIRY"
 STORAGE_CLASS = "MINIO_STORAGE_CLASS_STANDARD"
 UPLOAD_EXPIRY_DAYS, UPLOAD_EXPIRY_DAYS_MAX = 7, 3_650  # the default and the limit of storage.upload_expiry_days
 SECRETS_DIR = "/run/secrets"  # the base directory of relative secret file names
+_IMAGES_KEY_FILE = "MINIO_KMS_SECRET_KEY_FILE", "kms_master_key"  # MinIO's image sets this even without such a file
 CERT_FILE, KEY_FILE = "public.crt", "private.key"  # in --certs-dir
 CERTS_DIR = "~/.minio/certs"  # the default of --certs-dir
 
@@ -135,6 +136,8 @@ def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
             value = "true" if value.lower() == "public" else "false"
         elif path in ("server.console_url", "server.public_url") and endpoint(value):
             continue  # not a URL; only the console needs it, so the server starts and lists it as ignored
+        elif (variable, value) == _IMAGES_KEY_FILE and not os.path.lexists(_secret_path(value)):
+            continue
         if value and not is_set:
             given[path] = _secret_path(value) if path.endswith("_file") else value, variable
     if is_off(environ.get(OPENID_SWITCH, "")):
@@ -248,8 +251,7 @@ def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, 
     ):
         config = replace(config, server=replace(config.server, console_enabled=False))
         used.add("MINIO_BROWSER")
-    if not is_off(environ.get(OPENID_SWITCH, "")):
-        used.add(OPENID_SWITCH)
+    used |= {name for name in (OPENID_SWITCH, "MINIO_BROWSER") if not is_off(environ.get(name, ""))}
     if config.storage.uses_pool and (storage_class := environ.get(STORAGE_CLASS, "").strip()):
         config = fill(config, {"storage.erasure.minio_parity": _parity(storage_class)})
         used.add(STORAGE_CLASS)

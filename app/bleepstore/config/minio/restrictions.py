@@ -181,8 +181,9 @@ def check_variables(config: Config) -> None:
     if lines := "".join(f"\n  {name}: {reason}" for name, reason in reasons.items() if reason):
         raise ConfigError(
             f"these variables restrict or protect in MinIO, and would have no effect here:"
-            f"{lines.replace('--skip ', 'server.minio_skip=')}\nTo do without one, remove it, or add its kind to "
-            "BLEEPSTORE_SERVER_MINIO_SKIP, which takes several values with commas between them"
+            f"{lines.replace('--skip ', 'server.minio_skip=')}\nTo do without one, remove it. Where a line names "
+            "a value for server.minio_skip, you can instead add that to BLEEPSTORE_SERVER_MINIO_SKIP, with commas between "
+            "several"
         )
 
 

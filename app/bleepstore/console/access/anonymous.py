@@ -203,7 +203,9 @@ def of_rows(bucket: str, keys: Sequence[str]) -> dict[str, Exposure]:
     def view(request: S3Request) -> dict[str, Exposure]:
         anonymous = Anonymous(request, request.bucket)
         found = {key: anonymous.downloads_below(key) for key in paced(keys) if key.endswith("/")}
-        objects = [key for key in keys if key not in found] if anonymous.obeys_acls or anonymous.downloads_below("") else []
+        objects = (
+            [key for key in keys if key not in found] if anonymous.obeys_acls or anonymous.downloads_below("") else []
+        )
         for key, each in paced(lookup.current_versions(request.store, bucket, objects, with_bytes=False)):
             if each.version is not None and not each.version.is_delete_marker:
                 found[key] = anonymous.downloads(each.version)

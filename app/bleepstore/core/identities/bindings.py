@@ -11,6 +11,7 @@ from functools import cache, partial
 from typing import Final, NamedTuple
 
 from bleepstore.auth.authz.resource import POLICY_DOCUMENT, POLICY_IDS_DOCUMENT
+from bleepstore.core.buckets.version_grants import COUNTERPARTS
 from bleepstore.core.identities.records import Records
 from bleepstore.domain.errors import ConditionalRequestConflict, NoSuchBucket, S3Error
 from bleepstore.domain.identities import Role, TrustBinding, User
@@ -182,7 +183,14 @@ def _reasons(bound: Bound, id_of: Callable[[str], str | None], tenants: list[str
             yield f"it names {who}, who does not exist"
         else:
             yield f"the name of {who} has changed hands, so an Allow or NotPrincipal needs the policy to be stored again"
+    for action, for_versions in COUNTERPARTS.items():
+        if _public_resources(bound.policy, for_versions) - _public_resources(bound.policy, action):
+            yield f"it gives everybody {for_versions} where it does not give {action}"
     clauses = (each for statement in bound.policy.statements for each in statement.conditions if tenants)
     for each in (each for each in clauses if isinstance(each, AccountConditions)):
         if each.selects_callers_by_account and not any(map(each.mentions, tenants)):
             yield f"a condition tests the caller's account, and the users of auth.users are not in {ACCOUNT_ID}"
+
+
+def _public_resources(policy: Policy, action: str) -> set[str]:
+    return {text for each in policy.naming(action.lower()) if each.is_public for text in each.resources.texts}
