@@ -87,6 +87,10 @@ class Destination(ABC):
     def current(self, key: str) -> Found | None:
         """Return a key's current version. A delete marker may be reported as None."""
 
+    def has_original(self, version: Version) -> bool:
+        """Return whether a destination with its own ids has a version under the same id, as the source of a migration has."""
+        return False
+
     def omits(self, version: Version, copy_id: str) -> bool:
         """Return whether the destination has applied a version without keeping it. Such a version has no bytes."""
         return False

@@ -35,6 +35,11 @@ class OrdinaryBucket(RemoteBucket):
         found = self._head(version.key, copy_id)
         return None if found is None or found.is_opaque else found  # an id of a former service also gets the status 400
 
+    def has_original(self, version: Version) -> bool:
+        self._check_key(version)
+        found, is_null = self._head(version.key, version.version_id), version.version_id == NULL_VERSION
+        return bool(found and not found.is_opaque and comparison.is_replica_of(version, found, keeps_etag=is_null))
+
     def omits(self, version: Version, copy_id: str) -> bool:
         """MinIO keeps only the current version of a folder object, and adds no delete marker to a key that it lacks."""
         return copy_id == NULL_VERSION and (

@@ -238,10 +238,9 @@ class Sender:
 
     def _compare(self, version: Version, rule: Rule, is_forced: bool, changed: str) -> bool:
         destination, (status, copy_id) = self.destination, self.copy_of(version) or Copy(PENDING)
-        if destination.omits(version, copy_id):
-            self._record(version, Copy(COMPLETED, copy_id))
-            return False
         try:
+            if self._needs_no_replica(version, copy_id, rule, changed):
+                return False
             found = self._replica(version, copy_id)
         except Rejected as error:
             if error.answer != 403 or status != PENDING:
@@ -298,6 +297,21 @@ class Sender:
         keeps_etag = self.destination.keeps_ids
         return found if found and comparison.is_replica_of(version, found, keeps_etag=keeps_etag) else None
 
+    def _needs_no_replica(self, version: Version, copy_id: str, rule: Rule, changed: str) -> bool:
+        """Record a version as COMPLETED if the destination keeps no such versions, or has its original."""
+        if not self.destination.omits(version, copy_id):
+            if copy_id not in ("", version.version_id) or not self._is_at_source(version):
+                return False
+            copy_id = version.version_id
+            if changed:
+                self._update(version, copy_id, rule, (changed,))
+        self._record(version, Copy(COMPLETED, copy_id))
+        return True
+
+    def _is_at_source(self, version: Version | None) -> bool:
+        """Return whether a migrated version is at the destination already, because it has come from there."""
+        return version is not None and State.of(version).is_migrated and self.destination.has_original(version)
+
     def _may_change(self, version: Version, rule: Rule, found: Found) -> bool:
         """Return whether `found` may be updated. If it is the version's original, that needs ReplicaModifications."""
         is_original = State.of(version).is_replica and self.destination.keeps_ids and found.status != REPLICA
@@ -334,6 +348,9 @@ class Sender:
     def _refuse_to_hide(self, version: Version) -> None:
         """Raise Rejected if a version would arrive above a newer object that this store does not have."""
         found = self._current(version.key)
+        is_old = not (version.is_current or (found and found.is_opaque))
+        if is_old and self._is_at_source(self.find(version.key, None)):
+            raise Rejected("it was migrated from the destination, which has deleted it; a resync sends it anyway")
         if found and found.modified_s >= version.modified_ms // 1_000 and not self._has(version.key, found):
             raise Rejected("it would hide a newer object at the destination; a resync sends it anyway")
 

@@ -11,7 +11,7 @@ from tests.migration.volume import sample
 from tests.migration.volume.lab import Minio, OnVolume
 from tests.released.stores import unpack
 from tests.support.commands import MASTER_KEY
-from tests.support.comparer import assert_alike
+from tests.support.comparer import assert_alike, assert_holds, snapshot
 from tests.support.fault_proxy import FaultProxy
 from tests.support.replicas import Sender
 from tests.support.replication import (
@@ -27,6 +27,7 @@ from tests.support.replication import (
 from tests.support.waiting import wait_until
 
 EXISTING = {"ExistingObjectReplication": ON}
+TARGET = ("endpoint", "access_key", "secret_key")
 
 
 class Administered(OnVolume):
@@ -86,6 +87,29 @@ def test_what_minio_had_received_as_a_replica_stays_one(tmp_path, here):
             # A scan goes in key order, and the replica's key comes first.
             found = wait_until(lambda s3=s3, copy=copy: listing(s3, copy), "the replica")
             assert [each["VersionId"] for each in found] == [own]
+
+
+def test_replicating_back_to_the_source_of_a_migration_changes_nothing_there(tmp_path, there):
+    with Minio(tmp_path / "volume").running() as minio:
+        old = minio.client()
+        old.create_bucket(Bucket="data")
+        old.put_object(Bucket="data", Key="k", Body=b"before versioning")
+        old.put_bucket_versioning(Bucket="data", VersioningConfiguration=ON)
+        expired = [(key, old.put_object(Bucket="data", Key=key, Body=b"old")["VersionId"]) for key in ("a", "b")]
+        for key in ("a", "k"):
+            old.put_object(Bucket="data", Key=key, Body=b"new")
+        old.delete_object(Bucket="data", Key="b")
+        migrate(there.server, minio)
+        for key, version_id in expired:
+            old.delete_object(Bucket="data", Key=key, VersionId=version_id)
+        before, keys = snapshot(old, "data"), {name: getattr(minio, name) for name in TARGET}
+        put_rules(there.s3, "data", rule(there.add_target("data", there, "data", **keys), **EXISTING))
+        there.settle("data")
+        assert there.server.log().count("which has deleted it") >= len(expired)
+        assert_holds(old, "data", before)
+        there.s3.put_object(Bucket="data", Key="k", Body=b"newest")
+        there.settle("data")
+        assert old.get_object(Bucket="data", Key="k")["Body"].read() == b"newest"
 
 
 def test_a_version_whose_deletion_is_on_its_way_is_not_sent_back(tmp_path):
