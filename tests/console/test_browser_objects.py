@@ -134,7 +134,10 @@ def test_temporary_link(visit, tmp_path):
 def test_public_folder(site, new_tab):
     bucket = site.bucket({"open/a": b"", "closed": b""})
     tab = new_tab(site.url, keyboard_only=True).log_in(ROOT, at(bucket, prefix="open/"))
-    tab.submit("Share", {}, "Make public", "is now public")
+    tab.press("Share")
+    tab.press("Let them list the names too", "checkbox")
+    tab.press("Make public")
+    tab.see("is now public")
     assert "<Key>open/a</Key>" in requests.get(tab.snippet("URL")).text
     assert [requests.get(f"{site.server.endpoint}/{bucket}/{key}").status_code for key in ("open/a", "closed")] == [
         200,
