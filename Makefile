@@ -198,7 +198,7 @@ $(VENV)/.standard: requirements/run.lock | $(VENV)/bin/python
 	@touch $(VENV)/.run $@
 
 # The bleepstore command, as an editable install of this checkout. Add extras with `.venv/bin/pip install -e '.[gcp]'`.
-$(BIN)/bleepstore: pyproject.toml app/bleepstore/version.py app/_bleepstore_former_name.py | $(VENV)/$(if $(MINIMAL),.run,.standard)
+$(BIN)/bleepstore: pyproject.toml app/bleepstore/version.py | $(VENV)/$(if $(MINIMAL),.run,.standard)
 	@if [ -n "$(UV)" ]; then $(UV) pip install --quiet --python $(BIN)/python --no-deps --editable .; \
 	else $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --editable .; fi
 	@touch $@

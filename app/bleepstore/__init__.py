@@ -13,7 +13,6 @@ from bleepstore.bootstrap.store_factory import (
     root,
 )
 from bleepstore.bootstrap.worker_hooks import Lifecycle
-from bleepstore.util import legacy_imports
 from bleepstore.version import __version__
 
 __all__ = [
@@ -28,5 +27,3 @@ __all__ = [
     "read_lifecycle_rules",
     "root",
 ]
-
-legacy_imports.install()

@@ -11,7 +11,6 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol, cast, runtime_checkable
 
 from bleepstore.config.kinds import ConfigError
-from bleepstore.util import legacy_imports
 from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
@@ -158,8 +157,7 @@ def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> typ
         raise ConfigError(f"{setting}: {name} does not exist; choose one of {', '.join(names(group))}")
     module_name, _, class_name = entry.target.partition(":")
     try:
-        load = importlib.import_module if name in entries else legacy_imports.import_plugin
-        plugin = getattr(load(module_name), class_name, None)
+        plugin = getattr(importlib.import_module(module_name), class_name, None)
     except ImportError as error:
         raise ConfigError(_missing(setting, name, entry, error)) from error
     if plugin is None:

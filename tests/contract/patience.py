@@ -10,8 +10,9 @@ import pytest
 from bleepstore import runtime
 from bleepstore.metadata.engines import group_commit
 from bleepstore.metadata.sqlite import connections, store as sqlite
+from bleepstore.storage import probe as remote_probe
 from bleepstore.storage.erasure import pool as erasure_pool
-from bleepstore.storage.remote import credentials, part_memory, probe as remote_probe, retry
+from bleepstore.storage.remote import credentials, part_memory, retry
 from bleepstore.storage.sqlite import database as sqlite_file
 from tests.support.waiting import NEVER_S
 

@@ -20,11 +20,12 @@ import pytest
 
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
+from bleepstore.storage import probe as remote_probe
 from bleepstore.storage.base import CHUNK_MAX_BYTES, ObjectStorage
-from bleepstore.storage.remote import probe as remote_probe, retry as remote_calls
+from bleepstore.storage.probe import WAIT_MAX_S
+from bleepstore.storage.remote import retry as remote_calls
 from bleepstore.storage.remote.backend import RemoteStorage
 from bleepstore.storage.remote.part_memory import PART_BYTES
-from bleepstore.storage.remote.probe import WAIT_MAX_S
 from bleepstore.storage.remote.retry import ATTEMPTS_MAX
 from tests.contract.patience import set_default
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put, read_all

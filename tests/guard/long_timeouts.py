@@ -68,7 +68,7 @@ TIMEOUTS = {
     "storage.remote.backend": ("THREAD_WAIT_MAX_S",),
     "storage.remote.retry": ("CONNECT_TIMEOUT_S", "READ_TIMEOUT_S"),
     "storage.remote.part_memory": ("WAIT_MAX_S",),
-    "storage.remote.probe": ("SLOW_S", "WAIT_MAX_S"),
+    "storage.probe": ("SLOW_S", "WAIT_MAX_S"),
     "storage.sqlite.database": ("BUSY_WAIT_MS",),
 }
 

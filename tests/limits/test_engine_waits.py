@@ -20,7 +20,7 @@ from bleepstore.metadata.engines.rqlite_client import REPLY_MAX_S, RqliteClient
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
 from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
-from bleepstore.storage.remote.probe import Probe
+from bleepstore.storage.probe import Probe
 from tests import ROOT
 from tests.limits.conftest import Figure
 from tests.support.databases import Database, Postgres, Redis, RqliteCluster

@@ -24,9 +24,9 @@ def test_same_names(s3, number):
         s3.put_object(Bucket=bucket, Key="k", IfNoneMatch="*")
 """
 UNUSED = """
-import os, sys, pytest, _bleepstore_former_name
+import os, sys, pytest
 
-pytest.register_assert_rewrite("_bleepstore_former_name", "bleepstore")  # as when pytest finds plugins by itself
+pytest.register_assert_rewrite("bleepstore")  # as when pytest finds plugins by itself
 
 def test_unused(request):
     assert request.config.pluginmanager.has_plugin("bleepstore")

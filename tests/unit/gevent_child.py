@@ -9,7 +9,7 @@ from tests import ROOT
 
 PRELUDE = """
 import gevent, threading, time, _thread
-from app import runtime
+from bleepstore import runtime
 from tests.support.waiting import NEVER_S, PATIENCE_S, attempts, wait_until
 runtime.enable_gevent()
 runtime.SerialThread.submit.__defaults__ = runtime.SerialThread.submit_all.__defaults__ = (PATIENCE_S,)

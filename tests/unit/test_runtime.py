@@ -372,7 +372,3 @@ print([len(others) for _ in runtime.paced(range(100))] == [0] * 100)
 
 def test_paced_iteration_works_without_a_hub() -> None:
     assert list(runtime.paced(iter("abc"))) == ["a", "b", "c"]
-
-
-def test_the_former_name_of_the_yielder_still_works() -> None:
-    assert vars(runtime)["Pace"] is runtime.Yielder

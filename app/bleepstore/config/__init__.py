@@ -21,8 +21,6 @@ from bleepstore.config.model import (
 from bleepstore.config.values.backends import Backend
 from bleepstore.config.values.users import User
 
-load_with_places = load_with_sources  # its name in earlier releases
-
 __all__ = [
     "DEFAULT_SECRET_KEY",
     "Auth",
@@ -39,6 +37,5 @@ __all__ = [
     "User",
     "all_settings",
     "load_config",
-    "load_with_places",
     "load_with_sources",
 ]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import TypeVar
@@ -40,8 +39,6 @@ def entries(list_page: Callable[[Query], Page[Entry]], query: Query) -> Iterator
 def bucket_names(metadata: MetadataStore) -> Iterator[str]:
     """Yield the names of all owners' buckets, in order."""
     page = metadata.list_buckets(BucketQuery(None, limit=PAGE_ROWS))
-    if not page.entries:  # older plug-ins list buckets only by owner
-        yield from sorted(each.bucket for each in metadata.usage(sys.maxsize).largest)
     yield from (each.name for each in page.entries)
     while page.is_truncated:
         page = metadata.list_buckets(BucketQuery(None, after=page.last, limit=PAGE_ROWS))

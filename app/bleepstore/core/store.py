@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import field, replace
-from functools import wraps
-from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, Protocol, Self, TypeVar
+from dataclasses import field
+from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar
 
 from bleepstore import runtime
 from bleepstore.config.model import Config
@@ -107,20 +105,12 @@ class Features:
     def __init__(self, config: Config | None = None) -> None:
         self._config = config or Config()
         self._built: dict[type, Any] = {}
-        self._overrides: dict[type, Any] = {}
 
     def __getitem__(self, kind: type[F]) -> F:
-        state: F | None = self._overrides.get(kind, self._built.get(kind))
+        state: F | None = self._built.get(kind)
         if state is None:
             state = self._built.setdefault(kind, kind.from_config(self._config))
         return state
-
-    def overridden(self, state: FeatureState) -> Features:
-        """Return a holder that has `state` for its class, and shares all other objects with this one."""
-        other = Features(self._config)
-        other._built = self._built
-        other._overrides = {**self._overrides, type(state): state}
-        return other
 
 
 class TieredBackend(Protocol):
@@ -296,63 +286,3 @@ class Store:
     def own_classes(self) -> Collection[str]:
         """The names of the S3 storage classes whose objects go to a dedicated backend instead of their bucket's."""
         return () if self.placement is None else self.placement.classes
-
-
-# The rest of this module serves only programs that embed the server. `build_store` is public, so the former fields of
-# `Store` can still be read, and passed by name to `Store` and `dataclasses.replace`. Type checkers do not know them.
-
-# Each former field, with the class that has it now and its name there. The paths are strings, because a feature must not
-# be imported before it is used.
-_FORMER_FIELDS: Final = {
-    "are_nodes_upgraded": ("core.store", "NodeUpgrades", "know_arrivals"),
-    "do_nodes_check_guards": ("core.store", "NodeUpgrades", "check_guards"),
-    "do_nodes_observe_findings": ("core.store", "NodeUpgrades", "observe_findings"),
-    "select": ("select.processes", "Queries", "limits"),
-    "running_queries": ("select.processes", "Queries", "running"),
-    "idle_query_processes": ("select.processes", "Queries", "idle_processes"),
-    "client_certificate": ("replication.settings", "ReplicationSettings", "client_certificate"),
-    "refills_replicas": ("replication.settings", "ReplicationSettings", "refills_replicas"),
-    "targets": ("events.notifications.targets", "NotificationSettings", "targets"),
-}
-
-
-class _FormerField:
-    """A read-only attribute of `Store`. A `__getattr__` instead would slow down the access to every other attribute."""
-
-    def __init__(self, module: str, class_name: str, name: str) -> None:
-        self._module = module
-        self._class_name = class_name
-        self._name = name
-
-    def __get__(self, store: Store | None, _: type | None = None) -> Any:
-        return self if store is None else getattr(self._owner(store), self._name)
-
-    def initialise(self, store: Store, value: object) -> None:
-        """Set the value in a store that is being constructed. The store that it was copied from is not affected."""
-        owner = replace(self._owner(store), **{self._name: value})
-        if isinstance(owner, NodeUpgrades):
-            object.__setattr__(store, "all_nodes", owner)
-        else:
-            object.__setattr__(store, "features", store.features.overridden(owner))
-
-    def _owner(self, store: Store) -> Any:
-        kind = getattr(import_module(f"bleepstore.{self._module}"), self._class_name)
-        return store.all_nodes if kind is NodeUpgrades else store.features[kind]
-
-
-def _keep_former_fields(cls: Any) -> None:
-    init = cls.__init__
-
-    @wraps(init)
-    def init_with_former_fields(self: Store, *args: Any, **named: Any) -> None:
-        former = {name: named.pop(name) for name in _FORMER_FIELDS if name in named}
-        init(self, *args, **named)
-        for name, value in former.items():
-            getattr(cls, name).initialise(self, value)
-
-    cls.__init__ = init_with_former_fields
-    for name, place in _FORMER_FIELDS.items():
-        setattr(cls, name, _FormerField(*place))
-
-
-_keep_former_fields(Store)

@@ -20,9 +20,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
-from bleepstore.domain import errors, types
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Change, FeedPositions, GarbageKind, Health, Part, Usage, Version
 from bleepstore.metadata.features.annotations import Annotations
@@ -324,16 +322,6 @@ class MetadataStore(
         A `ttl_ms` of 0 releases the lease. An existing lease is treated as invalid if its expiry time is more than
         `2 * ttl_ms` in the future, because its holder's clock must have been wrong.
         """
-
-
-if not TYPE_CHECKING:
-
-    def __getattr__(name: str) -> object:
-        """Re-export the public names of `domain.types` and `domain.errors`, so that plug-ins can import them here."""
-        for module in (types, errors):
-            if not name.startswith("_") and name in vars(module):
-                return vars(module)[name]
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 __all__ = [

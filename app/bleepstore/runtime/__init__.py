@@ -200,9 +200,6 @@ class Yielder:
         self._until_s = time.perf_counter() + STEP_MAX_S
 
 
-Pace = Yielder  # the name in earlier releases
-
-
 def paced(items: Iterable[T]) -> Iterator[T]:
     """Iterate over the items, calling `Yielder.pause` before each one so that other requests can run."""
     yielder = Yielder()

@@ -17,7 +17,7 @@ from bleepstore import runtime
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage, PlaceGone, PlaceUnavailable, Wrapper
-from bleepstore.storage.remote.probe import Probe
+from bleepstore.storage.probe import Probe
 
 # Minimum time between two checks of the storage location, however many requests are waiting.
 CHECK_INTERVAL_S: Final = 1.0

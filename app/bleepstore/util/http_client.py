@@ -16,8 +16,6 @@ from math import inf
 from typing import TYPE_CHECKING, Final, TypeVar
 from urllib.parse import SplitResult
 
-from bleepstore.util.legacy_imports import forward_moved_names
-
 if TYPE_CHECKING:
     import ssl
 
@@ -171,7 +169,3 @@ def _number(text: str | bytes, base: int = 10) -> int:
         return int(text, base)
     except ValueError:
         raise ConnectionError(_MALFORMED) from None
-
-
-if not TYPE_CHECKING:
-    __getattr__ = forward_moved_names(__name__)  # for plug-ins that began as copies of the rqlite engine

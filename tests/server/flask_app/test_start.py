@@ -84,4 +84,4 @@ def test_a_broken_extension_is_named(config, tmp_path, code, message):
 
 def test_the_application_offers_what_it_did_before_it_was_flasks(config):
     app = create_app(config())
-    assert (app.load(), app.console_port, app.lifecycle.store.region) == (app, None, "us-east-1")
+    assert (app.console_port, app.lifecycle.store.region) == (None, "us-east-1")

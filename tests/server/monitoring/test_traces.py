@@ -210,8 +210,8 @@ def test_request_with_an_unsampled_parent_is_not_traced(start_server: StartServe
 @pytest.mark.full
 def test_opentelemetry_is_not_imported_without_a_collector() -> None:
     code = (
-        "import sys; from app import create_app; from bleepstore.config import load_config; "
-        "create_app(load_config({'metadata.engine': 'memory', 'storage.backend': 'memory'}, {})).load(); "
+        "import sys; from bleepstore import create_app; from bleepstore.config import load_config; "
+        "create_app(load_config({'metadata.engine': 'memory', 'storage.backend': 'memory'}, {})); "
         "print(sum(name.startswith('opentelemetry') for name in sys.modules))"
     )
     assert subprocess.check_output([sys.executable, "-c", code], cwd=ROOT, text=True).strip() == "0"

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import sys
-import sysconfig
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -95,23 +93,17 @@ def test_commands_work_in_a_directory_with_conflicting_module_names(site: Path, 
         server.kill9()
 
 
-BACK_END = '''
-from app.domain.errors import NoSuchBucket
-from app.storage.base import ObjectStorage
-from app.storage.memory import MemoryStorage
-import bleepstore.domain.errors
-
-assert issubclass(MemoryStorage, ObjectStorage)
-assert NoSuchBucket is bleepstore.domain.errors.NoSuchBucket
+BACK_END = """
+from bleepstore.storage.memory.backend import MemoryStorage
 
 
 class Example(MemoryStorage):
-    """A backend that was written for a release whose package was `app`."""
-'''
+    pass
+"""
 
 
 @pytest.mark.full
-def test_third_party_backend_can_import_the_former_package_name(site: Path, tmp_path: Path) -> None:
+def test_a_third_party_backend_is_found_by_its_entry_point(site: Path, tmp_path: Path) -> None:
     packages = tmp_path / "packages"
     info = packages / "example_storage-1.0.dist-info"
     info.mkdir(parents=True)
@@ -128,12 +120,3 @@ def test_third_party_backend_can_import_the_former_package_name(site: Path, tmp_
         assert s3.get_object(Bucket="bucket", Key="k")["Body"].read() == bytes(100_000)
     finally:
         server.kill9()
-
-
-@pytest.mark.full
-def test_former_package_name_is_not_importable_without_a_plugin(site: Path, tmp_path: Path) -> None:
-    code = "import importlib.util, bleepstore.cli; print(importlib.util.find_spec('app'))"
-    # -S skips .pth files. After `make run`, the test environment has the one that provides `app`.
-    environ = environ_of(site, Path(sysconfig.get_path("purelib")))
-    said = subprocess.run([sys.executable, "-S", "-c", code], env=environ, cwd=tmp_path, capture_output=True, text=True)
-    assert said.stdout == "None\n"

@@ -91,11 +91,11 @@ def test_the_packaged_openapi_document_matches_the_checkout(installed: Path) -> 
 
 
 @pytest.mark.ci
-def test_the_wheel_contains_only_the_package_and_the_alias_for_its_former_name(installed: Path) -> None:
+def test_the_wheel_contains_only_the_package(installed: Path) -> None:
     (wheel,) = installed.parent.glob("*.whl")  # other tests leave bytecode in the unpacked copy
     with zipfile.ZipFile(wheel) as archive:
         top = {name.partition("/")[0] for name in archive.namelist() if ".dist-info/" not in name}
-    assert top == {"bleepstore", "bleepstore-former-name.pth", "_bleepstore_former_name.py"}
+    assert top == {"bleepstore"}
     assert not list(installed.rglob("test_*.py"))
 
 

@@ -1,8 +1,1 @@
 """`bleepstore admin`: commands that call the administration API of a running server."""
-
-from typing import TYPE_CHECKING
-
-from bleepstore.util.legacy_imports import forward_missing_names
-
-if not TYPE_CHECKING:
-    __getattr__ = forward_missing_names(__name__)

@@ -1,8 +1,1 @@
 """Bucket access logs: their configuration, the spool on disk, and the delivery to the target bucket."""
-
-from typing import TYPE_CHECKING
-
-from bleepstore.util.legacy_imports import forward_missing_names
-
-if not TYPE_CHECKING:
-    __getattr__ = forward_missing_names(__name__)

@@ -1,8 +1,1 @@
 """Buckets and their configurations, one module for each kind of configuration."""
-
-from typing import TYPE_CHECKING
-
-from bleepstore.util.legacy_imports import forward_missing_names
-
-if not TYPE_CHECKING:
-    __getattr__ = forward_missing_names(__name__)

@@ -1,8 +1,1 @@
 """Lifecycle rules: their evaluation, and the background worker that expires and transitions objects."""
-
-from typing import TYPE_CHECKING
-
-from bleepstore.util.legacy_imports import forward_missing_names
-
-if not TYPE_CHECKING:
-    __getattr__ = forward_missing_names(__name__)

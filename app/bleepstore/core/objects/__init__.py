@@ -1,8 +1,1 @@
 """Operations on objects: write, read, copy, append, rename, multipart upload, versions and annotations."""
-
-from typing import TYPE_CHECKING
-
-from bleepstore.util.legacy_imports import forward_missing_names
-
-if not TYPE_CHECKING:
-    __getattr__ = forward_missing_names(__name__)

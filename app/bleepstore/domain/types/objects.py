@@ -244,15 +244,6 @@ class Lookup:
     is_verified: bool = field(default=False, compare=False, repr=False)
 
 
-class Described(NamedTuple):
-    """Unused. The name remains for programs that import it."""
-
-    before: bytes
-    behind: bytes
-    place: int
-    document: bytes | None = None
-
-
 class Published(NamedTuple):
     version_id: str
     sequence: int

@@ -6,9 +6,10 @@ import threading
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Self
 
+from sortedcontainers import SortedList
+
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import NewVersion, Published
-from bleepstore.metadata.engines.sorted_keys import SortedKeys
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
 from bleepstore.metadata.kv.store import KeyValueStore
 from bleepstore.runtime import paced
@@ -31,7 +32,7 @@ class MemoryKeyspace(Keyspace):
 
     def __init__(self) -> None:
         self._scopes: dict[bytes, dict[bytes, Entry]] = {}
-        self._keys: dict[bytes, SortedKeys] = {}
+        self._keys: dict[bytes, SortedList] = {}
         self._commits = 0
         self._lock = threading.Lock()
 
@@ -49,7 +50,7 @@ class MemoryKeyspace(Keyspace):
         found: list[tuple[bytes, Entry]] = []
         with self._lock:
             keys, entries = self._keys.get(scope), self._scopes.get(scope, {})
-            for key in keys.from_(start) if keys and limit > 0 else ():
+            for key in keys.irange(start) if keys and limit > 0 else ():
                 if key >= end:
                     break
                 found.append((key, entries[key]))
@@ -70,7 +71,7 @@ class MemoryKeyspace(Keyspace):
 
     def _apply(self, scope: bytes, batch: Batch) -> None:
         if scope not in self._scopes:
-            self._scopes[scope], self._keys[scope] = {}, SortedKeys()
+            self._scopes[scope], self._keys[scope] = {}, SortedList()
         entries, keys = self._scopes[scope], self._keys[scope]
         for key, value in batch.writes.items():
             exists = key in entries

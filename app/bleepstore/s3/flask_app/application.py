@@ -99,10 +99,6 @@ class S3Flask(flask.Flask):
     def console_port(self, port: int | None) -> None:
         self.front.console_port = port
 
-    def load(self) -> S3Flask:
-        """Return this application. In earlier releases, `create_app` returned an object that loaded it on demand."""
-        return self
-
     def run(self, *_: Any, **__: Any) -> None:
         raise RuntimeError(NEEDS_GUNICORN)
 

@@ -1,8 +1,1 @@
 """Chooses the S3 operation for a request's method, path and query."""
-
-from typing import TYPE_CHECKING
-
-from bleepstore.util.legacy_imports import forward_missing_names
-
-if not TYPE_CHECKING:
-    __getattr__ = forward_missing_names(__name__)

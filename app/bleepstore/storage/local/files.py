@@ -7,11 +7,9 @@ import fcntl
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.util import safety_copies, syscalls
-from bleepstore.util.legacy_imports import forward_moved_names
 
 GIB = 1 << 30
 MIB = 1 << 20
@@ -150,7 +148,3 @@ def default_reserve_bytes(total_bytes: int) -> int:
     the result is a quarter of its size instead.
     """
     return min(GIB, max(total_bytes // 20, min(128 * MIB, total_bytes // 4)))
-
-
-if not TYPE_CHECKING:
-    __getattr__ = forward_moved_names(__name__)  # for plug-ins that began as copies of a built-in backend

@@ -25,9 +25,9 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import CHUNK_MAX_BYTES, MARK_MAX_BYTES, MARK_NAME, BlobInfo, BlobMissing, ObjectStorage
+from bleepstore.storage.probe import Probe
 from bleepstore.storage.remote.download import ENDS_EARLY, RemoteBody
 from bleepstore.storage.remote.part_memory import PartMemory
-from bleepstore.storage.remote.probe import Probe
 from bleepstore.storage.remote.retry import Calls, Kind, NoWatch, Trouble, UpstreamError, Watch, describe
 from bleepstore.storage.remote.upstream import Entry, Upstream
 from bleepstore.storage.remote.writer import RemoteWriter

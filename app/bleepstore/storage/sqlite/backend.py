@@ -28,7 +28,7 @@ from bleepstore.storage.base import BlobInfo, BlobMissing, ObjectStorage
 from bleepstore.storage.local import files as local_files
 from bleepstore.storage.local.backend import new_reference
 from bleepstore.storage.local.temp_dir import ProcessTempDir, remove_dead
-from bleepstore.storage.remote.probe import Probe
+from bleepstore.storage.probe import Probe
 from bleepstore.storage.sqlite import marker
 from bleepstore.storage.sqlite.database import (
     CHUNK_BYTES,

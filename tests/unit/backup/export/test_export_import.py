@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import json
-from dataclasses import replace
-
-import pytest
 
 from bleepstore.core.iterate import PAGE_ROWS
 from bleepstore.metadata.engines.memory import MemoryStore
@@ -13,16 +10,8 @@ from tests.contract.metadata.exchange import export
 from tests.contract.metadata.scene import OTHER, OWNER, Scene
 
 
-class OlderPlugIn(MemoryStore):
-    """An engine that finds no buckets unless the query names their owner."""
-
-    def list_buckets(self, query):
-        return super().list_buckets(replace(query, owner_id=query.owner_id or "nobody"))
-
-
-@pytest.mark.parametrize("engine", [MemoryStore, OlderPlugIn])
-def test_an_export_includes_the_buckets_of_all_owners_in_name_order(engine) -> None:
-    store = engine()
+def test_an_export_includes_the_buckets_of_all_owners_in_name_order() -> None:
+    store = MemoryStore()
     store.migrate()
     store.open()
     scene = Scene(store)

@@ -27,7 +27,7 @@ from bleepstore.jobs.reports.metrics import report_gauges
 from bleepstore.jobs.reports.runner import ReportRunner
 from bleepstore.jobs.reports.status import Status, Statuses
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.storage.memory import MemoryStorage
+from bleepstore.storage.memory.backend import MemoryStorage
 
 HOUR_MS, DAY_MS, MIB = 3_600_000, 86_400_000, 1 << 20
 WEDNESDAY_NOON_MS = int(datetime(2026, 2, 18, 12, tzinfo=UTC).timestamp() * 1_000)

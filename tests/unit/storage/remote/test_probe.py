@@ -6,8 +6,8 @@ import threading
 
 import pytest
 
-from bleepstore.storage.remote import probe as remote_probe
-from bleepstore.storage.remote.probe import FRESH_S, SLOW_S, Probe
+from bleepstore.storage import probe as remote_probe
+from bleepstore.storage.probe import FRESH_S, SLOW_S, Probe
 from bleepstore.storage.remote.retry import Kind
 from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
 from tests.unit.storage.remote.service import Service, TestedStorage
