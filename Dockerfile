@@ -84,7 +84,7 @@ ENV PATH=/opt/bleepstore/bin:$PATH:/opt/bleepstore/container \
     PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 \
     BLEEPSTORE_SERVER_HOST=0.0.0.0 BLEEPSTORE_SERVER_ADMIN_BIND=auto BLEEPSTORE_SERVER_CONSOLE_BIND=auto \
     BLEEPSTORE_DATA_DIR=/data
-# A node remembers its cluster outside the volume, so that it forms no second one without it (cluster/volumes.py).
+# A node remembers its cluster outside the volume, so that it forms no second one without it (cluster/node/volumes.py).
 ENV XDG_STATE_HOME=/var/tmp
 # There is no USER instruction. Every command starts as root, prepares the volume if root owns it, and then switches to
 # this user (cli/privileges.py).

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from bleepstore.config.sections.metadata import Raft
 
 USER: Final = "bleepstore"
-SECRET_FILE: Final = "secret"  # in `cluster.data_dir`; cluster/state.py lists the other files
+SECRET_FILE: Final = "secret"  # in `cluster.data_dir`; cluster/node/state.py lists the other files
 PORT_FILE: Final = "voters.port"
 
 

@@ -50,7 +50,7 @@ class Entry:
 METADATA_STORES = {
     "sqlite": Entry("bleepstore.metadata.sqlite.store:SqliteStore"),
     "postgres": Entry("bleepstore.metadata.engines.postgres:PostgresStore", extra="postgres"),
-    "raft": Entry("bleepstore.metadata.engines.rqlite:RqliteStore"),
+    "raft": Entry("bleepstore.metadata.rqlite.store:RqliteStore"),
     "redis": Entry("bleepstore.metadata.engines.redis:RedisStore", extra="redis"),
     "dynamodb": Entry("bleepstore.metadata.engines.dynamodb:DynamoStore", extra="aws"),
     "firestore": Entry("bleepstore.metadata.engines.firestore:FirestoreStore", extra="gcp"),

@@ -25,9 +25,9 @@ from bleepstore.cluster.voters import rqlited
 from bleepstore.config import Config
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import BlobRef, Content, NewVersion, Versioning
-from bleepstore.metadata.engines.rqlite import RqliteStore, client_of
-from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from bleepstore.metadata.features.consistency import NEEDS_CURRENT
+from bleepstore.metadata.rqlite.client import RqliteClient
+from bleepstore.metadata.rqlite.store import RqliteStore, client_of
 from loadtests.support.interrupts import end_in_order
 from tests.contract.metadata.scene import Scene, inline
 from tests.support.ports import free_port

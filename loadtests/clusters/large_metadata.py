@@ -28,7 +28,7 @@ from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import Content, NewVersion
 from bleepstore.metadata.sqlite.store import SqliteStore

@@ -18,9 +18,9 @@ from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import Content, NewBucket, NewVersion
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import INLINE_MAX_BYTES, MemoryKeyspace
-from bleepstore.metadata.engines.rqlite import VERSION_NOTE, RqliteStore
 from bleepstore.metadata.kv.keyspace import BATCH_MAX, Batch
 from bleepstore.metadata.kv.store import KeyValueStore
+from bleepstore.metadata.rqlite.store import VERSION_NOTE, RqliteStore
 from bleepstore.metadata.sql.properties import KEEP_NOTE
 from bleepstore.metadata.sql.remote import SCHEMA
 from bleepstore.metadata.sql.schema import SCHEMA_VERSION

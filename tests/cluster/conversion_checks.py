@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
 from tests.cluster.operating import assert_serves, copies_on, fails, fill, healthy, status, succeeds
 from tests.cluster.released_store import assert_has_the_released_data
 from tests.released.stores import StoreServer

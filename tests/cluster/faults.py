@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import Any
 
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.namespaces import NetworkedCluster, NetworkedNode
 from tests.support.tiered_cluster import lease_holder

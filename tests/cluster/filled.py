@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from bleepstore.cluster.state import raft_id
+from bleepstore.cluster.node.state import raft_id
 from tests.cluster.operating import (
     Objects,
     assert_serves,

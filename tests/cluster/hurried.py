@@ -54,7 +54,7 @@ def patch(owner: Any, **changed: Any) -> None:
 
 def _stall_commits(bucket: str) -> None:
     from bleepstore import runtime
-    from bleepstore.metadata.engines.rqlite import RqliteStore
+    from bleepstore.metadata.rqlite.store import RqliteStore
 
     publish = RqliteStore.publish
 

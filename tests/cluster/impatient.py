@@ -6,7 +6,7 @@ import os
 import sys
 
 from bleepstore.cli import main
-from bleepstore.cluster import arrival, drain
+from bleepstore.cluster.membership import arrival, drain
 from tests.cluster.hurried import patch
 
 NO_HEALER = "TEST_NO_HEALER"  # a variable; with it, `leave` also gives up if it knows of no hindrance

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
 from tests.cluster.faults import operate
 from tests.cluster.operating import assert_serves, fill, healthy, status, wait_for_storage
 from tests.cluster.storm import prepared

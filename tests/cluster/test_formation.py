@@ -12,8 +12,9 @@ from pathlib import Path
 import pytest
 
 from bleepstore import managed_rqlite, registry
-from bleepstore.cluster import hello, state
-from bleepstore.cluster.arrival import patiently
+from bleepstore.cluster.greetings import hello
+from bleepstore.cluster.membership.arrival import patiently
+from bleepstore.cluster.node import state
 from bleepstore.healing import layout_changes
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.layout import Layout
@@ -91,7 +92,7 @@ def test_founders_that_crashed_before_they_recorded_their_votes_elect_a_leader(f
 def test_a_node_restarts_while_another_is_frozen(formed: Cluster) -> None:
     first, _, third = formed.nodes
     for node in formed.nodes:
-        node.environ = real_timeouts("storage.peers.client", "metadata.engines.rqlite_client")
+        node.environ = real_timeouts("storage.peers.client", "metadata.rqlite.client")
     formed.kill9()
     formed.start()
     third.freeze()

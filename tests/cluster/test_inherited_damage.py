@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
 from tests.cluster.operating import assert_serves, fill, healthy, succeeds
 from tests.conftest import StartServer
 from tests.support.cluster import Cluster

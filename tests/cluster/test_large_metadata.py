@@ -16,10 +16,10 @@ from typing import NamedTuple
 import pytest
 
 from bleepstore.cli.backup import engines
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
 from bleepstore.cluster.voters.rqlite_files import SNAPSHOTS
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
+from bleepstore.metadata.rqlite.admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sqlite import rqlite_format
 from loadtests.clusters.large_metadata import compare, generate, prove, traffic
 from tests.cluster.operating import Objects, assert_serves, fails, fill, kill_at, status, succeeds

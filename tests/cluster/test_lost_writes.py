@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.cluster import recovery_flag
+from bleepstore.cluster.recovery import flag as recovery_flag
 from tests.cluster.operating import Objects, assert_serves, copies_on, fails, fill, samples, succeeds
 from tests.cluster.voters import Voters
 from tests.guard import no_safety_net

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
 from tests.cluster.filled import Filled
 from tests.cluster.operating import (
     copies_on,

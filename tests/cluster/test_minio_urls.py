@@ -10,7 +10,7 @@ from pathlib import Path
 import boto3
 import pytest
 
-from bleepstore.cluster.derived_secret import FILE
+from bleepstore.cluster.greetings.derived_secret import FILE
 from tests.cluster.operating import assert_serves, fill, healthy, status, succeeds
 from tests.cluster.url_nodes import UrlNode, url_nodes
 from tests.support.advice import advised

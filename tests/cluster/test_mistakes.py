@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cluster import hello
-from bleepstore.cluster.arrival import patiently
-from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.greetings import hello
+from bleepstore.cluster.membership.arrival import patiently
+from bleepstore.cluster.node.state import Refusal
 from bleepstore.storage.peers.errors import PeerUnavailable
 from tests import ROOT
 from tests.cluster.operating import healthy

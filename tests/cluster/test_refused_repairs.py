@@ -11,7 +11,9 @@ from pathlib import Path
 import pytest
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import hello, state, takeover
+from bleepstore.cluster.greetings import hello
+from bleepstore.cluster.node import state
+from bleepstore.cluster.recovery import continuation
 from tests.cluster.operating import assert_serves, fails, fill, gives_up, healthy, set_zones, succeeds
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.data_files import changes_nothing, paths_below
@@ -101,7 +103,7 @@ def test_a_node_whose_recovery_was_refused_rejoins(formed: Cluster, tmp_path: Pa
     # Earlier releases left the plan of a refused recovery behind.
     layout = managed_rqlite.load_layout(str(stranded.directory))
     assert layout is not None
-    (stranded.directory / takeover.PLAN_FILE).write_bytes(replace(layout, version=takeover.VERSION_STEP).dump())
+    (stranded.directory / continuation.PLAN_FILE).write_bytes(replace(layout, version=continuation.VERSION_STEP).dump())
     succeeds(sound, *RECOVER)
     formed.start()
     for node in formed.nodes:
@@ -127,7 +129,7 @@ def test_a_refused_recovery_leaves_the_log_from_before_a_takeover_aside(formed: 
     node = formed.nodes[0]
     formed.kill9()
     (node.directory / "raft/incomplete").touch()
-    takeover.follow(state.StateFile(str(node.directory), node.state()), "0" * 32)
+    continuation.follow(state.StateFile(str(node.directory), node.state()), "0" * 32)
     with changes_nothing(node.data_dir):
         assert "raft.former is damaged" in fails(node, *RECOVER)
 

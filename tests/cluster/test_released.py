@@ -24,7 +24,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
 from tests.cluster import hurried
 from tests.cluster.operating import assert_serves, fill, healthy, set_zones, status, succeeds, wait_for_spare_zone
 from tests.cluster.url_nodes import UrlNode

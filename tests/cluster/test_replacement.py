@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
 from tests.cluster.filled import Filled
 from tests.cluster.operating import (
     copies_on,

@@ -13,10 +13,12 @@ from pathlib import Path
 import pytest
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import machine, neighbours, state
-from bleepstore.cluster.node import ClusterNode
-from bleepstore.cluster.rest import CALM_STEPS, IDLE_WRITE_EVERY_S, REST_MAX_S, WRITE_EVERY_S, Activity
-from bleepstore.cluster.state import Refusal, Waiting
+from bleepstore.cluster.greetings import neighbours
+from bleepstore.cluster.machine import disk_voters as machine
+from bleepstore.cluster.node import state
+from bleepstore.cluster.node.idle import CALM_STEPS, IDLE_WRITE_EVERY_S, REST_MAX_S, WRITE_EVERY_S, Activity
+from bleepstore.cluster.node.state import Refusal, Waiting
+from bleepstore.cluster.node.steps import ClusterNode
 from bleepstore.cluster.voters import repair, rqlite_api, voter
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
 from bleepstore.config import Config

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
 from tests.cluster.hung_disks import frozen_disk, running_on_own_disks
 from tests.guard.long_timeouts import TIMEOUTS, real_timeouts
 from tests.server.wire import Wire

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cluster import volumes
-from bleepstore.cluster.state import Waiting
+from bleepstore.cluster.node import volumes
+from bleepstore.cluster.node.state import Waiting
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.components import require, require_root
 from tests.support.disks import mount_tmpfs, unmount

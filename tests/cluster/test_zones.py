@@ -7,7 +7,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
 from tests import ROOT
 from tests.cluster import ledger
 from tests.cluster.load import Load

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.engines import rqlite_client
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_client import RqliteClient
+from bleepstore.metadata.rqlite import client as rqlite_client
+from bleepstore.metadata.rqlite.client import RqliteClient
+from bleepstore.metadata.rqlite.store import RqliteStore
 from tests.contract.metadata.durable import Reopen
 from tests.contract.metadata_contract import DurableMetadataContract
 from tests.contract.patience import lift, set_default

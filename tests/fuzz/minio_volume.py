@@ -15,11 +15,11 @@ from typing import Final
 from msgpack import UnpackException
 
 from bleepstore.config.values.keys import MasterKey
+from bleepstore.migration.minio.volume import buckets, decryption, identities, s2, server_settings, xl_meta
+from bleepstore.migration.minio.volume.catalog import Catalog
+from bleepstore.migration.minio.volume.drives import Drives, parse_format
+from bleepstore.migration.minio.volume.obstacles import Obstacle
 from bleepstore.migration.report import Report
-from bleepstore.migration.volume import buckets, decryption, identities, s2, server_settings, xl_meta
-from bleepstore.migration.volume.catalog import Catalog
-from bleepstore.migration.volume.drives import Drives, parse_format
-from bleepstore.migration.volume.obstacles import Obstacle
 from tests.migration.volume import editing
 from tests.migration.volume.sample import sample_files, unpack
 

@@ -128,7 +128,7 @@ OTHERS = {
     "ci-engines": Group(QUICK, CI_MARKS),
     "ci-postgres-aws": replace(on("aws+metadata-postgres"), paths=SMOKE, marks=USUAL, is_serial=True),
     "ci-rqlite": replace(on("metadata-raft"), paths=SMOKE, marks=USUAL, is_serial=True),
-    "ci-durability": Group("reliability power migration/volume migration/slashes", CI_MARKS),
+    "ci-durability": Group("reliability power migration/minio/volume migration/slashes", CI_MARKS),
     "ci-cluster": Group("cluster", CI_MARKS),
     "nightly": Group(
         f"{QUICK} clients cluster migration reliability",

@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from bleepstore.metadata.base import MetadataUnavailable
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_client import REPLY_MAX_S, RqliteClient
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
+from bleepstore.metadata.rqlite.client import REPLY_MAX_S, RqliteClient
+from bleepstore.metadata.rqlite.store import RqliteStore
 from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from bleepstore.storage.probe import Probe

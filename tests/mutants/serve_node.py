@@ -14,7 +14,7 @@ VARIABLE = "TEST_FAULT"
 
 
 def commits_are_repeated_under_new_ids() -> None:
-    from bleepstore.metadata.engines.rqlite import RqliteStore
+    from bleepstore.metadata.rqlite.store import RqliteStore
 
     publish = RqliteStore.publish
 
@@ -30,7 +30,7 @@ def commits_are_repeated_under_new_ids() -> None:
 def failed_commits_are_acknowledged() -> None:
     from bleepstore.domain.errors import S3Error
     from bleepstore.domain.types import Published, Versioning
-    from bleepstore.metadata.engines.rqlite import RqliteStore
+    from bleepstore.metadata.rqlite.store import RqliteStore
 
     publish = RqliteStore.publish
 
@@ -62,28 +62,28 @@ def checksums_always_match() -> None:
 
 
 def reads_are_cached() -> None:
-    from bleepstore.metadata.engines import rqlite, rqlite_cache
+    from bleepstore.metadata.rqlite import cache as rqlite_cache, store as rqlite
 
     patch(rqlite, _CACHED_LEVELS=("linearizable",))
     patch(rqlite_cache, LIFETIME_S=NEVER_S)
 
 
 def commits_are_not_announced() -> None:
-    from bleepstore.metadata.engines.rqlite_machine import MachineReads
+    from bleepstore.metadata.rqlite.machine import MachineReads
 
     patch(MachineReads, _change=lambda *_: None)
 
 
 def commits_ignore_conditions() -> None:
     """Violate I7. Only the early check in `core` remains."""
-    from bleepstore.metadata.engines.rqlite import RqliteStore
+    from bleepstore.metadata.rqlite.store import RqliteStore
 
     publish = RqliteStore.publish
     patch(RqliteStore, publish=lambda self, new, condition, op_id: publish(self, new, None, op_id))
 
 
 def reads_need_no_leader() -> None:
-    from bleepstore.metadata.engines import rqlite
+    from bleepstore.metadata.rqlite import store as rqlite
 
     patch(rqlite, _LEADER_LEVELS={})
 

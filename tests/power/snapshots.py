@@ -7,7 +7,7 @@ from contextlib import suppress
 from bleepstore import managed_rqlite
 from bleepstore.cluster.voters.rqlite_files import SNAPSHOTS
 from bleepstore.metadata.base import MetadataUnavailable
-from bleepstore.metadata.rqlite_admin import RqliteAdmin
+from bleepstore.metadata.rqlite.admin import RqliteAdmin
 from tests.power.gate import Call
 from tests.power.sites import Site
 from tests.support.waiting import PATIENCE_S

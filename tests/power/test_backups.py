@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.metadata.rqlite_admin import SMALL_MAX_BYTES
+from bleepstore.metadata.rqlite.admin import SMALL_MAX_BYTES
 from loadtests.clusters.large_metadata import compare, generate
 from tests.cluster.operating import succeeds
 from tests.power.disks import FILE_SYSTEMS, Kept

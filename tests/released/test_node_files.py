@@ -6,8 +6,8 @@ import shutil
 from pathlib import Path
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import state
-from bleepstore.cluster.state import NodeState
+from bleepstore.cluster.node import state
+from bleepstore.cluster.node.state import NodeState
 from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
 from bleepstore.runtime.may_hang import run_all
 from bleepstore.storage.erasure.code import Code

@@ -24,11 +24,12 @@ from typing import Any, Self
 from botocore.exceptions import ClientError
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import hello, state
-from bleepstore.cluster.hello import Hello
+from bleepstore.cluster.greetings import hello
+from bleepstore.cluster.greetings.hello import Hello
+from bleepstore.cluster.node import state
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
 from bleepstore.config import Config, load_config
-from bleepstore.metadata.rqlite_http import RaftMember
+from bleepstore.metadata.rqlite.connections import RaftMember
 from bleepstore.storage.peers import credentials
 from bleepstore.storage.peers.errors import PeerUnavailable
 from tests.support import process_tree

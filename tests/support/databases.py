@@ -24,7 +24,7 @@ from tests.support.servers import METADATA_PREFIX
 from tests.support.waiting import PATIENCE_S, attempts, wait_until
 
 if TYPE_CHECKING:
-    from bleepstore.metadata.engines.rqlite_client import RqliteClient
+    from bleepstore.metadata.rqlite.client import RqliteClient
 
 NOBODY = 65534
 

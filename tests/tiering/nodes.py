@@ -14,10 +14,10 @@ from bleepstore.healing import disk_changes, lost, repairs
 from bleepstore.healing.disk_watch import DiskWatch
 from bleepstore.healing.pending import PendingBlobs
 from bleepstore.healing.survey import Survey
-from bleepstore.metadata import properties, rqlite_admin
-from bleepstore.metadata.engines import rqlite_client
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_client import RqliteClient
+from bleepstore.metadata import properties
+from bleepstore.metadata.rqlite import admin as rqlite_admin, client as rqlite_client
+from bleepstore.metadata.rqlite.client import RqliteClient
+from bleepstore.metadata.rqlite.store import RqliteStore
 from bleepstore.metadata.sqlite import rqlite_format
 from bleepstore.storage.erasure.backend import ErasureStorage
 from bleepstore.storage.erasure.code import Code

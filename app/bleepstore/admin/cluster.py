@@ -33,7 +33,7 @@ def list_cluster_nodes() -> dict[str, Any]:
 @allowed("admin:ServerInfo")
 def get_raft_stats() -> dict[str, Any]:
     config = _node_config(needs_raft=True)
-    from bleepstore.cluster.status import nodes_of, raft_stats
+    from bleepstore.cluster.status.report import nodes_of, raft_stats
 
     return {"nodes": raft_stats(runtime.offload(nodes_of, config))}
 
@@ -42,7 +42,7 @@ def get_raft_stats() -> dict[str, Any]:
 @allowed("admin:ConfigUpdate")
 def take_raft_snapshot() -> dict[str, Any]:
     config = _node_config(needs_raft=True)
-    from bleepstore.cluster.status import take_snapshots
+    from bleepstore.cluster.status.report import take_snapshots
 
     return {"nodes": runtime.offload(take_snapshots, config)}
 

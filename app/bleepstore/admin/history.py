@@ -18,12 +18,12 @@ from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.cluster import record_format
+    from bleepstore.cluster.greetings import record_format
     from bleepstore.history import commands, jobs
 else:
     commands = LazyModule("bleepstore.history.commands")
     jobs = LazyModule("bleepstore.history.jobs")
-    record_format = LazyModule("bleepstore.cluster.record_format")
+    record_format = LazyModule("bleepstore.cluster.greetings.record_format")
 
 bp = flask.Blueprint("history", __name__)
 

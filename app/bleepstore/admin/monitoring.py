@@ -97,7 +97,7 @@ def get_storage_status() -> dict[str, Any]:
     store = call().store
     status = {"parts": parts, "metadata_files": dict(store.metadata.file_bytes())}
     if store.cluster_status is not None:
-        from bleepstore.cluster.state import Refusal
+        from bleepstore.cluster.node.state import Refusal
 
         with suppress(Refusal, ServiceUnavailable):  # `parts` reports the outage
             status["pool"] = store.cluster_status()["storage"]

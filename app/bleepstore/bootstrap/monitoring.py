@@ -47,7 +47,7 @@ def register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
     )
     metrics.register(collector)
     if config.storage.uses_pool:
-        from bleepstore.cluster.metrics import cluster_collector
+        from bleepstore.cluster.status.metrics import cluster_collector
 
         metrics.register(cluster_collector(config, metadata))
     if store.tiered is not None:

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from bleepstore.auth.credentials import Credential
-    from bleepstore.cluster.status_reader import StatusReader
+    from bleepstore.cluster.status.reader import StatusReader
     from bleepstore.config import Config
     from bleepstore.config.model import Encryption
     from bleepstore.core.encryption.data_keys import Keys
@@ -261,8 +261,8 @@ def _node_upgrades(config: Config) -> NodeUpgrades:
 
     if not config.is_cluster:
         return NodeUpgrades()
-    from bleepstore.cluster.master_keys import SharedKey
-    from bleepstore.cluster.record_format import ACCOUNTS, ARRIVALS, FINDINGS, GUARDS, RecordFormat
+    from bleepstore.cluster.greetings.master_keys import SharedKey
+    from bleepstore.cluster.greetings.record_format import ACCOUNTS, ARRIVALS, FINDINGS, GUARDS, RecordFormat
 
     directory = config.cluster.data_dir
     return NodeUpgrades(
@@ -286,7 +286,7 @@ def _converted(config: Config, metadata: MetadataStore) -> ConvertedPool | None:
 def _cluster_status(config: Config, metadata: MetadataStore) -> StatusReader | None:
     if not config.storage.uses_pool:
         return None
-    from bleepstore.cluster.status_reader import StatusReader
+    from bleepstore.cluster.status.reader import StatusReader
 
     return StatusReader(config, metadata)
 

@@ -21,15 +21,16 @@ from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.progress import LINE_EVERY_S
 from bleepstore.cli.store import opened
-from bleepstore.cluster import lost_writes, rebalance, zones
-from bleepstore.cluster.arrival import patiently, wait_until_serving
-from bleepstore.cluster.conversion import Conversion, embedded_config
-from bleepstore.cluster.lost_quorum import make_only_voter
-from bleepstore.cluster.machine import Machine
-from bleepstore.cluster.membership import Membership
-from bleepstore.cluster.moving import move_cluster
-from bleepstore.cluster.state import Refusal
-from bleepstore.cluster.status import ClusterStatus, cluster_status, take_snapshots
+from bleepstore.cluster.machine.disk_voters import Machine
+from bleepstore.cluster.membership import rebalance, zones
+from bleepstore.cluster.membership.arrival import patiently, wait_until_serving
+from bleepstore.cluster.membership.changes import Membership
+from bleepstore.cluster.membership.conversion import Conversion, embedded_config
+from bleepstore.cluster.membership.moving import move_cluster
+from bleepstore.cluster.node.state import Refusal
+from bleepstore.cluster.recovery import lost_writes
+from bleepstore.cluster.recovery.lost_quorum import make_only_voter
+from bleepstore.cluster.status.report import ClusterStatus, cluster_status, take_snapshots
 from bleepstore.config import Config
 from bleepstore.config.checks.cluster import UNUSED
 from bleepstore.config.kinds import ConfigError

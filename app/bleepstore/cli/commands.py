@@ -428,7 +428,7 @@ def _record_node(invocation: Invocation) -> None:
     directory = data_dir(_overrides(invocation.options), os.environ)
     if _has_urls(invocation.options):
         from bleepstore.cli.distributed.settings import record
-        from bleepstore.cluster import derived_secret
+        from bleepstore.cluster.greetings import derived_secret
 
         record(invocation.config, directory)
         if invocation.sources["cluster.secret"] == derived_secret.DERIVED:

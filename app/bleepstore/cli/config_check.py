@@ -129,7 +129,7 @@ def _machine_problems(config: Config) -> Iterator[str]:
     yield from durability.file_system_problems(config)
     yield from durability.service_problems(config)
     if config.manages_rqlite:
-        from bleepstore.cluster.state import Refusal
+        from bleepstore.cluster.node.state import Refusal
         from bleepstore.cluster.voters.rqlited import stock_warning
 
         try:

@@ -14,7 +14,7 @@ from bleepstore.cli.failures import print_error, reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.origin_guard import require_outside
 from bleepstore.cli.store import opened
-from bleepstore.cluster.status import ClusterStatus, cluster_status
+from bleepstore.cluster.status.report import ClusterStatus, cluster_status
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.core.store import Store

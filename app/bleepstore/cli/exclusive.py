@@ -34,7 +34,7 @@ def exclusive_use(config: Config) -> Iterator[None]:
     wait_ms = 0
     with ExitStack() as stack:
         if config.is_cluster or config.manages_rqlite:
-            from bleepstore.cluster.pause import paused
+            from bleepstore.cluster.recovery.pause import paused
 
             stack.enter_context(paused(config))
             wait_ms = RECOVERY_WAIT_MS
@@ -52,7 +52,7 @@ def require_servers_settings(config: Config) -> None:
     path, own = config.metadata.path, config.cluster.data_dir
     if not path or os.path.lexists(path) or config.is_cluster or config.storage.uses_pool:
         return
-    from bleepstore.cluster.own_pool import POOL_FILE
+    from bleepstore.cluster.machine.own_pool import POOL_FILE
 
     is_beside = os.path.dirname(os.path.abspath(own)) == os.path.dirname(os.path.abspath(path))
     if is_beside and any(os.path.exists(os.path.join(own, name)) for name in (POOL_FILE, STATE_FILE)):

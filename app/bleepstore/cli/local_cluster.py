@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from bleepstore.cluster import state
+from bleepstore.cluster.node import state
 from bleepstore.cluster.voters import build
 from bleepstore.runtime.lifetime import bound_to_caller
 from bleepstore.util import file_modes, syscalls

@@ -12,7 +12,7 @@ from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.progress import Display
 from bleepstore.cli.scrub_objects import ObjectScrub
 from bleepstore.cli.store import opened
-from bleepstore.cluster.status import cluster_status
+from bleepstore.cluster.status.report import cluster_status
 from bleepstore.config import ConfigError
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing.full_scrub import FullScrub

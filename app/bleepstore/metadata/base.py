@@ -11,7 +11,7 @@ records, the change log and leases. These rules apply to all of its methods (I3 
 * Results are ordered by the UTF-8 bytes of their keys (I6).
 * A read sees every commit that was acknowledged before the read began.
 
-`MetadataStore` inherits required methods from `interface/` and optional ones from `features/`. The tests in
+`MetadataStore` inherits most of its methods from `features/`. The tests in
 tests/contract/ check every engine against the whole interface.
 """
 
@@ -25,14 +25,9 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Change, FeedPositions, GarbageKind, Health, Part, Usage, Version
 from bleepstore.metadata.features.annotations import Annotations
 from bleepstore.metadata.features.append import Appending
-from bleepstore.metadata.features.identities import Identities
-from bleepstore.metadata.features.lifecycle import Aging
-from bleepstore.metadata.features.quotas import Quotas
-from bleepstore.metadata.features.rename import Renaming
-from bleepstore.metadata.features.snapshot import CopiedBlob, MetadataCopy
-from bleepstore.metadata.interface.blobs import GARBAGE_BATCH_MAX, GARBAGE_SLICE_MAX, GarbageMethods, MoveMethods
-from bleepstore.metadata.interface.buckets import BucketMethods
-from bleepstore.metadata.interface.errors import (
+from bleepstore.metadata.features.blobs import GARBAGE_BATCH_MAX, GARBAGE_SLICE_MAX, GarbageMethods, MoveMethods
+from bleepstore.metadata.features.buckets import BucketMethods
+from bleepstore.metadata.features.errors import (
     RACES_MAX,
     BlobCondemned,
     MetadataDenied,
@@ -42,8 +37,13 @@ from bleepstore.metadata.interface.errors import (
     after_commit,
     attempts_at,
 )
-from bleepstore.metadata.interface.objects import LOOK_UPS_MAX, ObjectMethods
-from bleepstore.metadata.interface.uploads import UploadMethods
+from bleepstore.metadata.features.identities import Identities
+from bleepstore.metadata.features.lifecycle import Aging
+from bleepstore.metadata.features.objects import LOOK_UPS_MAX, ObjectMethods
+from bleepstore.metadata.features.quotas import Quotas
+from bleepstore.metadata.features.rename import Renaming
+from bleepstore.metadata.features.snapshot import CopiedBlob, MetadataCopy
+from bleepstore.metadata.features.uploads import UploadMethods
 
 CHANGES_PAGE_MAX = 1_000
 STORE_NOTE = "store"  # the system property that holds the store's id

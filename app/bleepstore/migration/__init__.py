@@ -8,7 +8,7 @@ In this package, *here* means the destination, and a *run* is one execution of t
 * `listing` and `inventory` find the `versions`, and `comparison` decides what to do with each.
   `further_keys` reads the keys that the operator adds to the listings.
 * `scheduler` and `objects` do that, with `transfer` for new versions and `update` for changed ones.
-* `volume` makes the drives of a stopped MinIO look like a service.
-* `settings` merges the buckets' settings, and the identities that `minio_iam` reads, through `admin_api`.
-  `minio_policies` rewrites what MinIO and AWS read differently.
+* `minio.volume` makes the drives of a stopped MinIO look like a service.
+* `settings` merges the buckets' settings, and the identities that `minio.iam` reads, through `admin_api`.
+  `minio.policies` rewrites what MinIO and AWS read differently.
 """

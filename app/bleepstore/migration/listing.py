@@ -12,9 +12,9 @@ from urllib.parse import parse_qsl
 
 from bleepstore import runtime
 from bleepstore.config.state_file.bucket_settings import Element
+from bleepstore.migration.minio.volume.client import VolumeClient
 from bleepstore.migration.service import Service
 from bleepstore.migration.versions import CUSTOMER_KEY, Listed, Properties, encoded_tags
-from bleepstore.migration.volume.client import VolumeClient
 from bleepstore.replication import headers
 from bleepstore.s3_client.client import Pairs
 from bleepstore.s3_client.errors import Rejected

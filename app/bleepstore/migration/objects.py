@@ -18,6 +18,8 @@ from bleepstore.migration.comparison import Action, Losses, Task, is_copy, own_w
 from bleepstore.migration.inventory import Inventory
 from bleepstore.migration.journal import SOURCE, Copied, Journal
 from bleepstore.migration.listing import histories, history
+from bleepstore.migration.minio.volume.client import VolumeClient
+from bleepstore.migration.minio.volume.obstacles import DAMAGED, Obstacle
 from bleepstore.migration.report import ONLY_HERE, UNVERIFIED, Report
 from bleepstore.migration.service import Service, patiently
 from bleepstore.migration.transfer import KMS_KEY, MIGRATED, Transfer, abort_interrupted
@@ -30,8 +32,6 @@ from bleepstore.migration.versions import (
     read_stored,
     require_readable,
 )
-from bleepstore.migration.volume.client import VolumeClient
-from bleepstore.migration.volume.obstacles import DAMAGED, Obstacle
 from bleepstore.replication.headers import ENCRYPTION
 from bleepstore.replication.remote import REPLICA, send_marker
 from bleepstore.s3_client.errors import Rejected, Unavailable

@@ -16,17 +16,17 @@ from bleepstore.config import ConfigError
 from bleepstore.config.state_file.bucket_settings import SETTINGS
 from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import Entry
-from bleepstore.migration import minio_iam
 from bleepstore.migration.admin_api import AdminApi
 from bleepstore.migration.further_keys import read_further_keys
 from bleepstore.migration.identity import identify, is_same_store, recognise
 from bleepstore.migration.journal import Journal
+from bleepstore.migration.minio import iam as minio_iam
+from bleepstore.migration.minio.volume.client import VolumeClient
 from bleepstore.migration.objects import Mirror, Options
 from bleepstore.migration.report import ONLY_HERE, Counts, Report
 from bleepstore.migration.scheduler import copy_all
 from bleepstore.migration.service import Service
 from bleepstore.migration.settings import BARE_LOCK, SettingsMerge, read_bucket
-from bleepstore.migration.volume.client import VolumeClient
 
 SKIPPABLE: Final = sorted(
     {"etags", "identities", "objects", "quota", "recheck", *SETTINGS} - {"versioning", "object_lock"}

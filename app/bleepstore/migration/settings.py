@@ -14,11 +14,11 @@ from bleepstore.config.state_file import bucket_settings
 from bleepstore.config.state_file.schema import Entry, Invalid, Location, State, conformed, name_of
 from bleepstore.domain.admin_error import AdminError
 from bleepstore.domain.config.names import MINIO_VERSIONING_ELEMENTS
-from bleepstore.migration import minio_policies
 from bleepstore.migration.admin_api import AdminApi
 from bleepstore.migration.comparison import Losses
 from bleepstore.migration.journal import Journal
-from bleepstore.migration.minio_policies import tidied
+from bleepstore.migration.minio import policies as minio_policies
+from bleepstore.migration.minio.policies import tidied
 from bleepstore.migration.report import ONLY_HERE, Report
 from bleepstore.migration.service import Service
 from bleepstore.s3_client.client import Pairs

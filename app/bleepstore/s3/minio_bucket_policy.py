@@ -15,7 +15,7 @@ from bleepstore.core.buckets.version_grants import without_leftovers
 from bleepstore.core.store import Store
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
-from bleepstore.migration.minio_policies import with_restricted_actions
+from bleepstore.migration.minio.policies import with_restricted_actions
 from bleepstore.util.text_files import decoded
 
 _FAULTS: Final = (ValueError, LookupError, TypeError, AttributeError, RecursionError)

@@ -86,7 +86,7 @@ def service_problems(config: Config) -> Iterator[str]:
 
 def _stock_rqlites(config: Config) -> list[str]:
     from bleepstore.cluster.voters import build
-    from bleepstore.metadata.rqlite_admin import RqliteAdmin
+    from bleepstore.metadata.rqlite.admin import RqliteAdmin
     from bleepstore.runtime.may_hang import in_parallel
 
     def is_stock(url: str) -> bool:

@@ -34,7 +34,7 @@ from bleepstore.util import syscalls
 from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
-    from bleepstore.cluster.forker import Supervision
+    from bleepstore.cluster.node.forker import Supervision
     from bleepstore.config import Config
     from bleepstore.server.certificate import Certificate
     from bleepstore.server.grpc_process import GrpcProcess

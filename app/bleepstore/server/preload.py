@@ -32,7 +32,7 @@ EARLY_MODULES = (
 
 def import_early(config: Config) -> None:
     """Import what a supervised master will need, before it may start."""
-    engine = ["bleepstore.metadata.engines.rqlite"] if config.manages_rqlite else []
+    engine = ["bleepstore.metadata.rqlite.store"] if config.manages_rqlite else []
     pool = ["bleepstore.storage.erasure.backend", "bleepstore.healing.healer"] if config.storage.uses_pool else []
     for name in (*EARLY_MODULES, *engine, *pool, *PRELOADED_MODULES):
         import_module(name)

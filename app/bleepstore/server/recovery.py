@@ -88,11 +88,11 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
 
             require_no_restore(store.metadata)
         if config.manages_rqlite and isinstance(store.delete_gate, OwnershipMonitor):
-            from bleepstore.cluster import recovery_flag
+            from bleepstore.cluster.recovery import flag as recovery_flag
 
             recovery_flag.suspend_deletes(config, store.delete_gate)
         if config.is_cluster:
-            from bleepstore.cluster.moving import record_address
+            from bleepstore.cluster.membership.moving import record_address
 
             record_address(config, store.metadata)
             _prepare_cold_tier(config, store, tier)
@@ -139,7 +139,7 @@ def backend_warnings(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[st
 
 def _prepare_cold_tier(config: Config, store: Store, tier: Tier | None) -> None:
     if tier is not None:
-        from bleepstore.cluster import cold_tier
+        from bleepstore.cluster.status import cold_tier
 
         cold_tier.prepare(config, tier)
     elif store.metadata.keeps_notes:

@@ -105,7 +105,7 @@ def reload(
 
 def _announce_keys(config: Config) -> None:
     if config.is_cluster:
-        from bleepstore.cluster.master_keys import note_reload
+        from bleepstore.cluster.greetings.master_keys import note_reload
 
         note_reload(config)
 

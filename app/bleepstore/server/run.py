@@ -13,7 +13,7 @@ from bleepstore.util.file_modes import with_user_advice
 from bleepstore.util.lazy_import import import_later
 
 if TYPE_CHECKING:
-    from bleepstore.cluster.forker import Supervision
+    from bleepstore.cluster.node.forker import Supervision
     from bleepstore.config import Config
     from bleepstore.server.http.worker_state import Application
     from bleepstore.server.reload import Reread

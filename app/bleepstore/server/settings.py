@@ -15,7 +15,7 @@ from bleepstore.server.worker_count import resolve_workers
 from bleepstore.util import syscalls
 
 if TYPE_CHECKING:
-    from bleepstore.cluster.forker import Supervision
+    from bleepstore.cluster.node.forker import Supervision
     from bleepstore.config import Config
 
 HEARTBEAT_TIMEOUT_S = 60  # a worker whose hub is blocked for this long is killed

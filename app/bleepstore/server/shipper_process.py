@@ -80,7 +80,7 @@ def main() -> None:
     store.storage.open()
     tier = Tier.of(store)
     if config.is_cluster:
-        from bleepstore.cluster import cold_tier
+        from bleepstore.cluster.status import cold_tier
         from bleepstore.tiering.raft import tasks as node_tasks
 
         node_tasks.run(tier, finishing, config.cluster.node_id, lambda: cold_tier.prepare(config, tier))

@@ -10,13 +10,13 @@ from functools import partial
 from logging import getLogger
 from typing import TYPE_CHECKING, Final, NoReturn
 
-from bleepstore.cluster import forker
-from bleepstore.cluster.forker import Supervision
-from bleepstore.cluster.machine import Machine
-from bleepstore.cluster.node import ClusterNode
-from bleepstore.cluster.rest import Activity
-from bleepstore.cluster.state import RAFT_DIRECTORY, Refusal
-from bleepstore.cluster.supervisor import EXIT_USAGE, Supervisor
+from bleepstore.cluster.machine.disk_voters import Machine
+from bleepstore.cluster.node import forker
+from bleepstore.cluster.node.forker import Supervision
+from bleepstore.cluster.node.idle import Activity
+from bleepstore.cluster.node.state import RAFT_DIRECTORY, Refusal
+from bleepstore.cluster.node.steps import ClusterNode
+from bleepstore.cluster.node.supervisor import EXIT_USAGE, Supervisor
 from bleepstore.cluster.voters import joining, rqlited, voter_space
 from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port

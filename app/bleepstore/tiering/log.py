@@ -12,7 +12,7 @@ from bleepstore.metadata.sql.mutation import Mutation, Step, Value
 from bleepstore.metadata.sqlite.commit_log import LAG_BYTES, LAST_COMMIT, NEXT_POSITION, READ_LIMITS, Fenced, Lagging
 
 if TYPE_CHECKING:
-    from bleepstore.metadata.engines.rqlite import RqliteStore
+    from bleepstore.metadata.rqlite.store import RqliteStore
     from bleepstore.metadata.sqlite.store import SqliteStore
 
 PAGE_ROWS: Final = 1_000

@@ -10,7 +10,7 @@ import pytest
 
 from bleepstore.domain.types import BlobRef, Content, GarbageKind, PartRun, Versioning
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX, BlobCondemned
-from bleepstore.metadata.interface.blobs import GarbageMethods
+from bleepstore.metadata.features.blobs import GarbageMethods
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene, inline
 

@@ -9,10 +9,10 @@ import shutil
 import uuid
 from collections import Counter
 
+from bleepstore.migration.minio.volume import leftovers
+from bleepstore.migration.minio.volume.catalog import Catalog
+from bleepstore.migration.minio.volume.drives import Drives
 from bleepstore.migration.report import Report
-from bleepstore.migration.volume import leftovers
-from bleepstore.migration.volume.catalog import Catalog
-from bleepstore.migration.volume.drives import Drives
 from tests.migration.volume import sample
 from tests.migration.volume.editing import mark, write_object
 from tests.migration.volume.lab import MIB, Minio, OnVolume, files, view

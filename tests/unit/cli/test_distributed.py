@@ -10,7 +10,7 @@ import pytest
 
 from bleepstore.cli.distributed import own_node, settings, urls
 from bleepstore.cli.distributed.urls import Endpoint
-from bleepstore.cluster import derived_secret
+from bleepstore.cluster.greetings import derived_secret
 from bleepstore.config import ConfigError, load_config, load_with_sources
 from bleepstore.config.minio import options as minio
 

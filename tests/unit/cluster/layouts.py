@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from bleepstore.cluster.hello import Hello
-from bleepstore.cluster.nodes import NodeReport, Nodes
-from bleepstore.cluster.state import raft_id
+from bleepstore.cluster.greetings.hello import Hello
+from bleepstore.cluster.node.state import raft_id
+from bleepstore.cluster.status.cluster_view import NodeReport, Nodes
 from bleepstore.cluster.voters import build
 from bleepstore.healing.status import DiskStatus, PoolStatus
 from bleepstore.healing.survey_state import Cursor, SurveyState
-from bleepstore.metadata.rqlite_admin import RaftStats
+from bleepstore.metadata.rqlite.admin import RaftStats
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.layout import Layout, Member, Node

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from bleepstore.cluster import admission
-from bleepstore.cluster.hello import Hello
-from bleepstore.cluster.neighbours import Rejection
-from bleepstore.cluster.state import NodeState, Refusal, Waiting
+from bleepstore.cluster.greetings import admission
+from bleepstore.cluster.greetings.hello import Hello
+from bleepstore.cluster.greetings.neighbours import Rejection
+from bleepstore.cluster.node.state import NodeState, Refusal, Waiting
 from bleepstore.runtime.back_off import STABLE_S, BackOff
 
 A, B, C = (Hello(name, name * 32, f"{name}:9300", run=f"run-{name}") for name in "abc")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.cluster.conversion import notes_to_keep
+from bleepstore.cluster.membership.conversion import notes_to_keep
 from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.quarantine import Quarantine
 from bleepstore.metadata import properties

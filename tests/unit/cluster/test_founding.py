@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from bleepstore.cluster import founding, zones
-from bleepstore.cluster.founding import HALF
-from bleepstore.cluster.hello import Hello
-from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.greetings.hello import Hello
+from bleepstore.cluster.membership import founding, zones
+from bleepstore.cluster.membership.founding import HALF
+from bleepstore.cluster.node.state import Refusal
 from bleepstore.config import load_config
 from bleepstore.config.checks.cluster import DISKS
 from bleepstore.config.minio.options import ARGUMENTS

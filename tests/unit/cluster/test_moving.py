@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cluster import arrival, hello
-from bleepstore.cluster.moving import newest_log
-from bleepstore.cluster.state import Refusal, raft_id
+from bleepstore.cluster.greetings import hello
+from bleepstore.cluster.membership import arrival
+from bleepstore.cluster.membership.moving import newest_log
+from bleepstore.cluster.node.state import Refusal, raft_id
 from bleepstore.cluster.voters.log_end import LogEnd
 from bleepstore.storage.erasure.layout import Node
 from bleepstore.storage.peers.errors import PeerUnavailable

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cluster import state
-from bleepstore.cluster.hello import Hello, shared_settings
-from bleepstore.cluster.state import NodeState, Refusal, StateFile
+from bleepstore.cluster.greetings.hello import Hello, shared_settings
+from bleepstore.cluster.node import state
+from bleepstore.cluster.node.state import NodeState, Refusal, StateFile
 from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
 from bleepstore.config import load_config
 from bleepstore.runtime.may_hang import run_all

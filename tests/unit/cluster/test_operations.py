@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from bleepstore.cli.cluster import rendered
-from bleepstore.cluster import membership
-from bleepstore.cluster.nodes import Nodes
-from bleepstore.cluster.state import Refusal
-from bleepstore.cluster.status import ClusterStatus, without_down_nodes
+from bleepstore.cluster.membership import changes as membership
+from bleepstore.cluster.node.state import Refusal
+from bleepstore.cluster.status.cluster_view import Nodes
+from bleepstore.cluster.status.report import ClusterStatus, without_down_nodes
 from bleepstore.healing.status import DiskStatus, PoolStatus
 from bleepstore.healing.survey_state import Cursor, SurveyState
 from bleepstore.storage.erasure.code import Code

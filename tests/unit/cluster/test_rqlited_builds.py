@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from bleepstore.domain.types import Versioning
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_client import RqliteClient
+from bleepstore.metadata.rqlite.client import RqliteClient
+from bleepstore.metadata.rqlite.store import RqliteStore
 from tests.contract.metadata.scene import Scene, inline
 from tests.support.components import require_database, require_stock_rqlited
 from tests.support.databases import Rqlite

@@ -8,11 +8,12 @@ from itertools import product
 import pytest
 
 from bleepstore.cli.cluster import rendered
-from bleepstore.cluster import admission, membership, rebalance, record_format, zones as rules
-from bleepstore.cluster.hello import Hello
-from bleepstore.cluster.state import Refusal
-from bleepstore.cluster.status import ClusterStatus
-from bleepstore.cluster.zones import voters_of
+from bleepstore.cluster.greetings import admission, record_format
+from bleepstore.cluster.greetings.hello import Hello
+from bleepstore.cluster.membership import changes as membership, rebalance, zones as rules
+from bleepstore.cluster.membership.zones import voters_of
+from bleepstore.cluster.node.state import Refusal
+from bleepstore.cluster.status.report import ClusterStatus
 from bleepstore.config import ConfigError, load_config
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.code import Code

@@ -15,8 +15,8 @@ from itertools import combinations, count
 from pathlib import Path
 from typing import NamedTuple
 
-from bleepstore.cluster import membership
-from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.membership import changes as membership
+from bleepstore.cluster.node.state import Refusal
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.domain.errors import S3Error, ServiceUnavailable, SlowDown

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from bleepstore.cluster import rebalance
-from bleepstore.cluster.nodes import Nodes
-from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.membership import rebalance
+from bleepstore.cluster.node.state import Refusal
+from bleepstore.cluster.status.cluster_view import Nodes
 from bleepstore.healing import disk_changes
 from tests.unit.healing.rig import Process, Rig
 

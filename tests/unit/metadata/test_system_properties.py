@@ -23,7 +23,7 @@ WRITERS = {
     "metadata/sql/upkeep_tables.py",
     "metadata/properties.py",
     "metadata/system_property.py",
-    "metadata/engines/rqlite.py",
+    "metadata/rqlite/store.py",
     "metadata/kv/backup/from_sqlite.py",
     "metadata/kv/backup/to_sqlite.py",
     "metadata/kv/properties.py",

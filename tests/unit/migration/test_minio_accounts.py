@@ -8,7 +8,7 @@ from bleepstore.domain.policy.model import ALLOWED, DENIED
 from bleepstore.domain.policy.parser import load, parse
 from bleepstore.domain.policy.patterns import no_values
 from bleepstore.domain.principals import ANONYMOUS, Principal
-from bleepstore.migration.minio_policies import for_anonymous, with_our_account
+from bleepstore.migration.minio.policies import for_anonymous, with_our_account
 from tests.iam.stores import FOREIGN, arn, reading
 
 

@@ -10,11 +10,11 @@ import pytest
 
 from bleepstore.config import ConfigError
 from bleepstore.config.minio.options import ENV_FILE, with_env_file
-from bleepstore.migration import minio_iam
+from bleepstore.migration.minio import iam as minio_iam
+from bleepstore.migration.minio.volume import buckets, catalog, decryption, identities, s2, server_settings, xl_meta
+from bleepstore.migration.minio.volume.drives import Drives, parse_format
+from bleepstore.migration.minio.volume.obstacles import Obstacle
 from bleepstore.migration.report import Report
-from bleepstore.migration.volume import buckets, catalog, decryption, identities, s2, server_settings, xl_meta
-from bleepstore.migration.volume.drives import Drives, parse_format
-from bleepstore.migration.volume.obstacles import Obstacle
 from tests.migration.volume import editing, sample
 
 NESTED = b"\xdc\x0f\xff" * 2_000  # each list declares 4,095 values, and begins with another

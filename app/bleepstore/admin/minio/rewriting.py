@@ -15,7 +15,7 @@ from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.identities import AccessKey, ManagedPolicy
 from bleepstore.domain.policy.identity import IDENTITY_POLICY_MAX_CHARS
-from bleepstore.migration.minio_policies import is_translation, restricted, tidied
+from bleepstore.migration.minio.policies import is_translation, restricted, tidied
 
 
 class Texts(NamedTuple):

@@ -72,7 +72,7 @@ def advice(config: Config, size_bytes: int) -> str:
     if config.metadata.engine != "raft":
         return ""
     from bleepstore.cluster.voters.loading import needed_bytes
-    from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES
+    from bleepstore.metadata.rqlite.admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES
     from bleepstore.metadata.sqlite.rqlite_format import SINGLE_NODE_ADVICE
 
     if size_bytes > LOAD_MAX_BYTES and not config.manages_rqlite:
@@ -86,7 +86,7 @@ def snapshot_bytes(config: Config, metadata: MetadataStore) -> int:
     """Return the approximate size of the file that `metadata.copy` writes. Raises: S3Error."""
     if config.metadata.engine == "raft":
         from bleepstore import managed_rqlite
-        from bleepstore.metadata.rqlite_admin import RqliteAdmin
+        from bleepstore.metadata.rqlite.admin import RqliteAdmin
 
         return RqliteAdmin.of_leader(managed_rqlite.connected(config).metadata.raft).usage().database_bytes
     if config.metadata.engine == "postgres":

@@ -14,7 +14,8 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.cli.distributed import own_node, urls
-from bleepstore.cluster import derived_secret, state
+from bleepstore.cluster.greetings import derived_secret
+from bleepstore.cluster.node import state
 from bleepstore.config.checks.cluster import DISKS, WILDCARDS
 from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port, walk
 from bleepstore.config.minio.data_dir import check_minio_data

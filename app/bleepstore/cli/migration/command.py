@@ -25,10 +25,10 @@ from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError
 from bleepstore.config.checks.cluster import expand_ranges
 from bleepstore.domain.errors import S3Error
 from bleepstore.migration import run
+from bleepstore.migration.minio.volume.client import VolumeClient, open_volume
+from bleepstore.migration.minio.volume.obstacles import OBJECT_KINDS
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service, checked_url, open_source
-from bleepstore.migration.volume.client import VolumeClient, open_volume
-from bleepstore.migration.volume.obstacles import OBJECT_KINDS
 from bleepstore.s3_client.client import Client
 
 ADMIN_WAIT_MAX_S: Final = 3_600

@@ -25,14 +25,14 @@ from bleepstore.config.minio.options import NODE_DIRECTORY
 from bleepstore.config.minio.take_over_record import CHANGES, COPYING, DONE, REPORT_NAME, Record
 from bleepstore.domain.errors import S3Error
 from bleepstore.migration import run as migration
+from bleepstore.migration.minio.volume import leftovers
+from bleepstore.migration.minio.volume.client import VolumeClient, open_volume
+from bleepstore.migration.minio.volume.obstacles import OBJECT_KINDS
+from bleepstore.migration.minio.volume.server_settings import RESTRICTS
+from bleepstore.migration.minio.volume.survey import Fingerprint, Survey, fingerprint, survey
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service
 from bleepstore.migration.transfer import abort_all
-from bleepstore.migration.volume import leftovers
-from bleepstore.migration.volume.client import VolumeClient, open_volume
-from bleepstore.migration.volume.obstacles import OBJECT_KINDS
-from bleepstore.migration.volume.server_settings import RESTRICTS
-from bleepstore.migration.volume.survey import Fingerprint, Survey, fingerprint, survey
 from bleepstore.observe import logging
 from bleepstore.s3_client.client import Client
 from bleepstore.server import durability

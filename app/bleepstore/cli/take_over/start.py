@@ -76,9 +76,9 @@ def _take_over(config: Config) -> None:
 def _require_unchanged(config: Config, record: Record) -> None:
     """Refuse to hide what MinIO has stored since the take-over."""
     from bleepstore.cli.take_over.processes import holding_ports
-    from bleepstore.migration.volume.drives import Drives
-    from bleepstore.migration.volume.obstacles import Obstacle
-    from bleepstore.migration.volume.survey import fingerprint
+    from bleepstore.migration.minio.volume.drives import Drives
+    from bleepstore.migration.minio.volume.obstacles import Obstacle
+    from bleepstore.migration.minio.volume.survey import fingerprint
 
     volume, store = config.minio_volume, os.path.join(config.minio_volume, NODE_DIRECTORY)
     activity_ns = records.activity_ns(volume)

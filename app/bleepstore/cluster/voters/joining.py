@@ -18,8 +18,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from bleepstore.cluster import state
-from bleepstore.cluster.state import Waiting
+from bleepstore.cluster.node import state
+from bleepstore.cluster.node.state import Waiting
 from bleepstore.cluster.voters import join_request, rqlite_files, rqlited, voter_space
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
 from bleepstore.managed_rqlite import certificates, raft_address, with_port_offset

@@ -23,15 +23,15 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import hello
+from bleepstore.cluster.greetings import hello
+from bleepstore.cluster.membership.zones import voters_of
 from bleepstore.cluster.voters import voter_space
 from bleepstore.cluster.voters.joining import ALONE, JOINING
-from bleepstore.cluster.zones import voters_of
 from bleepstore.config.checks.cluster import VOTERS_MAX
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import EditNotes, MetadataStore, MetadataUnavailable
-from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
+from bleepstore.metadata.rqlite.admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sql.operations import Statement
 from bleepstore.metadata.sql.remote import RemoteSqlStore
 from bleepstore.metadata.sqlite import rqlite_format

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from bleepstore.cluster import state
-from bleepstore.cluster.state import NodeState, Refusal, Waiting, raft_id
+from bleepstore.cluster.node import state
+from bleepstore.cluster.node.state import NodeState, Refusal, Waiting, raft_id
 from bleepstore.cluster.voters import rqlited
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
 

@@ -10,8 +10,8 @@ from contextlib import closing, suppress
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import state
-from bleepstore.cluster.state import Waiting
+from bleepstore.cluster.node import state
+from bleepstore.cluster.node.state import Waiting
 from bleepstore.cluster.voters import rqlite_files, voter_reports
 from bleepstore.cluster.voters.damage_check import DamageCheck
 from bleepstore.cluster.voters.gaps import GapCheck, Operation

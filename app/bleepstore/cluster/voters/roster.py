@@ -15,8 +15,8 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final, Literal
 
-from bleepstore.cluster import state
-from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.node import state
+from bleepstore.cluster.node.state import Refusal
 from bleepstore.cluster.voters import rqlite_files, rqlited
 from bleepstore.runtime.may_hang import Job
 from bleepstore.storage.erasure.disks.directory import IDENTITY

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from bleepstore.managed_rqlite import USER, http_url
-from bleepstore.metadata.rqlite_http import (
+from bleepstore.metadata.rqlite.connections import (
     Dialer,
     RaftMember,
     RqliteConnection,

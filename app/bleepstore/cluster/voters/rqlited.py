@@ -14,14 +14,14 @@ from functools import cache
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import state
-from bleepstore.cluster.state import Refusal, Waiting
+from bleepstore.cluster.node import state
+from bleepstore.cluster.node.state import Refusal, Waiting
 from bleepstore.cluster.voters import build, hung_disk, rqlite_files
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
 from bleepstore.cluster.voters.rqlited_log import LogRelay
 from bleepstore.cluster.voters.voter_space import VoterSpace
 from bleepstore.managed_rqlite import USER, certificates, http_address, raft_address
-from bleepstore.metadata.rqlite_http import RaftMember
+from bleepstore.metadata.rqlite.connections import RaftMember
 from bleepstore.runtime.back_off import STABLE_S, BackOff
 from bleepstore.runtime.lifetime import bound_to_caller
 from bleepstore.storage.peers import credentials

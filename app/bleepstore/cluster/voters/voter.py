@@ -17,15 +17,15 @@ from dataclasses import replace
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import state
-from bleepstore.cluster.rest import Rest
-from bleepstore.cluster.state import NodeState, Refusal, StateFile, Waiting, raft_id
+from bleepstore.cluster.membership.zones import voters_of
+from bleepstore.cluster.node import state
+from bleepstore.cluster.node.idle import Rest
+from bleepstore.cluster.node.state import NodeState, Refusal, StateFile, Waiting, raft_id
 from bleepstore.cluster.voters import rqlite_files, rqlited, voter_reports, voter_space
 from bleepstore.cluster.voters.gaps import Operation
 from bleepstore.cluster.voters.joining import Joiner
 from bleepstore.cluster.voters.repair import CheckedProcess
 from bleepstore.cluster.voters.voter_reports import Report
-from bleepstore.cluster.zones import voters_of
 from bleepstore.managed_rqlite import raft_address
 from bleepstore.runtime.back_off import every, retry
 from bleepstore.storage.erasure.layout import Layout, Node
@@ -33,9 +33,9 @@ from bleepstore.storage.local import files
 from bleepstore.util import durable_files, file_modes
 
 if TYPE_CHECKING:
-    from bleepstore.cluster.hello import Hello
+    from bleepstore.cluster.greetings.hello import Hello
     from bleepstore.config import Config
-    from bleepstore.metadata.rqlite_http import RaftMember
+    from bleepstore.metadata.rqlite.connections import RaftMember
 
 DISK_MAX_S: Final = 10.0
 SINGLE_START_MAX_S: Final = 60.0

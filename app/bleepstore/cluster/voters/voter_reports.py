@@ -14,7 +14,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Final, Literal, NamedTuple
 
-from bleepstore.cluster import state
+from bleepstore.cluster.node import state
 from bleepstore.util import voter_flags
 
 OBJECT: Final = "object "  # the prefix of a finding about one small object, followed by its sequence number

@@ -25,7 +25,7 @@ from dataclasses import replace
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import state
+from bleepstore.cluster.node import state
 from bleepstore.cluster.voters import rqlite_files
 from bleepstore.cluster.voters.rqlite_files import DATABASE, SCRATCH, SNAPSHOT, WAL, size_bytes
 from bleepstore.config.kinds import chosen

@@ -13,7 +13,7 @@ from bleepstore.util.frozen import frozen_dataclass
 DATA_MAX = 16
 PARITY_MAX = 8
 
-# What a node keeps in `cluster.data_dir`. See cluster/state.py.
+# What a node keeps in `cluster.data_dir`. See cluster/node/state.py.
 STATE_FILE = "node.json"
 RAFT_DIRECTORY = "raft"
 CONVERTING = "converting"  # a file that exists while `bleepstore cluster init` is unfinished

@@ -1,1 +1,1 @@
-"""The optional parts of the `MetadataStore` interface, one module for each feature."""
+"""The parts of the `MetadataStore` interface, one module for each subject. `metadata.base` combines them."""

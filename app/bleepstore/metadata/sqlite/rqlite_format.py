@@ -24,7 +24,7 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import EditNotes, MetadataStore
 from bleepstore.metadata.features.identities import BLOCKS_KIND
-from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
+from bleepstore.metadata.rqlite.admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sql.operations import OLDEST_NOTE
 from bleepstore.metadata.sql.remote import SCHEMA, RemoteSqlStore
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION

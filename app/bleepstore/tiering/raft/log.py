@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from bleepstore.config.sections.tiered import Tiered
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
-from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.rqlite.store import RqliteStore
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.mutation import Value
 from bleepstore.metadata.sqlite.commit_log import rejection

@@ -9,7 +9,7 @@ from typing import Final
 from bleepstore.healing import survey_state
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.engines.rqlite import VERSION_NOTE, RqliteStore
+from bleepstore.metadata.rqlite.store import VERSION_NOTE, RqliteStore
 from bleepstore.metadata.sql.mutation import Mutation, Step, Value
 from bleepstore.metadata.sql.schema import SCHEMA_VERSION
 from bleepstore.metadata.sqlite import commit_log, row_log

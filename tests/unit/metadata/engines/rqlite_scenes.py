@@ -8,10 +8,10 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from bleepstore.metadata.engines import rqlite_client
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from bleepstore.metadata.features.consistency import NEEDS_CURRENT
+from bleepstore.metadata.rqlite import client as rqlite_client
+from bleepstore.metadata.rqlite.client import RqliteClient
+from bleepstore.metadata.rqlite.store import RqliteStore
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import lift, lift_common_timeouts, set_default
 from tests.support.databases import Rqlite, drop_tables

@@ -17,10 +17,10 @@ import pytest
 
 from bleepstore.domain.errors import BucketNotEmpty
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
-from bleepstore.metadata.engines import rqlite_client
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from bleepstore.metadata.kv.keyspace import Batch
+from bleepstore.metadata.rqlite import client as rqlite_client
+from bleepstore.metadata.rqlite.client import RqliteClient
+from bleepstore.metadata.rqlite.store import RqliteStore
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import lift, set_default
 from tests.support.components import require, require_python

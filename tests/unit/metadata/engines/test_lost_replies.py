@@ -11,9 +11,9 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Keyspace
+from bleepstore.metadata.rqlite.client import RqliteClient
+from bleepstore.metadata.rqlite.store import RqliteStore
 from tests.contract.metadata.scene import Scene
 from tests.support.databases import Rqlite
 from tests.support.fault_proxy import ALWAYS, Action, Exchange, Fault, FaultProxy, answer, hang, sometimes, swallow

@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_client import RqliteClient
+from bleepstore.metadata.rqlite.client import RqliteClient
+from bleepstore.metadata.rqlite.store import RqliteStore
 from tests.server.wire import Wire
 from tests.support.databases import Rqlite
 from tests.support.fault_proxy import ALWAYS, Exchange, Fault, FaultProxy, answer, passing

@@ -13,9 +13,9 @@ from cryptography import x509
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.sections.metadata import Raft
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
-from bleepstore.metadata.engines import rqlite_client
-from bleepstore.metadata.engines.rqlite import client_of
-from bleepstore.metadata.engines.rqlite_client import RqliteClient, StatementFailed
+from bleepstore.metadata.rqlite import client as rqlite_client
+from bleepstore.metadata.rqlite.client import RqliteClient, StatementFailed
+from bleepstore.metadata.rqlite.store import client_of
 from tests.contract.patience import lift, set_default
 from tests.server.certificates import self_signed
 from tests.support.databases import Database, Rqlite

@@ -16,9 +16,9 @@ import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
-from bleepstore.metadata.engines import rqlite_client
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_client import RqliteClient
+from bleepstore.metadata.rqlite import client as rqlite_client
+from bleepstore.metadata.rqlite.client import RqliteClient
+from bleepstore.metadata.rqlite.store import RqliteStore
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import set_default
 from tests.support.databases import Rqlite, RqliteCluster, wait_for_leader

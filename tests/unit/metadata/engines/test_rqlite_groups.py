@@ -21,7 +21,7 @@ from bleepstore.domain.quotas import ROOT_ID, Limits
 from bleepstore.domain.types import Condition, Content, NewVersion, Versioning
 from bleepstore.metadata.base import BlobCondemned, MetadataUnavailable
 from bleepstore.metadata.batching import BATCH_MAX
-from bleepstore.metadata.engines.rqlite import VERSION_NOTE, RqliteStore
+from bleepstore.metadata.rqlite.store import VERSION_NOTE, RqliteStore
 from bleepstore.metadata.sql import group_commit, operations, triggers
 from bleepstore.metadata.sql.execution import PublishRequest, RemoveRequest, Request
 from bleepstore.metadata.sql.mutation import Outcome

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from bleepstore.domain.types import Content, ListQuery, PartRun, UploadQuery, Versioning, VersionQuery
-from bleepstore.metadata.engines import rqlite_client
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_client import RqliteClient
+from bleepstore.metadata.rqlite import client as rqlite_client
+from bleepstore.metadata.rqlite.client import RqliteClient
+from bleepstore.metadata.rqlite.store import RqliteStore
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import lift, set_default
 from tests.support.databases import Rqlite

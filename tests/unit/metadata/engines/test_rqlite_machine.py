@@ -19,9 +19,9 @@ from bleepstore.config import load_config
 from bleepstore.domain.errors import BucketNotEmpty
 from bleepstore.domain.types import ListQuery, Versioning
 from bleepstore.metadata.base import OutcomeUnknown
-from bleepstore.metadata.engines import rqlite_machine
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_cache import LIFETIME_S
+from bleepstore.metadata.rqlite import machine as rqlite_machine
+from bleepstore.metadata.rqlite.cache import LIFETIME_S
+from bleepstore.metadata.rqlite.store import RqliteStore
 from bleepstore.metadata.sql.operations import NEWEST
 from tests.contract.metadata.scene import Scene, inline
 from tests.support.fault_proxy import Fault, answer

@@ -15,8 +15,8 @@ import pytest
 from bleepstore.domain.errors import NoSuchBucket, PreconditionFailed
 from bleepstore.domain.types import Condition, ListQuery, Versioning, VersionQuery
 from bleepstore.metadata.base import MetadataUnavailable
-from bleepstore.metadata.engines.rqlite import RqliteStore
-from bleepstore.metadata.engines.rqlite_cache import LIFETIME_S, RecentReads
+from bleepstore.metadata.rqlite.cache import LIFETIME_S, RecentReads
+from bleepstore.metadata.rqlite.store import RqliteStore
 from bleepstore.metadata.sql.look_ups import Wanted
 from tests.conftest import StartServer
 from tests.contract.metadata.scene import Scene, inline

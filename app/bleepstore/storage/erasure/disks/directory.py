@@ -6,7 +6,7 @@
     pending/4f/4f0c…            an empty file for each blob that needs healing
     tmp/812-9b1f…/              temporary files of one process (local/temp_dir.py)
     blobs/4/f/4f0c…             only if the directory belonged to the `local` backend: a copy without checksums
-    .bleepstore/                only with `server URL…`: the node's own files (cluster/derived_secret.py)
+    .bleepstore/                only with `server URL…`: the node's own files (cluster/greetings/derived_secret.py)
 
 An unmounted disk leaves an empty mount point. The top-level entries are therefore created only by `prepare`, or beside
 a `disk.json` that has the expected id. All other writes go below those entries, and fail if they are missing.

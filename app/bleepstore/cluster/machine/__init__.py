@@ -1,0 +1,1 @@
+"""A single machine whose metadata and blobs are on several disks."""

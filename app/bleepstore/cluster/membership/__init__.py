@@ -1,0 +1,1 @@
+"""Founds a cluster, and changes its nodes, their addresses and their zones."""

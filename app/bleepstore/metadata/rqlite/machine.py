@@ -1,0 +1,133 @@
+"""Linearizable reads without a quorum, for an rqlite whose clients all run on one machine (decision 0090).
+
+A *position* is a number in the table `operations`. The processes share these values, beside the generation counters of
+metadata/sql/generations.py:
+
+floor      The highest position that any process has seen, in a commit or in a read. No result is returned before the
+           floor has reached its position. Any node at or above the floor therefore gives a linearizable read.
+settled    The position up to which the commits have invalidated the caches. A writer whose commit directly follows it
+           changes the counters of its own keys.
+epoch      Changed by a process that meets commits whose keys it does not know. That discards every cache.
+
+A commit with an unknown outcome needs no rule of its own: it is invisible until some process sees its position.
+
+The file is not synced, and a command of an earlier release ignores it. A process therefore relies on it only for
+LIFETIME_S after the start of a read that a quorum has confirmed.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import time
+import weakref
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from math import inf
+from threading import Lock
+from typing import Final
+
+from bleepstore import runtime
+from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.metadata.rqlite.cache import LIFETIME_S, CachedReads
+from bleepstore.metadata.sql.generations import IDENTITIES_COUNTER, SUFFIX, GenerationCounters
+from bleepstore.util.sqlite_files import file_size
+
+NAME: Final = "voters"  # the file is `voters.slots` in `cluster.data_dir`
+LOCK_MAX_S: Final = 10.0  # the lock is held for microseconds, unless its holder has been suspended
+LOCK_PAUSE_S: Final = 0.001
+
+_FLOOR, _SETTLED, _EPOCH = range(IDENTITIES_COUNTER + 1, IDENTITIES_COUNTER + 4)
+
+
+def is_shared(directory: str) -> bool:
+    """Return whether other processes may be relying on the file."""
+    return file_size(os.path.join(directory, NAME + SUFFIX)) > _EPOCH * 8
+
+
+class MachineReads(CachedReads):
+    """One process's view of the shared positions, and its cache. It may be created before a fork. Raises: OSError."""
+
+    def __init__(self, directory: str, max_bytes: int, monotonic: Callable[[], float] = time.monotonic) -> None:
+        self._counters = GenerationCounters(path := os.path.join(directory, NAME))
+        super().__init__(self._counters.values, max_bytes)
+        self._path = path + SUFFIX
+        self._fd = os.open(self._path, os.O_RDWR)
+        weakref.finalize(self, os.close, self._fd)  # a store may be used again after `close`
+        self._monotonic = monotonic
+        self._confirmed_until_s = -inf
+        self._threads = Lock()  # a POSIX lock does not exclude the threads of its own process
+
+    @property
+    def floor(self) -> int:
+        return self.values[_FLOOR]
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether a read may rely on the floor."""
+        return self._monotonic() < self._confirmed_until_s
+
+    @contextmanager
+    def confirming(self) -> Iterator[Callable[[int], None]]:
+        """Surround a read that asks a quorum. Yield a function that takes the position of its result."""
+        began_s, floor = self._monotonic(), self.floor
+
+        def confirm(position: int) -> None:
+            if position < floor:  # the metadata has gone back, as after a restore
+                with self._locked():
+                    if self.floor == floor:
+                        self._change([_EPOCH])
+                        self.values[_FLOOR] = self.values[_SETTLED] = position
+            self.note_read(position)
+            self._confirmed_until_s = max(self._confirmed_until_s, began_s + LIFETIME_S)
+
+        yield confirm
+
+    def note_read(self, position: int) -> None:
+        """Call this before a read at this position returns. Raises: MetadataUnavailable."""
+        if position > self.values[_SETTLED]:
+            with self._locked():
+                if position > self.values[_SETTLED]:
+                    self._advance(position, [_EPOCH])
+
+    def note_commit(self, positions: range, counters: Iterable[int]) -> None:
+        """Call this before a commit is acknowledged, with the counters of its keys. Raises: MetadataUnavailable."""
+        with self._locked():
+            if positions[-1] > self.values[_SETTLED]:
+                self._advance(positions[-1], counters if positions[0] <= self.values[_SETTLED] + 1 else [_EPOCH])
+
+    def _advance(self, position: int, counters: Iterable[int]) -> None:
+        # The floor comes first. Otherwise a read could take the new counters, and then accept a node without the commit.
+        self.values[_FLOOR] = max(self.floor, position)
+        self._change(counters)
+        self.values[_SETTLED] = position
+
+    def _change(self, counters: Iterable[int]) -> None:
+        for counter in counters:
+            self.values[counter] += 2  # an odd counter would forbid caching
+
+    def _era(self) -> float | None:
+        return self.values[_EPOCH] if self.is_confirmed else None
+
+    @contextmanager
+    def _locked(self) -> Iterator[None]:
+        until_s = time.monotonic() + LOCK_MAX_S
+        while not self._try_lock():
+            if time.monotonic() > until_s:
+                raise MetadataUnavailable(f"A suspended process holds the lock on {self._path}.")
+            runtime.sleep(LOCK_PAUSE_S)
+        try:
+            yield
+        finally:
+            fcntl.lockf(self._fd, fcntl.LOCK_UN)
+            self._threads.release()
+
+    def _try_lock(self) -> bool:
+        if not self._threads.acquire(blocking=False):
+            return False
+        try:
+            fcntl.lockf(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError:
+            self._threads.release()
+            return False
+        return True

@@ -1,0 +1,1 @@
+"""Reads MinIO's drives, and translates its identities and policies."""
