@@ -178,7 +178,7 @@ sbom-cluster: $(VENV)/.run ## Write sbom.json for the image's target cluster, wi
 
 .PHONY: clean
 clean: ## Remove the environment, caches and build output, but keep ./data
-	@rm -rf $(VENV) .venv-test .pytest_cache .mypy_cache .ruff_cache .hypothesis .test-passes build dist tests/clients/node_modules
+	@rm -rf $(VENV) .venv-test .pytest_cache .mypy_cache .ruff_cache .hypothesis .test-passes build dist tests/clients/tools/node_modules
 	@find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 # -- The environment ---------------------------------------------------------------------------------------------------

@@ -31,8 +31,8 @@ from loadtests.support.peers import OURS, PeerFailed, Server
 from loadtests.support.profiler import profiling
 from loadtests.support.setups import Setup
 from tests import ROOT
-from tests.applications import clickhouse, hadoop, mountpoint, pgbackrest, registry, s5cmd
-from tests.applications.workspace import Application, prepared
+from tests.clients.applications import clickhouse, hadoop, mountpoint, pgbackrest, registry, s5cmd
+from tests.clients.applications.workspace import Application, prepared
 from tests.support.components import require
 from tests.support.namespaces import own_network
 from tests.support.process_tree import exact_cpu_s
@@ -103,7 +103,7 @@ def _start(stack: ExitStack, name: str, directory: Path, options: argparse.Names
         starting = peers.minio(directory, peers.find(MINIO) or require(MINIO), setup=TLS)
     else:
         checkout = options.checkouts[name]
-        # The audit hook in tests/guard would cost CPU time, and this network has no address that it could block.
+        # The audit hook in tests/support/guard would cost CPU time, and this network has no address that it could block.
         environ = {"PYTHONPATH": f"{checkout}/app"}
         starting = peers.bleepstore(directory, options.server_flags, environ=environ, setup=TLS, checkout=checkout)
     server = stack.enter_context(starting)

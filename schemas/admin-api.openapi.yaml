@@ -1,4 +1,4 @@
-# The administration API, as an OpenAPI document. tests/admin/test_openapi.py checks that it matches the routes and
+# The administration API, as an OpenAPI document. tests/api/admin/test_openapi.py checks that it matches the routes and
 # their responses.
 openapi: 3.1.0
 

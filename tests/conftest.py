@@ -15,10 +15,10 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from tests import ROOT
-from tests.guard import sitecustomize  # noqa: F401 - importing it is what it takes
-from tests.guard.long_timeouts import real_timeouts
 from tests.support import emulators, engines, storages
 from tests.support.components import MISSING
+from tests.support.guard import sitecustomize  # noqa: F401 - importing it is what it takes
+from tests.support.guard.long_timeouts import real_timeouts
 from tests.support.nowhere import NO_IDENTITY
 from tests.support.servers import RunningServer
 
@@ -167,7 +167,7 @@ def pytest_configure(config: Any) -> None:
     """If BLEEPSTORE_TEST_RECORD is set, record the requests from which specs/conformance.md is generated."""
     folder = os.environ.get("BLEEPSTORE_TEST_RECORD")
     if folder:
-        from tests.conformance.recording import Recording
+        from tests.api.conformance.recording import Recording
 
         recording = Recording()
         recording.start()

@@ -10,15 +10,15 @@ ALL="strace openssl curl postgres rqlite rqlite-stock redis aws mc minio minio-2
      chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl axe
      garage seaweedfs pythons ext4 xfs bun clickhouse hadoop java-sdk litestream minio-java mountpoint pgbackrest
      registry s5cmd actionlint"
-APPLICATIONS=tests/applications/programs
+APPLICATIONS=tests/clients/applications/programs
 
 install() {
   case $1 in
     chromium | curl | docker-compose | iptables | openssl | restic | s3cmd | s3fs | strace | wrk) debian "$1" "$1" ;;
     actionlint) conda actionlint actionlint=1.7.12 shellcheck=0.11.0 ;;
     aws) python_packages aws awscli==1.46.3 'botocore[crt]' ;; # with awscrt, it supports every checksum algorithm
-    axe) npm_packages tests/console .tools/axe ;;
-    azurite) npm_packages tests/azurite .tools/azurite ;;
+    axe) npm_packages tests/api/console .tools/axe ;;
+    azurite) npm_packages tests/support/azurite .tools/azurite ;;
     bun) npm_packages $APPLICATIONS/bun .tools/bun ;;
     clickhouse) python_packages clickhouse chdb-core==26.12.0 ;;
     ext4) debian mkfs.ext4 e2fsprogs ;;
@@ -28,7 +28,7 @@ install() {
     hadoop | java-sdk | minio-java) debian javac default-jdk-headless; java_libraries "$1" "$APPLICATIONS/$1" ;;
     helm) conda helm3 kubernetes-helm=3.19.0; conda helm4 kubernetes-helm=4.2.0 ;;
     ip) debian ip iproute2 ;;
-    kafka) java_libraries kafka tests/kafka ;;
+    kafka) java_libraries kafka tests/support/kafka ;;
     litestream) conda litestream litestream=0.5.10 ;;
     mc) conda mc minio-client=2025.08.13.08.35.41 ;;
     minio) conda minio minio-server=2025.01.20.14.49.07 ;;
@@ -36,7 +36,7 @@ install() {
     mountpoint) python_packages mountpoint s3torchconnectorclient==1.5.0 ;;
     nats) unpacked nats-server usr/sbin/nats-server ;;
     nginx) unpacked nginx usr/sbin/nginx ;;
-    node) npm_packages tests/clients tests/clients ;;
+    node) npm_packages tests/clients/tools tests/clients/tools ;;
     opentofu) conda opentofu opentofu=1.11.5 terraform-provider-aws=6.46.0 ;;
     pgbackrest) pgbackrest_with_postgres ;;
     postgres) postgres postgres 17.10 ;;

@@ -33,9 +33,9 @@ from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import Content, NewVersion
 from bleepstore.metadata.sqlite.store import SqliteStore
 from loadtests.support.interrupts import end_in_order
-from tests.cluster.operating import Objects, assert_serves, fill
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.servers import RunningServer
+from tests.system.cluster.operating import Objects, assert_serves, fill
 
 BUCKET = "many"
 OBJECT_BYTES = 4_096

@@ -233,7 +233,7 @@ def storm(folder: Path) -> Iterator[Result]:
             command(server, "sweep", code=None)
 
     with (
-        _serving(folder, environ=environ, module="tests.reliability.damage.scrubs_often") as server,
+        _serving(folder, environ=environ, module="tests.system.reliability.damage.scrubs_often") as server,
         ThreadPoolExecutor() as pool,
     ):
         writes, sweeps = pool.submit(overwrite, server.client()), pool.submit(sweep)

@@ -24,10 +24,10 @@ from pathlib import Path
 from bleepstore.s3_client.client import Client
 from loadtests.support import peers
 from loadtests.support.prepare import Signer
-from tests.migration.sides import keys_of, put_parts
 from tests.support.commands import administered, command, start_command
 from tests.support.comparer import assert_alike
 from tests.support.servers import RunningServer, boto_client
+from tests.system.migration.sides import keys_of, put_parts
 
 USER = "app", "secret-of-the-app"
 FILLERS = 8

@@ -30,9 +30,9 @@ from loadtests.instructions import START_S, Counted
 from loadtests.support import setups
 from loadtests.support.interrupts import end_in_order
 from tests import ROOT
-from tests.server.wire import Wire
 from tests.support.servers import RunningServer, boto_client
 from tests.support.signing import Draft, Keys, presign, sign
+from tests.system.server.wire import Wire
 
 AIM = 1.3
 BODY, FILE = bytes(4_096), bytes(256 << 10)

@@ -26,10 +26,10 @@ from loadtests.support.interrupts import end_in_order
 from loadtests.support.measure import Job, Result, Work, measure
 from loadtests.support.multipart import Uploads
 from loadtests.support.peers import Server
-from tests.reliability.counting import samples
 from tests.support import engines
 from tests.support.servers import OWN, with_own_place
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
+from tests.system.reliability.counting import samples
 
 FLAGS = ("--storage.garbage_grace_s", "1", "--storage.inline_max_bytes", "0")
 BUCKET = "sweep"

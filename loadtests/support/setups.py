@@ -12,8 +12,8 @@ from pathlib import Path
 
 from cryptography import x509
 
-from tests.server.certificates import LOCALHOST, LOOPBACK, self_signed
 from tests.support.servers import RunningServer
+from tests.system.server.certificates import LOCALHOST, LOOPBACK, self_signed
 
 BUCKET_PREFIX, DENIED_FOLDER = "compare-", "private"
 USER = "bench"

@@ -16,9 +16,9 @@ from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.remote import retry
 from tests.contract.azure_suite import patient_client
 from tests.contract.storage_contract import SHORT, put, read_all
-from tests.server.certificates import self_signed
 from tests.support import emulators
 from tests.support.credential_service import SECRET, AzureTokens
+from tests.system.server.certificates import self_signed
 
 __all__ = ["patient_client"]  # a fixture
 

@@ -20,8 +20,8 @@ from bleepstore.migration.minio.volume.catalog import Catalog
 from bleepstore.migration.minio.volume.drives import Drives, parse_format
 from bleepstore.migration.minio.volume.obstacles import Obstacle
 from bleepstore.migration.report import Report
-from tests.migration.volume import editing
-from tests.migration.volume.sample import sample_files, unpack
+from tests.system.migration.volume import editing
+from tests.system.migration.volume.sample import sample_files, unpack
 
 MASTERS: Final = (MasterKey("main", bytes(32)),)
 BLOCKS_MAX: Final = 8  # a few bytes can stand for a block of 4 MiB

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
-from pathlib import Path
 from typing import Final
 
 from bleepstore.admin.state_file import bodies
@@ -17,8 +16,9 @@ from bleepstore.config.state_file.lines import line_of
 from bleepstore.config.state_file.schema import Invalid, conformed
 from bleepstore.domain.errors import S3Error
 from bleepstore.util.syscalls import anonymous_file
+from tests import ROOT
 
-_EXAMPLE: Final = (Path(__file__).parents[1] / "state" / "everything.yaml").read_bytes()
+_EXAMPLE: Final = (ROOT / "tests/api/state/everything.yaml").read_bytes()
 SEEDS: Final = (
     _EXAMPLE.partition(b"buckets:")[0],
     *(b"buckets:\n  - name: site\n" + line for line in _EXAMPLE.splitlines() if line[4:5].isalpha()),

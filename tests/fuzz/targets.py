@@ -38,9 +38,9 @@ from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.iam import openid
 from bleepstore.iam.call import read_parameters
 from bleepstore.metadata.engines.memory import MemoryStore
+from tests.api.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
+from tests.api.s3.tars import tar
 from tests.fuzz import console, erasure, jobs, minio_volume, peer_routes, queries, states
-from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
-from tests.s3.tars import tar
 
 ISSUER: Final = "https://issuer.test"
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from tests import ROOT
-from tests.s3 import endpoint, on_cluster
+from tests.api.s3 import endpoint, on_cluster
 from tests.support import engines, storages
 from tests.support.components import PYTHON_ONLY
 from tests.support.servers import EMBEDDED_ENGINES
@@ -46,15 +46,17 @@ def on(choice: str) -> Group:
         else:
             raise KeyError(part)
     marks = " and not ".join([f"({' or '.join(wanted)}) and {USUAL}", *omitted])
-    return Group(f"s3 {SMOKE} clients/test_boto3_transfers.py", marks, environ)
+    return Group(f"api/s3 {SMOKE} clients/tools/test_boto3_transfers.py", marks, environ)
 
 
 def in_cluster(condition: str, marks: str) -> Group:
-    return Group("s3", f"({marks}) and {USUAL} and not needs_sqlite", {on_cluster.VARIABLE: condition}, is_serial=True)
+    return Group(
+        "api/s3", f"({marks}) and {USUAL} and not needs_sqlite", {on_cluster.VARIABLE: condition}, is_serial=True
+    )
 
 
-QUICK = "admin conformance console contract history iam origins released s3 security server state testing tiering unit"
-SMOKE = "clients/test_boto3.py"
+QUICK = "api clients/pytest_plugin contract system/backup/export system/released system/server system/tiering unit"
+SMOKE = "clients/tools/test_boto3.py"
 CI_MARKS = f"ci and not full and {USUAL}"
 QUICK_MARKS = f"not full and not ci and {USUAL}"
 # Single-process engines are tested only in tests/contract. So are DynamoDB, Firestore and Cosmos DB, whose emulators
@@ -75,28 +77,29 @@ ON_BACKENDS = {f"on-{choice}": on(choice) for choice in BACKENDS}  # the name "b
 FULL = {
     "unit": Group("unit", has_random_hashes=True),
     "contract": Group("contract", has_random_hashes=True),
-    "s3": Group("s3 conformance"),
-    "server": Group("server"),
-    "security": Group("security iam admin", has_random_hashes=True),
-    "released": Group("released"),
-    "reliability": Group("reliability"),
-    "cluster": Group("cluster"),
-    "power": Group("power"),
-    "tiering": Group("tiering"),
-    "moving-in": Group("migration state testing"),
-    "origins": Group("origins"),
-    "history": Group("history"),
-    "mutants": Group("mutants"),
-    "clients": Group("clients"),
-    "applications": Group("applications", arguments=("--timeout", "1800"), jobs_per_cpu=1),
-    "pythons": Group("pythons", arguments=("--timeout", "900"), is_serial=True),
-    "helm": Group("helm"),
-    "prometheus": Group("prometheus"),
-    "console": Group("console"),
-    "pages": Group("pages"),
-    "long-way": Group("s3", f"(not full or each_path) and {USUAL}", {"BLEEPSTORE_SERVER_SHORT_WAY": "false"}),
+    "s3": Group("api/s3 api/conformance"),
+    "server": Group("system/server"),
+    "security": Group("api/security api/iam api/admin", has_random_hashes=True),
+    "released": Group("system/released"),
+    "reliability": Group("system/reliability"),
+    "backup": Group("system/backup"),
+    "cluster": Group("system/cluster"),
+    "power": Group("system/power"),
+    "tiering": Group("system/tiering"),
+    "moving-in": Group("system/migration api/state clients/pytest_plugin"),
+    "origins": Group("api/origins"),
+    "history": Group("api/history"),
+    "mutants": Group("system/mutants"),
+    "clients": Group("clients/tools"),
+    "applications": Group("clients/applications", arguments=("--timeout", "1800"), jobs_per_cpu=1),
+    "pythons": Group("packaging/pythons", arguments=("--timeout", "900"), is_serial=True),
+    "helm": Group("packaging/helm"),
+    "prometheus": Group("system/prometheus"),
+    "console": Group("api/console"),
+    "pages": Group("packaging/pages"),
+    "long-way": Group("api/s3", f"(not full or each_path) and {USUAL}", {"BLEEPSTORE_SERVER_SHORT_WAY": "false"}),
     "hooked": Group(
-        "s3 conformance iam",
+        "api/s3 api/conformance api/iam",
         f"(not full or each_path) and {USUAL}",
         {"BLEEPSTORE_SERVER_EXTENSION": str(ROOT / "tests/support/empty_hooks.py")},
     ),
@@ -105,15 +108,15 @@ FULL = {
     "s3-cluster-degraded": in_cluster(on_cluster.DEGRADED, EACH_STORE),
     # Mutants are excluded, because only the fixed examples are certain to detect them.
     "random": Group(
-        "unit contract server iam reliability/models/test_reference_model.py",
+        "unit contract system/server api/iam system/reliability/models/test_reference_model.py",
         f"hypothesis and not full and {USUAL}",
         arguments=("-k", "not mutant"),
         has_random_examples=True,
         has_random_hashes=True,
     ),
-    "image": Group("image", "image", arguments=("--timeout", "3600"), is_serial=True, needs_containers=True),
+    "image": Group("packaging/image", "image", arguments=("--timeout", "3600"), is_serial=True, needs_containers=True),
     "kubernetes": Group(
-        "kubernetes",
+        "packaging/kubernetes",
         "image",
         arguments=("--timeout", "3600"),
         is_serial=True,
@@ -123,15 +126,17 @@ FULL = {
 }
 OTHERS = {
     "quick": Group(QUICK, QUICK_MARKS, {PYTHON_ONLY: "1"}, jobs_per_cpu=1),
-    "ci-chart": Group("helm", CI_MARKS),
-    "ci-clients": Group("clients", CI_MARKS),
+    "ci-chart": Group("packaging/helm", CI_MARKS),
+    "ci-clients": Group("clients/tools", CI_MARKS),
     "ci-engines": Group(QUICK, CI_MARKS),
     "ci-postgres-aws": replace(on("aws+metadata-postgres"), paths=SMOKE, marks=USUAL, is_serial=True),
     "ci-rqlite": replace(on("metadata-raft"), paths=SMOKE, marks=USUAL, is_serial=True),
-    "ci-durability": Group("reliability power migration/minio/volume migration/slashes", CI_MARKS),
-    "ci-cluster": Group("cluster", CI_MARKS),
+    "ci-durability": Group(
+        "system/backup system/reliability system/power system/migration/volume system/migration/slashes", CI_MARKS
+    ),
+    "ci-cluster": Group("system/cluster", CI_MARKS),
     "nightly": Group(
-        f"{QUICK} clients cluster migration reliability",
+        f"{QUICK} clients/tools system/cluster system/migration system/reliability system/backup",
         "not image",
         {"BLEEPSTORE_TEST_PROFILE": "nightly"},
         ("--timeout", "14400", "-k", "not mutant"),
@@ -140,7 +145,7 @@ OTHERS = {
     ),
     "limits": Group("limits", "", arguments=("--timeout", "1500"), is_serial=True, needs_containers=True),
     "endpoint": Group(
-        "s3", environ={name: os.environ.get(name, "") for name in ENDPOINT}, arguments=("-rfE",), is_serial=True
+        "api/s3", environ={name: os.environ.get(name, "") for name in ENDPOINT}, arguments=("-rfE",), is_serial=True
     ),
 }
 

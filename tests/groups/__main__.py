@@ -22,10 +22,10 @@ from typing import IO
 
 from pytest import ExitCode  # noqa: PT013
 
+from tests.api.s3 import endpoint
 from tests.groups import FULL, ON_BACKENDS, OTHERS, Group, changes, group_of, runner
 from tests.groups.passes import Passes
 from tests.groups.runner import Result
-from tests.s3 import endpoint
 
 OUTCOMES = {ExitCode.OK: "passed", ExitCode.NO_TESTS_COLLECTED: "no tests"}
 
@@ -82,7 +82,7 @@ def parse(words: list[str]) -> tuple[dict[str, Group], argparse.Namespace]:
 
     if "endpoint" in groups:
         if any(re.match(r"(\./)?tests(?!/s3\b)(/|$)", each) for each in options.arguments):
-            parser.error("only the tests in tests/s3 can run against an endpoint")
+            parser.error("only the tests in tests/api/s3 can run against an endpoint")
     elif os.environ.get(endpoint.URL):
         print(f"These tests start their own servers. To test the server at ${endpoint.URL}, run `make test-endpoint`.")
     return groups, options

@@ -16,12 +16,12 @@ from tests.groups import FULL
 # that use them, and any other path selects every group.
 AFFECTED = {
     "app/bleepstore/admin": "security server s3 clients console moving-in origins history cluster",
-    "app/bleepstore/backup": "s3 server released reliability mutants tiering cluster power",
+    "app/bleepstore/backup": "backup s3 server released reliability mutants tiering cluster power",
     "app/bleepstore/migration": "moving-in origins image",
     "app/bleepstore/cluster": "*cluster* power tiering released image kubernetes",
     "app/bleepstore/console": "console security",
     "app/bleepstore/container": "image clients server",
-    "app/bleepstore/events": "contract s3 server security released reliability clients",
+    "app/bleepstore/events": "backup contract s3 server security released reliability clients",
     "app/bleepstore/grpc_api": "server security clients",
     "app/bleepstore/healing": "server released reliability mutants *cluster* power tiering on-erasure",
     "app/bleepstore/history": "history released s3 security console mutants cluster",
@@ -39,7 +39,7 @@ AFFECTED = {
     ".ci": "image kubernetes",
     ".github": "",
     "Dockerfile": "image kubernetes",
-    "tests/applications": "applications",
+    "tests/clients/applications": "applications",
     "tests/limits": "",
 }
 _IMPORT = re.compile(r"from (tests[\w.]*) import (\([^)]*\)|.*)")

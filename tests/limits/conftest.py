@@ -7,7 +7,7 @@ from typing import Any, Protocol
 
 import pytest
 
-from tests.guard import long_timeouts
+from tests.support.guard import long_timeouts
 
 PROPERTY = "figure"
 

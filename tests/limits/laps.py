@@ -1,4 +1,4 @@
-"""A stopwatch that benchmarks pass to the scenarios of tests/server."""
+"""A stopwatch that benchmarks pass to the scenarios of tests/system/server."""
 
 from __future__ import annotations
 

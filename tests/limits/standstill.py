@@ -12,9 +12,9 @@ import time
 from collections.abc import Sequence
 from typing import Self
 
-from tests.server.wire import Answer, Wire, get
 from tests.support.process_tree import running_s
 from tests.support.servers import RunningServer
+from tests.system.server.wire import Answer, Wire, get
 
 PROBE = get("/healthz")
 REPLY_MAX_S = 120.0  # longer than any stall that a test should report

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 
+from tests.api.s3 import raw
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.limits.peak_memory import MemoryWatch
-from tests.s3 import raw
 from tests.support.jobs import ENDED, TAG, Jobs, outcome, rows
 
 OBJECTS = 500

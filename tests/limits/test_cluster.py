@@ -7,16 +7,16 @@ from collections import defaultdict
 from itertools import pairwise
 from pathlib import Path
 
-from tests.cluster import faults
-from tests.cluster.hung_disks import frozen_disk, running_on_own_disks
-from tests.cluster.outage_checks import outlast_a_minority, status, store_samples
-from tests.cluster.storm import Episode, Storm, prepared
 from tests.limits.conftest import Figure
 from tests.limits.laps import Laps
 from tests.support import footprint, process_tree
 from tests.support.cluster import Cluster
 from tests.support.namespaces import NetworkedCluster
 from tests.support.waiting import eventually
+from tests.system.cluster import faults
+from tests.system.cluster.hung_disks import frozen_disk, running_on_own_disks
+from tests.system.cluster.outage_checks import outlast_a_minority, status, store_samples
+from tests.system.cluster.storm import Episode, Storm, prepared
 
 WRITES_EACH, WRITES_MIN = 20, 20_000
 PLAN = (*faults.PROCESS_FAULTS, *faults.NETWORK_FAULTS, *faults.DISK_FAULTS)

@@ -14,10 +14,10 @@ from bleepstore.server.http.next_tick import NextTick
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.limits.laps import Laps
-from tests.server import conftest as apps
-from tests.server.conftest import StartApp
-from tests.server.fast_path.ways import stream_of
-from tests.server.http.balance_checks import (
+from tests.system.server import conftest as apps
+from tests.system.server.conftest import StartApp
+from tests.system.server.fast_path.ways import stream_of
+from tests.system.server.http.balance_checks import (
     TURNS,
     UNEVEN_MAX,
     connect_beside_a_paused_worker,
@@ -26,7 +26,7 @@ from tests.server.http.balance_checks import (
     requests_for,
     spread,
 )
-from tests.server.wire import Wire, get
+from tests.system.server.wire import Wire, get
 
 start_app = apps.start_app
 

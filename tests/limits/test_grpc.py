@@ -10,11 +10,11 @@ from typing import Any
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.limits.peak_memory import MemoryWatch
-from tests.server.grpc_api.conftest import status_of, unfinished_upload
 from tests.support.components import require_python
 from tests.support.grpc_client import MIB, connect, grpc_pid, pb
 from tests.support.ports import free_port
 from tests.support.waiting import let_pass
+from tests.system.server.grpc_api.conftest import status_of, unfinished_upload
 
 SIZE_MIB = 5 << 10
 PROCESS_MAX_MIB = 150

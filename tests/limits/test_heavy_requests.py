@@ -11,7 +11,7 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
-from tests.reliability.requests.heavy_requests import HEAVY, WAIT_MAX_S, Heavy, longest_wait_s
+from tests.system.reliability.requests.heavy_requests import HEAVY, WAIT_MAX_S, Heavy, longest_wait_s
 
 
 @pytest.mark.parametrize("heavy", HEAVY)

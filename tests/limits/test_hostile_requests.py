@@ -6,15 +6,15 @@ import time
 from pathlib import Path
 from typing import Any
 
+from tests.api.security.conftest import make_scene
+from tests.api.security.document_check import bait, send_document
+from tests.api.security.size_checks import OVERSIZED, check_bounds
+from tests.api.security.xml_attacks import ATTACKS, ROOTS
 from tests.limits.conftest import Figure
-from tests.reliability.requests.body_check import check_refused, cut_bodies, make_place
-from tests.security.conftest import make_scene
-from tests.security.document_check import bait, send_document
-from tests.security.size_checks import OVERSIZED, check_bounds
-from tests.security.xml_attacks import ATTACKS, ROOTS
 from tests.support.footprint import MIB, growth
 from tests.support.process_tree import cpu_s
 from tests.support.servers import RunningServer
+from tests.system.reliability.requests.body_check import check_refused, cut_bodies, make_place
 
 REFUSAL_MAX_MS = 100
 TRIES = 4  # retry in case the machine was busy with something else

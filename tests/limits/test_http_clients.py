@@ -11,10 +11,10 @@ import pytest
 from tests.limits.conftest import Figure
 from tests.limits.cost import cost_s
 from tests.limits.laps import Laps
-from tests.server import conftest as apps
-from tests.server.certificates import self_signed
-from tests.server.conftest import AppServer, StartApp
-from tests.server.http.body_checks import (
+from tests.system.server import conftest as apps
+from tests.system.server.certificates import self_signed
+from tests.system.server.conftest import AppServer, StartApp
+from tests.system.server.http.body_checks import (
     BODY,
     SENT_BEFORE_SILENCE,
     SILENT_BODIES,
@@ -26,10 +26,10 @@ from tests.server.http.body_checks import (
     fall_silent,
     upload_beside_paused_clients,
 )
-from tests.server.http.framing_checks import REFUSED, assert_refused
-from tests.server.http.hostile_heads import HOSTILE_SECTIONS, outcome
-from tests.server.http.response_checks import LARGE_ANSWERS, large_answer, read_slowly, stop_reading
-from tests.server.wire import get
+from tests.system.server.http.framing_checks import REFUSED, assert_refused
+from tests.system.server.http.hostile_heads import HOSTILE_SECTIONS, outcome
+from tests.system.server.http.response_checks import LARGE_ANSWERS, large_answer, read_slowly, stop_reading
+from tests.system.server.wire import get
 
 shared_app, app_server, app_certificate = apps.shared_app, apps.app_server, apps.app_certificate
 

@@ -7,10 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+from tests.api.iam.conftest import Account
+from tests.api.iam.many_users import USERS, with_users
+from tests.api.iam.web_identities import CALLERS, hanging, impatient, refusal, secured, unsigned_client
 from tests.conftest import StartServer
-from tests.iam.conftest import Account
-from tests.iam.many_users import USERS, with_users
-from tests.iam.web_identities import CALLERS, hanging, impatient, refusal, secured, unsigned_client
 from tests.limits.conftest import Figure
 from tests.support.waiting import wait_until
 

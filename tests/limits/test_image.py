@@ -6,9 +6,9 @@ import time
 
 import pytest
 
-from tests.image import conftest as containers
-from tests.image.conftest import Run, docker, put_and_get, wait_until_answered, wait_until_healthy
 from tests.limits.conftest import Figure
+from tests.packaging.image import conftest as containers
+from tests.packaging.image.conftest import Run, docker, put_and_get, wait_until_answered, wait_until_healthy
 
 pytestmark = [pytest.mark.image, pytest.mark.timeout(1_500)]  # the first test builds the image
 

@@ -13,10 +13,10 @@ import pytest
 
 from bleepstore.domain.config.reports import OPTIONAL_FIELDS
 from loadtests.support import filling
+from tests.api.s3.report_files import files_of, put_inventory, wait_for_manifest
 from tests.limits.conftest import Figure
 from tests.limits.peak_memory import MemoryWatch
 from tests.limits.standstill import Probes
-from tests.s3.report_files import files_of, put_inventory, wait_for_manifest
 from tests.support.components import require_python
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer

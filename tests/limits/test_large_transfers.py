@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.clients.conftest import certificate  # noqa: F401 - a fixture
-from tests.clients.large import MIB, SIZES, one_worker, transfer
+from tests.clients.tools.conftest import certificate  # noqa: F401 - a fixture
+from tests.clients.tools.large import MIB, SIZES, one_worker, transfer
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.limits.peak_memory import MemoryWatch

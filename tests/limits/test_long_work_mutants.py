@@ -7,8 +7,8 @@ from collections.abc import Callable
 import pytest
 
 from tests.limits.conftest import Figure
-from tests.mutants.conftest import StartMutant, start_mutant  # noqa: F401 - a fixture
-from tests.reliability.requests.heavy_requests import WAIT_MAX_S, Heavy, attributes, longest_wait_s, wildcards
+from tests.system.mutants.conftest import StartMutant, start_mutant  # noqa: F401 - a fixture
+from tests.system.reliability.requests.heavy_requests import WAIT_MAX_S, Heavy, attributes, longest_wait_s, wildcards
 
 
 @pytest.mark.parametrize(

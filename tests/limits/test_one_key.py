@@ -6,8 +6,8 @@ import time
 from typing import Any
 
 from tests.limits.conftest import Figure
-from tests.reliability.concurrency.races import check_one_key
 from tests.support.servers import RunningServer
+from tests.system.reliability.concurrency.races import check_one_key
 
 
 def test_throughput_of_one_key_with_sixteen_writers_and_sixteen_readers(

@@ -14,17 +14,17 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
-from tests.reliability.caller import Caller
-from tests.reliability.commands import service_checks as hanging_back_end, suspension_checks as stopped
-from tests.reliability.outages import (
-    full_disk_checks as full_disk,
-    gateway_checks as hanging_gateway,
-    locked_database_checks as locked,
-)
 from tests.support.fault_proxy import FaultProxy
 from tests.support.process_tree import queued_s
 from tests.support.servers import RunningServer
 from tests.support.waiting import wait_until
+from tests.system.reliability.caller import Caller
+from tests.system.reliability.commands import service_checks as hanging_back_end, suspension_checks as stopped
+from tests.system.reliability.outages import (
+    full_disk_checks as full_disk,
+    gateway_checks as hanging_gateway,
+    locked_database_checks as locked,
+)
 
 HOLD_S = 3.0
 PAUSE_S = 0.002  # between probes, so that probing does not keep the server's core busy

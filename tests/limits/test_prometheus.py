@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from tests.limits.conftest import Figure
-from tests.prometheus.conftest import running_scene
 from tests.support.waiting import wait_until
+from tests.system.prometheus.conftest import running_scene
 
 
 def test_a_scrape_is_quick(tmp_path: Path, figure: Figure) -> None:

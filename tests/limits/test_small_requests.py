@@ -9,9 +9,9 @@ from contextlib import suppress
 from bleepstore.core.archives.tar_reader import EXTENDED_MAX_BYTES, RECORDS_MAX, TarReader
 from bleepstore.domain.errors import InvalidRequest
 from bleepstore.s3.views.objects.downloads import LIST_MAX_BYTES, _keys_in
+from tests.api.s3.tars import entry
 from tests.limits.conftest import Figure
 from tests.limits.cost import cost_s
-from tests.s3.tars import entry
 
 
 def test_invalid_key_list_is_rejected_with_little_memory(figure: Figure) -> None:

@@ -16,11 +16,11 @@ from bleepstore.domain.types import Content, NewBucket, NewVersion
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
-from tests.reliability.caller import Caller
-from tests.reliability.requests.abort_checks import warmed_up
-from tests.server.processes.embedded_use import use
 from tests.support.footprint import MIB, own_bytes, resident_bytes
 from tests.support.servers import RunningServer
+from tests.system.reliability.caller import Caller
+from tests.system.reliability.requests.abort_checks import warmed_up
+from tests.system.server.processes.embedded_use import use
 
 START_MAX_S = 0.7
 STARTS = 5

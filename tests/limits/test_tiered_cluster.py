@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.faults import TIER_FAULTS
 from tests.limits.conftest import Figure
-from tests.tiering.conftest import cluster_on_minio
-from tests.tiering.storm_checks import HOT_TIERS, endure_and_rebuild
+from tests.system.cluster.faults import TIER_FAULTS
+from tests.system.tiering.conftest import cluster_on_minio
+from tests.system.tiering.storm_checks import HOT_TIERS, endure_and_rebuild
 
 WRITES_EACH, WRITES_MIN = 60, 20_000
 HOT_MAX_BYTES = 64 << 20

@@ -6,15 +6,15 @@ import random
 import time
 from collections.abc import Collection, Iterable
 
+from tests.api.security.conftest import guarded, make_scene, user_keys, users_setting  # noqa: F401 - a fixture
+from tests.api.security.existence import ADVANTAGE_MAX, DIFFERENCE_MAX, PAIRS, compare
+from tests.api.security.guessing import PER_MIN, WRONG, requests_of, stored, strict
 from tests.limits.conftest import Figure
-from tests.mutants.conftest import StartMutant, start_mutant  # noqa: F401 - a fixture
-from tests.security.conftest import guarded, make_scene, user_keys, users_setting  # noqa: F401 - a fixture
-from tests.security.existence import ADVANTAGE_MAX, DIFFERENCE_MAX, PAIRS, compare
-from tests.security.guessing import PER_MIN, WRONG, requests_of, stored, strict
-from tests.server.wire import Wire
 from tests.support.exchange import exchange
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, sign
+from tests.system.mutants.conftest import StartMutant, start_mutant  # noqa: F401 - a fixture
+from tests.system.server.wire import Wire
 
 __all__ = ["stored", "strict"]  # fixtures
 

@@ -8,11 +8,12 @@ from pathlib import Path
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.limits.laps import Laps
-from tests.server import conftest as apps
-from tests.server.conftest import StartApp
-from tests.server.monitoring.worker_checks import replace_workers_and_stop
-from tests.server.processes.lock_checks import LOCAL, kill_the_master_alone, start_twice
-from tests.server.processes.process_checks import (
+from tests.support.ports import free_port
+from tests.system.server import conftest as apps
+from tests.system.server.conftest import StartApp
+from tests.system.server.monitoring.worker_checks import replace_workers_and_stop
+from tests.system.server.processes.lock_checks import LOCAL, kill_the_master_alone, start_twice
+from tests.system.server.processes.process_checks import (
     flood,
     interrupt,
     kill_the_master,
@@ -20,7 +21,6 @@ from tests.server.processes.process_checks import (
     stand_still,
     stop_in_flight,
 )
-from tests.support.ports import free_port
 
 start_app = apps.start_app
 

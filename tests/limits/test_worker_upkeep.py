@@ -8,10 +8,10 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
-from tests.server.monitoring.worker_checks import lags_with_one_halted, replace_worker, wait_for_workers
-from tests.server.startup.port_checks import start_on_a_port_in_use
 from tests.support.launchers import IN_MEMORY
 from tests.support.metrics import scraped
+from tests.system.server.monitoring.worker_checks import lags_with_one_halted, replace_worker, wait_for_workers
+from tests.system.server.startup.port_checks import start_on_a_port_in_use
 
 
 @pytest.mark.parametrize("option", ["--port", "--observability.metrics_bind"])

@@ -28,11 +28,11 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Self
 
-from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.components import TOOLS, WITH_CONDA, require, require_database, require_path, require_python
 from tests.support.ports import free_port
 from tests.support.process_tree import is_stopped, tree
 from tests.support.waiting import PATIENCE_S, attempts
+from tests.system.server.certificates import LOOPBACK, self_signed
 
 USER, PASSWORD = "tester", "password-of-a-test"
 MESSAGE_MAX_BYTES = 100_000  # RabbitMQ, Kafka and NATS are set up to refuse larger messages

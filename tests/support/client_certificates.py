@@ -12,11 +12,11 @@ from typing import Any
 from cryptography.x509 import DNSName, ExtendedKeyUsageOID
 
 from tests.conftest import StartServer
-from tests.server.certificates import LOOPBACK, signed
 from tests.support.components import require_python
 from tests.support.ports import free_port
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
 from tests.support.waiting import PATIENCE_S
+from tests.system.server.certificates import LOOPBACK, signed
 
 
 class Site:

@@ -26,7 +26,7 @@ PYTHON_ONLY = "BLEEPSTORE_TEST_PYTHON_ONLY"  # Set by `make test`, which must pa
 REQUIRED = "BLEEPSTORE_REQUIRE_COMPONENTS"
 NODE_MAJOR_MIN = 20  # required by the AWS SDK for JavaScript
 TOOLS = ROOT / ".tools"  # filled by install-components.sh
-NODE_MODULES = ROOT / "tests" / "clients" / "node_modules"
+NODE_MODULES = ROOT / "tests/clients/tools/node_modules"
 WITH_CONDA = "make test-deps, with micromamba"
 WITH_GO = "make test-deps, with Go 1.21 or newer"
 
@@ -159,7 +159,7 @@ def require_node_module(name: str) -> Path:
     if int(node.removeprefix("v").partition(".")[0]) < NODE_MAJOR_MIN:
         _missing(f"node {NODE_MAJOR_MIN}", f"a newer Node.js than {node}, as Debian 13 has it")
     if not (NODE_MODULES / name / "package.json").is_file():
-        _missing(name, "make test-deps, or npm ci in tests/clients")
+        _missing(name, "make test-deps, or npm ci in tests/clients/tools")
     return NODE_MODULES.parent
 
 

@@ -50,7 +50,7 @@ def dynamodb() -> Iterator[str]:
 def cosmos(consistency: str = "Strong") -> Iterator[str]:
     """Run an in-memory test double of Cosmos DB and yield its connection string. No emulator runs stored procedures."""
     port = free_port()
-    double = ROOT / "tests" / "cosmos" / "double.js"
+    double = ROOT / "tests/support/cosmos/double.js"
     with running([require("node"), str(double), str(port), consistency], port):
         yield f"AccountEndpoint=http://127.0.0.1:{port}/;AccountKey=a2V5;"
 

@@ -1,4 +1,4 @@
-"""Selects the metadata engine for the servers of a test run: `BLEEPSTORE_TEST_METADATA=redis pytest tests/s3`.
+"""Selects the metadata engine for the servers of a test run: `BLEEPSTORE_TEST_METADATA=redis pytest tests/api/s3`.
 
 Without the variable, servers use the default engine. A database server is started once per session, and each BleepStore
 server gets its own namespace in it.

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import islice
 
-from tests.server.wire import Answer, Truncated, Wire
+from tests.system.server.wire import Answer, Truncated, Wire
 
 LANES = 4
 IN_FLIGHT_MAX = 16  # per connection

@@ -1,4 +1,4 @@
-"""Ends a Locust run after a number of requests, through tests/clients/locust_count.py."""
+"""Ends a Locust run after a number of requests, through tests/clients/tools/locust_count.py."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests import ROOT
 from tests.support.waiting import NEVER_S
 
 REQUESTS_MIN = 100
-COUNTER = ROOT / "tests/clients/locust_count.py"
+COUNTER = ROOT / "tests/clients/tools/locust_count.py"
 
 
 def counting(wanted: Collection[str], requests_min: int = REQUESTS_MIN) -> dict[str, str]:

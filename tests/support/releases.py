@@ -8,8 +8,8 @@ import tarfile
 from pathlib import Path
 
 from tests import ROOT
-from tests.released.stores import SAFELY
 from tests.support.components import missing_commit, require
+from tests.system.released.stores import SAFELY
 
 BEFORE_PATCHES = "a76e71e15fe5731909ae9f4f1a7594debeae9dab"  # 0.20.7, which came with a stock rqlited
 BEFORE_ARRIVALS = "04733c38b0e812907a3cb92d1bef594c37c84d20"  # 0.11.2, which cannot read the arrival times of replicas

@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from tests.s3 import raw
+from tests.api.s3 import raw
 from tests.support.servers import RunningServer
 
 THEN = "2020-02-22T12:00:00.123456789Z"

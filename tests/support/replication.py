@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from tests.admin.api import Admin
+from tests.api.admin.api import Admin
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 from tests.support.waiting import LONG_PATIENCE_S, wait_until

@@ -19,13 +19,13 @@ from pathlib import Path
 from typing import Any
 
 from tests import ROOT
-from tests.guard import long_timeouts
+from tests.support.guard import long_timeouts
 from tests.support.log_scan import leaks, secrets_in
 from tests.support.nowhere import NO_IDENTITY, NO_WAY_OUT
 from tests.support.ports import free_port
 from tests.support.waiting import PATIENCE_S, attempts
 
-GUARD = ROOT / "tests" / "guard"
+GUARD = ROOT / "tests/support/guard"
 STOP_TIMEOUT_S = 30 + PATIENCE_S  # a stopping server gives its requests 30 s to finish
 # The client's read timeout when the metadata is in a database, where an archive takes a thousand commits.
 ENGINE_TIMEOUT_S = 280.0

@@ -1,4 +1,4 @@
-"""Selects the storage backend for the servers of a test run: `BLEEPSTORE_TEST_STORAGE=gcp pytest tests/s3`.
+"""Selects the storage backend for the servers of a test run: `BLEEPSTORE_TEST_STORAGE=gcp pytest tests/api/s3`.
 
 Without the variable, servers use the default backend. With it, inline storage is disabled, so that every byte goes
 through the backend. A storage service is started once per session, and each server gets its own prefix in it.

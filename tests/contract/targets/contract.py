@@ -15,9 +15,9 @@ import pytest
 from bleepstore.config.values.targets import parse_target
 from bleepstore.events.targets.base import Message, Refused, Target, TargetError, Unreachable
 from bleepstore.events.targets.factory import build_target
-from tests.server.certificates import self_signed
 from tests.support.brokers import PASSWORD, Entry
 from tests.support.waiting import NEVER_S, PATIENCE_S, attempts, eventually, takes_at_least, wait_until
+from tests.system.server.certificates import self_signed
 
 Open = Callable[..., Target]
 

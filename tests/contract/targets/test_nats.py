@@ -9,9 +9,9 @@ import pytest
 
 from bleepstore.events.targets.base import Refused, Unreachable
 from tests.contract.targets.contract import Open, TargetContract, bodies, numbered, padded, send_all
-from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.brokers import Nats
 from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
+from tests.system.server.certificates import LOOPBACK, self_signed
 
 pytestmark = pytest.mark.full
 

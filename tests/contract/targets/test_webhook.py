@@ -15,10 +15,10 @@ import pytest
 
 from bleepstore.events.targets.base import Message, Refused, Unreachable
 from tests.contract.targets.contract import Open, TargetContract, numbered, send_all
-from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.brokers import MESSAGE_MAX_BYTES, PASSWORD, Entry
 from tests.support.waiting import POLL_S, let_pass, takes_at_least
 from tests.support.webhooks import Receiver, Request
+from tests.system.server.certificates import LOOPBACK, self_signed
 
 OK = b"HTTP/1.1 200 OK\r\n"
 SECRET = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"

@@ -1,6 +1,6 @@
 """Compares the combined effect of user, role, limiting and bucket policies with AWS's evaluation rules.
 
-tests/mutants/test_decision_mutants.py shows that these tests can fail.
+tests/system/mutants/test_decision_mutants.py shows that these tests can fail.
 """
 
 from __future__ import annotations
@@ -8,8 +8,8 @@ from __future__ import annotations
 import pytest
 from hypothesis import given, settings
 
-from tests.security.aws_rules import Question, Who
-from tests.security.decisions import check_decision, questions
+from tests.api.security.aws_rules import Question, Who
+from tests.api.security.decisions import check_decision, questions
 
 
 @pytest.mark.hypothesis

@@ -323,7 +323,7 @@ def test_a_wrong_secret_and_an_unknown_key_have_different_error_codes() -> None:
 def test_an_unknown_key_takes_the_same_work_as_a_wrong_secret() -> None:
     """S-22. Fails if the authenticator builds only the error that it raises.
 
-    tests/security/test_guessing.py measures the time of both cases.
+    tests/api/security/test_guessing.py measures the time of both cases.
     """
     unknown = calls_to_refuse("AKIAUNKNOWN7EXAMPLES")
     assert "compare_digest" in unknown

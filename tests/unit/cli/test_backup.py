@@ -1,4 +1,4 @@
-"""The output and errors of the backup commands. tests/reliability/backups/test_backup.py tests their effects."""
+"""The output and errors of the backup commands. tests/system/backup/test_backup.py tests their effects."""
 
 from __future__ import annotations
 

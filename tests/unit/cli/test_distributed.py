@@ -1,4 +1,4 @@
-"""The settings that `server http://node{1...4}/data{1...2}` implies. tests/cluster/test_minio_urls.py runs nodes."""
+"""The settings that `server http://node{1...4}/data{1...2}` implies. tests/system/cluster/test_minio_urls.py runs nodes."""
 
 from __future__ import annotations
 

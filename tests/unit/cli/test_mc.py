@@ -1,4 +1,4 @@
-"""What the image's `mc` answers without a server. tests/clients/image_mc/ has the rest."""
+"""What the image's `mc` answers without a server. tests/clients/tools/image_mc/ has the rest."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Preparations for dropping root privileges. tests/image tests the whole procedure in a container."""
+"""Preparations for dropping root privileges. tests/packaging/image tests the whole procedure in a container."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The rules by which a node decides to form a cluster, or to take part in one. tests/cluster has them at work."""
+"""The rules by which a node decides to form a cluster, or to take part in one. tests/system/cluster has them at work."""
 
 from __future__ import annotations
 

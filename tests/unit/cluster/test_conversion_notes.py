@@ -1,4 +1,4 @@
-"""The system properties that `cluster init` carries over. tests/cluster/test_conversion.py runs the command."""
+"""The system properties that `cluster init` carries over. tests/system/cluster/test_conversion.py runs the command."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The choice of the log from which a cluster continues, and the wait for its nodes. tests/cluster has them at work."""
+"""The choice of the log from which a cluster continues, and the wait for its nodes. tests/system/cluster has them at work."""
 
 from __future__ import annotations
 

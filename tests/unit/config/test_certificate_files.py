@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PrivateFormat
 
 from bleepstore.config import ConfigError, load_config
 from bleepstore.server.certificate import client_cas
-from tests.server.certificates import self_signed
+from tests.system.server.certificates import self_signed
 
 
 def new_pair(place: Path) -> tuple[str, str]:

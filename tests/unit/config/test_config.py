@@ -206,7 +206,7 @@ OTHERS = ("scrape_configs:", "services:", "buckets:", "storage:\n  s3:", "dbs:",
 
 
 def test_yaml_in_the_documentation_is_a_valid_configuration(tmp_path: Path) -> None:
-    values = (ROOT / "docs/start/kubernetes.md").read_text()  # chart values, which tests/helm renders
+    values = (ROOT / "docs/start/kubernetes.md").read_text()  # chart values, which tests/packaging/helm renders
     blocks = [block.split("```")[0] for block in pages().replace(values, "").split("```yaml\n")[1:]]
     ours = [block for block in blocks if not block.startswith(OTHERS)]
     assert len(ours) > 4

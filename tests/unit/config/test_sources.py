@@ -17,9 +17,9 @@ from bleepstore.cli import commands
 from bleepstore.config import Config, all_settings, load_config
 from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Setting, Size
 from bleepstore.config.paths.relative import FilePath
-from tests.server.certificates import self_signed
 from tests.support.cases import for_each
 from tests.support.commands import MASTER_KEY
+from tests.system.server.certificates import self_signed
 
 SETTINGS = all_settings()
 PARSER = commands._settings_parser()

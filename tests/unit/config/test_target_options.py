@@ -15,7 +15,7 @@ from bleepstore.config.kinds import Choice, Flag, Integer, Kind
 from bleepstore.config.paths.relative import FilePath
 from bleepstore.config.values.targets import TYPES
 from bleepstore.events.targets.factory import DRIVERS, build_target
-from tests.server.certificates import LOOPBACK, signed
+from tests.system.server.certificates import LOOPBACK, signed
 
 # With TLS, because the certificate options need it.
 SCHEMES = {"webhook": "https", "redis": "rediss", "rabbitmq": "amqps", "nats": "tls"}

@@ -16,7 +16,7 @@ from bleepstore.events.notifications import origin, targets
 from bleepstore.events.notifications.config import consumer_name, send_test
 from bleepstore.events.notifications.notifier import REFUSALS_MAX, Notifier
 from bleepstore.events.queue import dead_letters
-from tests.s3.notified import MINIO_ARN, rule, webhooks
+from tests.api.s3.notified import MINIO_ARN, rule, webhooks
 from tests.support.webhooks import Receiver
 from tests.support.workspaces import declare_bucket, in_memory
 

@@ -1,7 +1,7 @@
 """Draws a history of faults and operator actions from a seed, and tests what the status promises after each of them.
 
 The disks are real directories, and the backend, the healer, the sweep and the changes of the layout are the product's.
-Only the network is left out: a node opens the directories of the others. tests/cluster/test_verdict.py has real nodes.
+Only the network is left out: a node opens the directories of the others. tests/system/cluster/test_verdict.py has real nodes.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ from bleepstore.domain.policy.parser import load, parse
 from bleepstore.domain.policy.patterns import no_values
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.migration.minio.policies import for_anonymous, with_our_account
-from tests.iam.stores import FOREIGN, arn, reading
+from tests.api.iam.stores import FOREIGN, arn, reading
 
 
 def test_a_deny_with_another_number_is_copied_and_a_grant_is_not():

@@ -15,7 +15,7 @@ from bleepstore.migration.minio.volume import buckets, catalog, decryption, iden
 from bleepstore.migration.minio.volume.drives import Drives, parse_format
 from bleepstore.migration.minio.volume.obstacles import Obstacle
 from bleepstore.migration.report import Report
-from tests.migration.volume import editing, sample
+from tests.system.migration.volume import editing, sample
 
 NESTED = b"\xdc\x0f\xff" * 2_000  # each list declares 4,095 values, and begins with another
 MANY = b"\xdd" + (200_000).to_bytes(4) + b"\x90" * 200_000

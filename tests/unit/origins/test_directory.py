@@ -1,4 +1,4 @@
-"""A directory as an origin, on real files. tests/origins/test_mounts.py has the cases that need a mount."""
+"""A directory as an origin, on real files. tests/api/origins/test_mounts.py has the cases that need a mount."""
 
 import ctypes
 import os

@@ -1,4 +1,4 @@
-"""`make dist` says what is wrong before it builds anything. tests/image/test_release.py tests its files."""
+"""`make dist` says what is wrong before it builds anything. tests/packaging/image/test_release.py tests its files."""
 
 from __future__ import annotations
 

@@ -340,7 +340,7 @@ def of_locks(world: World) -> None:
 
 
 def of_select(world: World) -> None:
-    """A valid query needs the extra `select`, so only tests/s3/objects/test_select.py sends one."""
+    """A valid query needs the extra `select`, so only tests/api/s3/objects/test_select.py sends one."""
     world.ask("PUT", "/box2/table", b"a")
     assert world.ask("POST", "/box2/table?select&select-type=2", tagged("SelectRequest", "")).status == 400
     world.ask("DELETE", "/box2/table")

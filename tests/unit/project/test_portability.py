@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from tests import ROOT
-from tests.pythons.like_macos import LINUX_ONLY
+from tests.packaging.pythons.like_macos import LINUX_ONLY
 
 APP = ROOT / "app/bleepstore"
 DIFFERENT = {"os": "fsync|sendfile", "socket": "SOCK_SEQPACKET|SO_RCVLOWAT", "select": "POLLHUP", "sys": "platform"}
@@ -19,7 +19,7 @@ EXEMPT = (
     "storage/erasure/isa_l.py",
     "storage/erasure/memory.py",
 )
-# These have a fallback, which tests/pythons exercises.
+# These have a fallback, which tests/packaging/pythons exercises.
 READERS_OF_PROC = {
     "core/clock/store_clock.py",
     "core/leases.py",

@@ -25,11 +25,11 @@ def test_no_file_imports_from_a_test_module() -> None:
 @pytest.mark.parametrize(
     ("source", "names"),
     [
-        ("from tests.s3.test_a import put", ["test_a"]),
-        ("from tests.s3 import raw, test_a as a", ["test_a"]),
-        ("from tests.s3 import (\n    raw,\n    test_a,\n)", ["test_a"]),
-        ("def f():\n    import tests.s3.test_a", ["test_a"]),
-        ("from tests.s3.raw import latest_reply  # as in test_a.py", []),
+        ("from tests.api.s3.test_a import put", ["test_a"]),
+        ("from tests.api.s3 import raw, test_a as a", ["test_a"]),
+        ("from tests.api.s3 import (\n    raw,\n    test_a,\n)", ["test_a"]),
+        ("def f():\n    import tests.api.s3.test_a", ["test_a"]),
+        ("from tests.api.s3.raw import latest_reply  # as in test_a.py", []),
     ],
 )
 def test_every_form_of_import_is_found(source: str, names: list[str]) -> None:

@@ -99,7 +99,7 @@ def test_a_run_resumes_only_what_has_passed_whole_on_the_same_commit(tmp_path: P
     (tmp_path / "app").symlink_to(ROOT / "app")
     for name in ("pages", "pythons"):
         sample = f"import os\ndef test_sample():\n    assert os.environ.get('FAIL') != '{name}'\n"
-        (tmp_path / "tests" / name / "test_sample.py").write_text(sample)
+        (tmp_path / "tests/packaging" / name / "test_sample.py").write_text(sample)
     git("init")
     git("add", ".")
     git("commit", "-m", "first")
@@ -110,7 +110,7 @@ def test_a_run_resumes_only_what_has_passed_whole_on_the_same_commit(tmp_path: P
     assert resume("pages", "pythons", FAIL="pages") == {"pages": "passed earlier", "pythons": "passed"}
     assert outcomes(run("pythons", cwd=tmp_path, FAIL="pythons")) == {"pythons": "FAILED"}
     assert resume("pythons") == {"pythons": "passed"}
-    (tmp_path / "tests/pages/new file.txt").touch()
+    (tmp_path / "tests/packaging/pages/new file.txt").touch()
     assert resume("--since", "HEAD") == {"unit": "no tests", "pages": "passed"}
     git("add", ".")
     git("commit", "-m", "second")
@@ -122,7 +122,7 @@ def test_a_run_resumes_only_what_has_passed_whole_on_the_same_commit(tmp_path: P
     [
         ("app/bleepstore/console/app.py", {"console", "unit"}, {"cluster"}),
         ("helm/bleepstore/values.yaml", {"helm", "kubernetes"}, {"s3"}),
-        ("tests/s3/kinds.py", {"s3", "on-aws"}, {"helm"}),
+        ("tests/api/s3/kinds.py", {"s3", "on-aws"}, {"helm"}),
         ("tests/support/brokers.py", {"contract", "server"}, {"pages"}),
         ("tests/support/ports.py", set(FULL), set()),
         ("app/bleepstore/core/store.py", set(FULL), set()),
@@ -166,9 +166,9 @@ def test_ctrl_c_lets_the_tests_clean_up(tmp_path: Path) -> None:
 
 
 def test_only_the_tests_of_s3_run_against_an_endpoint() -> None:
-    done = run("endpoint", "--", "tests/iam")
+    done = run("endpoint", "--", "tests/api/iam")
     assert done.returncode == 2
-    assert "only the tests in tests/s3" in done.stderr
+    assert "only the tests in tests/api/s3" in done.stderr
 
 
 def test_make_test_rejects_external_programs_even_if_they_are_installed(monkeypatch: pytest.MonkeyPatch) -> None:

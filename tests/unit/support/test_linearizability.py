@@ -8,7 +8,7 @@ from collections import Counter
 
 import pytest
 
-from tests.cluster.linearizability import ABSENT, Operation, first_violation
+from tests.system.cluster.linearizability import ABSENT, Operation, first_violation
 
 A, B = Operation(1, 2, leaves="a"), Operation(3, 4, leaves="b")
 ANOMALIES = {

@@ -1,4 +1,4 @@
-"""tests/guard/long_timeouts.py overrides every timeout that it lists, in a process with a test server's environment."""
+"""tests/support/guard/long_timeouts.py overrides every timeout that it lists, in a process with a test server's environment."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 from tests import ROOT
-from tests.guard.long_timeouts import TIMEOUTS, real_timeouts
 from tests.support.cases import for_each
+from tests.support.guard.long_timeouts import TIMEOUTS, real_timeouts
 from tests.support.servers import RunningServer
 from tests.support.waiting import NEVER_S
 

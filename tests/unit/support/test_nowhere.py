@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.guard.sitecustomize import gives_identities
+from tests.support.guard.sitecustomize import gives_identities
 from tests.support.nowhere import ADDRESS, NO_IDENTITY, NO_WAY_OUT
 from tests.support.servers import RunningServer
 

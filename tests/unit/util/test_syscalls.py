@@ -1,4 +1,4 @@
-"""Calls whose names exist, but which the kernel refuses. tests/pythons covers the names that are missing."""
+"""Calls whose names exist, but which the kernel refuses. tests/packaging/pythons covers the names that are missing."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Every text input that a user supplies, in every form in which it may be saved.
 
-tests/admin/test_inputs.py covers the inputs of `bleepstore admin`.
+tests/api/admin/test_inputs.py covers the inputs of `bleepstore admin`.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from bleepstore.config.sources.readers import SECRET_FILES
 from bleepstore.server.certificate import Certificate, check_certificate
 from bleepstore.util.text_files import SECRET_MAX_BYTES, TEXT_MAX_BYTES, read_secret
 from tests.contract.metadata.importing import BRANCHED, appended
-from tests.server.certificates import self_signed
 from tests.support.cases import for_each
 from tests.support.components import require_python
 from tests.support.saved_as import ENCODED, WAYS, saved_as
+from tests.system.server.certificates import self_signed
 
 SECRET = "a-secret:#of-a-test"
 ONE, TWO = (base64.b64encode(bytes([each]) * 32).decode() for each in (1, 2))

@@ -12,7 +12,7 @@
 A copy from MinIO gets all of these. A policy that arrives through MinIO's admin API may have been written for either
 reading, so it is only `restricted` (specs/decisions/0101).
 
-tests/migration/volume/test_rights.py compares the results with those of real MinIO releases.
+tests/system/migration/volume/test_rights.py compares the results with those of real MinIO releases.
 """
 
 from __future__ import annotations

@@ -18,7 +18,7 @@ from bleepstore.core.archives.tar_reader import (
     TarReader,
 )
 from bleepstore.domain.errors import EntityTooLarge, IncompleteBody, InvalidRequest
-from tests.s3.tars import entry, tar
+from tests.api.s3.tars import entry, tar
 
 MIB = 1 << 20
 

@@ -18,7 +18,7 @@ from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.kv import garbage_check, layout
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.rows import RefCount, dump_ref_count
-from tests.guard import no_safety_net
+from tests.support.guard import no_safety_net
 from tests.unit.core.world import BUCKET, OWNER, World
 
 Check = Callable[[World], None]

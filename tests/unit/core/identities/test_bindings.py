@@ -22,7 +22,7 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.policy.model import ALLOWED
 from bleepstore.domain.policy.patterns import no_values
 from bleepstore.metadata import properties
-from tests.iam.stores import FOREIGN, SHOP_NUMBER, TENANTS, arn, assuming
+from tests.api.iam.stores import FOREIGN, SHOP_NUMBER, TENANTS, arn, assuming
 from tests.support.faulty import Countdown, Crash, faulty
 from tests.support.iam_users import policy
 from tests.support.workspaces import declare_bucket, in_memory

@@ -16,11 +16,11 @@ from botocore.exceptions import ClientError
 
 from bleepstore.metadata.rqlite.client import RqliteClient
 from bleepstore.metadata.rqlite.store import RqliteStore
-from tests.server.wire import Wire
 from tests.support.databases import Rqlite
 from tests.support.fault_proxy import ALWAYS, Exchange, Fault, FaultProxy, answer, passing
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, anonymous, aws_chunked, sign
+from tests.system.server.wire import Wire
 from tests.unit.metadata.engines.rqlite_scenes import QUERY, node  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.ci

@@ -17,11 +17,11 @@ from bleepstore.metadata.rqlite import client as rqlite_client
 from bleepstore.metadata.rqlite.client import RqliteClient, StatementFailed
 from bleepstore.metadata.rqlite.store import client_of
 from tests.contract.patience import lift, set_default
-from tests.server.certificates import self_signed
 from tests.support.databases import Database, Rqlite
 from tests.support.fault_proxy import ALWAYS, Action, Exchange, Fault, FaultProxy, answer, hang
 from tests.support.ports import free_port
 from tests.support.waiting import NEVER_S, PATIENCE_S
+from tests.system.server.certificates import self_signed
 
 WRITE = [("DELETE FROM notes", {})]
 DONE = b'{"results": [{"rows_affected": 1}]}'

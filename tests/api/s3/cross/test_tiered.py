@@ -1,0 +1,16 @@
+"""The cross test on the tiered backend, whose log must record all that a tool changes."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.api.s3.cross.site import TIERED, Tool, check_tool
+from tests.api.s3.cross.tools import TOOLS
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("tool", TOOLS)
+def test_every_kind_of_object_survives_each_tool_and_the_sweep(tool: Tool, tmp_path: Path) -> None:
+    check_tool(tool, tmp_path, backend=TIERED)

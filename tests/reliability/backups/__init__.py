@@ -1,1 +1,0 @@
-"""Backups, safety copies, and restoring from them."""

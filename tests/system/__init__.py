@@ -1,0 +1,1 @@
+"""Servers and clusters as an operator runs them: their processes, commands, failures and stored formats."""

@@ -1,0 +1,1 @@
+"""Backups, safety copies, exports, and restoring from them."""

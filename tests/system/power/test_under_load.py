@@ -1,0 +1,62 @@
+"""Every set-up returns by itself after power cuts at seeded moments, with all that it has acknowledged."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.support import tiers
+from tests.support.servers import RunningServer
+from tests.system.power.disks import FILE_SYSTEMS, Kept
+from tests.system.power.gate import nth
+from tests.system.power.sites import FOUR_DISKS, ONE_PROCESS, THREE_NODES, Site
+
+pytestmark = pytest.mark.timeout(1_800)
+
+CUTS = {**dict.fromkeys(ONE_PROCESS, 6), FOUR_DISKS: 8, THREE_NODES: 8, "tiered-cluster": 5}  # on each file system
+WRITES_MIN, CALLS_MAX = 10, 150
+
+
+def cut_under_load(site: Site) -> None:
+    """Cut at a drawn call of any process, some time after the first writes have been acknowledged."""
+    wanted = site.load.acknowledged + WRITES_MIN
+    site.gate.stop_at(nth(site.dice.randrange(CALLS_MAX), lambda _: site.load.acknowledged >= wanted))
+    with site.load.running(site.servers):
+        try:
+            site.wait(lambda: site.gate.held, "the drawn call")
+        finally:
+            site.kill()
+    site.cut()
+
+
+@pytest.mark.parametrize("file_system", FILE_SYSTEMS)
+@pytest.mark.parametrize("setup", CUTS)
+def test_cuts_under_load_lose_nothing(tmp_path: Path, setup: str, file_system: str) -> None:
+    with Site.built(setup, tmp_path, file_system) as site:
+        site.start()
+        for _ in range(CUTS[setup]):
+            cut_under_load(site)
+            site.assert_returns_whole()
+        if site.cold:
+            site.succeed("tier", "flush")
+            site.kill()
+            site.gate.submit(site.cold[0].start).result()
+            environ = {name: value for name, value in site.servers[0].environ.items() if "TEST" not in name}
+            copy = tiers.rebuilt(RunningServer(tmp_path, environ=environ), tmp_path / "rebuilt", "--read-only")
+            site.cold.append(copy)
+            assert site.load.complaints([copy.start()]) == [], "the cold tier alone lacks something"
+        else:
+            if setup in ONE_PROCESS:
+                site.stop()  # some engines admit only one process
+            site.assert_sound()
+
+
+def test_a_server_that_does_not_sync_its_commits_is_found(tmp_path: Path) -> None:
+    with Site.built("one-disk", tmp_path) as site:
+        site.servers[0].environ |= {"BLEEPSTORE_METADATA_SQLITE_SYNCHRONOUS": "normal"}
+        site.servers[0].environ |= {"BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "3600"}  # the sweep would sync
+        site.start()
+        site.cut(Kept.NOTHING)
+        with pytest.raises(AssertionError, match="lost: "):
+            site.assert_returns_whole()
