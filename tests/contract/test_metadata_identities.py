@@ -6,11 +6,10 @@ from collections.abc import Sequence
 
 import pytest
 
-from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.metadata.engines.memory import MemoryStore
-from bleepstore.metadata.features.identities import Identities, IdentityEdit
+from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.metadata.kv.identities import KeyedIdentities
-from tests.contract.metadata.identities import IdentityContract, add
+from tests.contract.metadata.identities import IdentityContract
 from tests.contract.runner import Finder, Patch, Seed, first_failure
 
 
@@ -62,14 +61,3 @@ def test_the_contract_detects_an_injected_fault(seed: Seed, monkeypatch: pytest.
     assert first_failure(IdentityContract, MemoryStore, MUTANTS[seed]) is None, "the test fails without the fault"
     seed(Patch(monkeypatch))
     assert first_failure(IdentityContract, MemoryStore, MUTANTS[seed]) is not None
-
-
-def test_an_engine_without_identity_support_reads_as_empty_and_rejects_changes() -> None:
-    engine = Identities()
-    assert (engine.keeps_identities, engine.identity("user", "ann"), engine.identities("user", "", 10)) == (
-        False,
-        None,
-        (),
-    )
-    with pytest.raises(S3NotImplemented, match="keeps no users"):
-        engine.change_identities([add("user", "ann")])

@@ -60,7 +60,7 @@ class AdminAuthenticator:
         # Compare in constant time, so that the response time does not reveal how much of a guess is correct.
         if not hmac.compare_digest(given.encode("utf-8", "surrogateescape"), wanted.encode()):
             raise WrongToken
-        root = self._server.store.identities().root if self._server.store.metadata.keeps_identities else _NOBODY
+        root = self._server.store.identities().root
         return Principal(root.id, TOKEN_NAME, is_root=True)
 
     def _signed(self, method: str, target: str, headers: Headers, wire: Wire) -> tuple[Principal, bytes]:
@@ -74,9 +74,6 @@ class AdminAuthenticator:
         if is_checked and not authenticated.payload.sha256 and (wire.length or wire.is_chunked):
             raise InvalidRequest(f"Sign the body too: {payload_mode.HEADER} has to be its SHA-256.")
         return authenticated.principal, _body(target, wire, authenticated, headers)
-
-
-_NOBODY: Final = Principal("")
 
 
 def _body(target: str, wire: Wire, authenticated: Authenticated, headers: Headers) -> bytes:

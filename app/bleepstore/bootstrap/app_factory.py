@@ -332,10 +332,10 @@ def _credential_finder(config: Config, store: Store) -> Callable[[str], Credenti
 
     The function searches the configuration first, and then the IAM identities stored in the metadata.
     """
-    fixed, has_identities = credentials(config).get, store.metadata.keeps_identities
+    fixed = credentials(config).get
 
     def find_credential(access_key: str) -> Credential | None:
-        return fixed(access_key) or (store.identities().credential(access_key, time.time()) if has_identities else None)
+        return fixed(access_key) or store.identities().credential(access_key, time.time())
 
     return find_credential
 

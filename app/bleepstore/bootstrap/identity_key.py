@@ -25,8 +25,6 @@ def prepare_identity_key(config: Config, store: Store, warn: Callable[[str], obj
 
     A spare that cannot be saved, as on a full disk, only causes a warning.
     """
-    if not store.metadata.keeps_identities:
-        return
     has_key, path = properties.IDENTITY_KEY.text(store.metadata) is not None, config.auth.spare_identity_key_file
     if has_key:
         store.identities().key.check()

@@ -19,7 +19,7 @@ NAMED_MAX: Final = 200  # further affected policies are only counted
 
 
 def review_if_few(store: Store, warn: Callable[[str], object]) -> None:
-    if store.metadata.keeps_identities and _are_few(store):
+    if _are_few(store):
         _review(store, warn)
 
 
@@ -30,7 +30,7 @@ def review_if_many(store: Store) -> None:
         getLogger("bleepstore.identities").warning("policy.affected", extra={"reason": text})
 
     try:
-        if store.metadata.keeps_identities and not _are_few(store):
+        if not _are_few(store):
             _review(store, warn)
     except S3Error as error:
         warn(f"the stored policies could not be checked: {error}")

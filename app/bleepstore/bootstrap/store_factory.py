@@ -41,15 +41,14 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
     If `counters` is given, the engine and the backends record their metrics in it. Raises: ConfigError.
     """
     from bleepstore import registry, runtime
-    from bleepstore.config.kinds import ConfigError, chosen
+    from bleepstore.config.kinds import chosen
     from bleepstore.config.paths.spool import access_log_spool_dir
     from bleepstore.core.access_logs.spool import Spool
     from bleepstore.core.clock.local_clock import LocalClock
     from bleepstore.core.feed.state import FeedState
     from bleepstore.core.integrity.recent import VerifiedBlobs
-    from bleepstore.core.ownership.delete_gate import OpenDeleteGate
     from bleepstore.core.placement import Placement, Rule
-    from bleepstore.core.store import Features, KnownUsers, Limits, Store, no_identities
+    from bleepstore.core.store import Features, KnownUsers, Limits, Store
 
     metadata = registry.metadata_store(config.metadata.engine, config)
     metrics = if_enabled(counters)
@@ -58,8 +57,8 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
     tiered = _tiered(config, metadata, metrics)
     why_root_only = _why_root_only(metadata)
     why_read_only = _why_read_only(config, tiered, why_root_only)
-    monitor = _ownership_monitor(config, metadata, why_read_only) if metadata.keeps_notes else None
-    guard = None if monitor is None else _guard(config, monitor, why_root_only)
+    monitor = _ownership_monitor(config, metadata, why_read_only)
+    guard = _guard(config, monitor, why_root_only)
     storage = registry.object_storages(config, None if metrics is None else metrics.backend, guard, tiered)
     rules = [
         Rule(each.name, each.buckets, each.location, each.is_default, each.storage_class)
@@ -70,19 +69,17 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
         inline_max_bytes=min(config.storage.inline_max_bytes, metadata.inline_max_bytes),
         garbage_grace_s=chosen(config.storage.garbage_grace_s, storage.garbage_grace_s),
         orphan_grace_s=config.storage.orphan_grace_s,
-        orphan_keep_s=config.storage.orphan_keep_s if metadata.keeps_notes else 0,
+        orphan_keep_s=config.storage.orphan_keep_s,
         upload_expiry_s=config.storage.upload_expiry_days * 86_400,
         lifecycle_day_s=config.lifecycle.day_seconds,
     )
     names = {known.principal.id: known.principal.name for known in credentials(config).values()}
     identities = _identities(config, metadata, None if metrics is None else metrics.identity_changed)
-    directory = KnownUsers(names, lambda name: identities().is_known(name)) if identities else KnownUsers(names)
+    directory = KnownUsers(names, lambda name: identities().is_known(name))
     is_encrypted = config.storage.encrypted_at_rest
     spool_dir = access_log_spool_dir(config)
     clock = LocalClock(runtime.now_ms, is_trusted=config.server.trust_clock)
     required = ("queue",) if config.queue.enabled else ()
-    if required and not (metadata.keeps_notes and metadata.lists_consumers):
-        raise ConfigError(f"queue.enabled: the metadata engine {metadata.name} does not support events")
     return Store(
         metadata,
         storage,
@@ -92,10 +89,10 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
         directory,
         is_encrypted,
         placement=Placement(storage, rules) if rules else None,
-        delete_gate=monitor or OpenDeleteGate(),
+        delete_gate=monitor,
         keys=_keys(config.encryption),
         access_logs=None if spool_dir is None else Spool(spool_dir, is_alone=config.data_dir is None),
-        identities=identities or no_identities,
+        identities=identities,
         local_clock=clock,
         cluster_status=_cluster_status(config, metadata),
         feed=FeedState(config.feed.keep_hours * 3_600_000, config.feed.backlog_max, required, config.server),
@@ -293,13 +290,8 @@ def _cluster_status(config: Config, metadata: MetadataStore) -> StatusReader | N
 
 def _identities(
     config: Config, metadata: MetadataStore, count: Callable[[str, str], object] | None
-) -> Callable[[], Identities] | None:
-    """Return a getter for the store's IAM identities, or None if the metadata engine cannot store identities.
-
-    The getter builds the `Identities` object on its first call.
-    """
-    if not metadata.keeps_identities:
-        return None
+) -> Callable[[], Identities]:
+    """Return a getter for the store's IAM identities, which builds them on its first call."""
 
     @cache
     def identities() -> Identities:

@@ -113,7 +113,7 @@ class Lifecycle:
             watch = None if counters is None else counters.background(name)
             runtime.spawn(worker(self.store, holder, watch=watch).run_forever)
         runtime.spawn(renew_holds_forever, self.store)
-        if self.scrub_schedule is not None and self.store.metadata.keeps_notes:
+        if self.scrub_schedule is not None:
             runtime.spawn(_scrub, self.store, self.scrub_schedule, holder, counters)
         _watch_minio(self.minio_volume)
         if self.store.converted is not None:
@@ -204,7 +204,7 @@ def _prepare_identities(store: Store) -> None:
 
     metadata = store.metadata
     with suppress(ServiceUnavailable, SlowDown):  # the metadata server may be unavailable
-        if metadata.keeps_identities and metadata.keeps_notes and properties.IDENTITY_KEY.text(metadata) is not None:
+        if properties.IDENTITY_KEY.text(metadata) is not None:
             runtime.spawn(store.identities().prepare)
 
 

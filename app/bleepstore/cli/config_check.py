@@ -230,8 +230,7 @@ def _check_store(config: Config, store: Store) -> None:
     for text in backend_warnings(unavailable):
         _warn(text)
     check_master_keys(config, store, records=False)
-    if metadata.keeps_identities:
-        store.identities().key.require_decryptable()
+    store.identities().key.require_decryptable()
 
 
 def _warn(text: str) -> None:

@@ -73,7 +73,7 @@ def export(invocation: Invocation) -> int:
             else:
                 export_target.write_file(exporter.lines(), scratch, path)
             omitted, is_salvage = _undelivered(store), store.why_root_only()
-            has_targets = store.metadata.keeps_notes and properties.TARGETS.text(store.metadata)
+            has_targets = properties.TARGETS.text(store.metadata)
         except (OSError, S3Error) as error:
             return print_error(error)
         display.end()
@@ -101,10 +101,10 @@ def export(invocation: Invocation) -> int:
 def _undelivered(store: Store) -> list[str]:
     """Describe the events that have not reached their targets."""
     metadata, found = store.metadata, []
-    consumers = status.consumers(store) if metadata.lists_consumers and metadata.keeps_notes else []
+    consumers = status.consumers(store)
     if names := [each.name for each in consumers if each.backlog]:
         found.append(f"the events that wait for {', '.join(names)}")
-    if metadata.keeps_identities and dead_letters.counts(metadata):
+    if dead_letters.counts(metadata):
         found.append("the dead letters")
     return found
 

@@ -42,7 +42,7 @@ def reset(invocation: Invocation) -> int:
         with ExitStack() as stack:
             store.metadata.open()
             stack.callback(store.metadata.close)
-            if not (store.metadata.keeps_identities and store.identities().key.is_lost()):
+            if not (store.identities().key.is_lost()):
                 print("Nothing was changed, because the identity key does not keep this configuration from starting.")
                 return OK
             is_found = any(store.identities().key.open_retired())

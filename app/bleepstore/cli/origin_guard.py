@@ -26,7 +26,7 @@ def require_outside(config: Config, store: Store | None, target: str, endpoint_u
 
 def origin_around(config: Config, store: Store | None, target: str, endpoint_url: str = "") -> str | None:
     locations = {origin_location(each): each.name for each in config.storage.origins}
-    if store is not None and store.metadata.checks_guards:
+    if store is not None:
         locations |= {each.location: each.origin for _, each in origin_rules.attached_buckets(store)}
     return next((name for location, name in locations.items() if _is_inside(location, target, endpoint_url)), None)
 

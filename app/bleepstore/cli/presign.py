@@ -63,7 +63,7 @@ def _keys_of(config: Config, name: str, expires_s: int) -> tuple[str, str]:
     try:
         # With the former passphrase, reading a secret would encrypt the identity key again. Leave that to the server.
         with opened(fill(config, {"auth.former_identity_key": ""})) as store:
-            if store.metadata.keeps_identities and (user := store.identities().find(User, name)):
+            if user := store.identities().find(User, name):
                 return _stored_keys(store.identities(), user, expires_s)
     except _CannotSign as error:
         raise ConfigError(f"--user: {error}") from None

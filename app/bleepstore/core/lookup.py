@@ -74,8 +74,8 @@ def require_fresh(store: Store, found: Bucket, row: Version) -> None:
 
 
 def store_id(store: Store) -> str | None:
-    """Return the id by which a client recognises this store under any address, if the engine keeps one."""
-    return properties.STORE_ID.text(store.metadata) if store.metadata.keeps_notes else None
+    """Return the id by which a client recognises this store under any address."""
+    return properties.STORE_ID.text(store.metadata)
 
 
 def require_indexed(found: Bucket) -> None:

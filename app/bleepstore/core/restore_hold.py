@@ -19,7 +19,7 @@ _ON: Final = "1"
 
 
 def is_on(metadata: MetadataStore) -> bool:
-    return metadata.keeps_notes and bool(properties.RESTORE_HOLD.read(metadata))
+    return bool(properties.RESTORE_HOLD.read(metadata))
 
 
 def require_confirmed(metadata: MetadataStore) -> None:

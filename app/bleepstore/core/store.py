@@ -177,7 +177,7 @@ def no_origins() -> OriginAccess:
 
 
 def no_identities() -> Identities:
-    raise S3NotImplemented("This server's metadata engine keeps no users.")
+    raise S3NotImplemented("This store was built without users.")
 
 
 @frozen_dataclass

@@ -56,13 +56,12 @@ def history_lease(job_id: str) -> str:
 
 def start_when_announced(store: Store, tasks: Mapping[str, Callable[[], object]], at_once: Iterable[str] = ()) -> None:
     """Run each task in a greenlet once it has been announced, or `at_once`. A task never returns."""
-    if store.metadata.keeps_notes:
-        store.unstarted_tasks.update(tasks)
-        if store.feed.required:
-            _start(store, FEED)
-        for name in at_once:
-            _start(store, name)
-        runtime.spawn(_watch, store)
+    store.unstarted_tasks.update(tasks)
+    if store.feed.required:
+        _start(store, FEED)
+    for name in at_once:
+        _start(store, name)
+    runtime.spawn(_watch, store)
 
 
 def _watch(store: Store) -> None:

@@ -74,8 +74,6 @@ def obstacles(batch: Batch, checked: Progress) -> Iterator[str]:
     order = batch.job.order
     yield from gap_obstacles(store, order, batch.source)
     yield from denials(order, checked)
-    if not store.metadata.has_quotas:
-        return
     limited = {}
     size_bytes = checked.of("size_bytes")
     added = checked.of(Outcome.UNDELETED) + checked.of(Outcome.COPIED)

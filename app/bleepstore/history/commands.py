@@ -11,7 +11,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.config.forks import Fork, fork_of
 from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.dates import exact_time
-from bleepstore.domain.errors import ConditionalRequestConflict, InvalidArgument, S3NotImplemented
+from bleepstore.domain.errors import ConditionalRequestConflict, InvalidArgument
 from bleepstore.domain.names import check_bucket_name, check_key
 from bleepstore.domain.special_buckets.fork_rules import ForkRules
 from bleepstore.domain.types import Bucket
@@ -28,8 +28,6 @@ def submit(request: S3Request, order: Order) -> Job:
     """Start a job for the request's caller, or return their identical job that is running. Raises: S3Error."""
     store = request.store
     metadata = request.store.metadata
-    if not (metadata.checks_guards and metadata.deletes_notes and metadata.keeps_identities):
-        raise S3NotImplemented(f"The metadata engine {metadata.name} cannot rewind or fork buckets.")
     bucket = metadata.bucket(order.bucket)
     action = "admin:RewindBucket" if order.kind is Kind.REWIND else "admin:ForkBucket"
     job = Job(secrets.token_hex(8), order, Caller.of(request, int(time.time()), action), bucket.id, store.now_ms())

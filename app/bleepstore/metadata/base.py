@@ -70,14 +70,6 @@ class MetadataStore(
     * `shared`: several processes may use the same data.
     * `inline_max_bytes`: the largest object body that can be stored in a row.
     * `is_volatile`: the rows are lost when the process ends.
-    * `keeps_notes`: the methods `note`, `put_note`, `progress` and `some_blobs` are implemented. The server needs them
-      to check that the files in a storage backend belong to this metadata.
-    * `deletes_notes`: `list_notes` and `delete_note` are implemented. Otherwise a bucket's properties outlive it.
-    * `doubts_copies`: `move_blob` and `move_part` accept a deadline, `sure_until_s` (see `move_blob`). This makes it
-      safe for rows that share a blob to share one copy of it when their bucket moves to another backend. With other
-      engines, each row gets its own copy.
-    * `lists_consumers`: `feed_positions` is implemented. Notifications, the event queue and replication need it.
-    * `locks`: the engine enforces Object Lock.
     * `is_remote`: the data is on a database server that may be temporarily unavailable. The method `migrate` needs that
       server to be available, but `open` does not.
     * `writes_at_once`: how many metadata writes one S3 request may have in progress at a time.
@@ -88,11 +80,6 @@ class MetadataStore(
     shared: bool
     inline_max_bytes: int
     is_volatile = False
-    keeps_notes = False
-    deletes_notes = False
-    doubts_copies = False
-    lists_consumers = False
-    locks = False
     is_remote = False
     writes_at_once = 256
     backup_advice = "Use the engine's own backup tools."
@@ -160,29 +147,28 @@ class MetadataStore(
 
     # -- system properties ("notes") -----------------------------------------------------------------------------
 
+    @abstractmethod
     def note(self, name: str) -> str | None:
         """Return the value of a system property, or None if it is unset.
 
         A system property ("note") is a named string in the metadata that describes the installation itself. For
-        example, STORE_NOTE holds the installation's unique id. An engine that sets `keeps_notes` always has that
-        property after `open()`.
+        example, STORE_NOTE holds the installation's unique id. Every engine has that property after `open()`.
         """
-        return None
 
+    @abstractmethod
     def put_note(self, name: str, text: str, expected: str | None) -> bool:
         """Set a system property ("note") to `text` if its current value is `expected`. Return whether it was set.
 
         If `expected` is None, the property is set only if it has no value yet.
         """
-        return False
 
+    @abstractmethod
     def list_notes(self, prefix: str, limit: int) -> Sequence[tuple[str, str]]:
         """Return (name, text) for the first system properties whose names begin with `prefix`, in name order."""
-        return ()
 
+    @abstractmethod
     def delete_note(self, name: str, expected: str) -> bool:
         """Delete a system property if its value is `expected`, and return whether it was. It is then unset again."""
-        return False
 
     def progress(self) -> int:
         """Return a counter that increases with every change to an object.
@@ -192,12 +178,12 @@ class MetadataStore(
         """
         return 0
 
+    @abstractmethod
     def some_blobs(self, backend: str | None, limit: int) -> Sequence[BlobRef]:
         """Return a sample of up to `limit` blobs that the metadata refers to in one storage backend, in any order.
 
         If `backend` is None, the sample is from the main backend.
         """
-        return ()
 
     # -- for fsck, export and the change feed --------------------------------------------------------------------
 
@@ -284,9 +270,9 @@ class MetadataStore(
         Changes that all consumers have received are deleted later.
         """
 
+    @abstractmethod
     def feed_positions(self) -> FeedPositions:
         """Return the positions in the change log. The head covers every acknowledged commit, and every consumer."""
-        return FeedPositions(0, {})
 
     # -- backups -------------------------------------------------------------------------------------------------
 

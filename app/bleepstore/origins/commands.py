@@ -17,7 +17,6 @@ from bleepstore.domain.errors import (
     InvalidArgument,
     InvalidBucketState,
     NoSuchBucket,
-    S3NotImplemented,
     ServiceUnavailable,
 )
 from bleepstore.domain.names import new_op_id
@@ -36,7 +35,7 @@ def attach(
 ) -> Bucket:
     """Create a bucket that follows a configured origin. If it has that origin already, only change the options.
 
-    Raises: InvalidArgument, InvalidBucketState, S3NotImplemented, ServiceUnavailable, and as `create_bucket`.
+    Raises: InvalidArgument, InvalidBucketState, ServiceUnavailable, and as `create_bucket`.
     """
     if not 0 <= (scan_every_s or 0) <= SCAN_EVERY_MAX_S:
         raise InvalidArgument(f"The pause between scans must be from 0 to {SCAN_EVERY_MAX_S} seconds.")
@@ -101,12 +100,9 @@ def require_attachment(bucket: Bucket) -> Attachment:
 
 def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
     origins = origins_of(store)
-    metadata = store.metadata
     if attachment.origin not in origins.configured:
         known = ", ".join(origins.configured) or "none"
         raise InvalidArgument(f"storage.origins has no origin named {attachment.origin}. It has: {known}.")
-    if not (metadata.checks_guards and metadata.keeps_notes):
-        raise S3NotImplemented(f"The metadata engine {metadata.name} does not support origins.")
     if not store.all_nodes.check_guards():
         raise ServiceUnavailable("An origin can be attached once all nodes have been upgraded.")
     if spec.has_object_lock:

@@ -19,7 +19,6 @@ from bleepstore.domain.errors import (
     InvalidRequest,
     NoSuchBucket,
     ReplicationConfigurationNotFoundError,
-    S3NotImplemented,
 )
 from bleepstore.domain.names import broken_bucket_rule, new_op_id, shown
 from bleepstore.domain.types import Bucket, Versioning
@@ -40,10 +39,8 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration, permit: 
     """Replace the bucket's rules.
 
     `permit` is called for each rule whose destination is a bucket of this store, and raises an error to deny it.
-    Raises: InvalidArgument, InvalidRequest, NoSuchBucket, S3NotImplemented.
+    Raises: InvalidArgument, InvalidRequest, NoSuchBucket.
     """
-    if not store.metadata.replicates:
-        raise S3NotImplemented(f"The metadata engine {store.metadata.name} does not support replication.")
     replication.check(new)
     for _ in attempts_at("the bucket's configuration"):
         if bucket.versioning is not Versioning.ENABLED:

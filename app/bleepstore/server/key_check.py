@@ -53,8 +53,7 @@ def _check(config: Config, has_new_keys: bool) -> str:
     try:
         store.metadata.open()
         with closing(store.metadata):
-            if store.metadata.keeps_identities:
-                store.identities().key.require_decryptable()
+            store.identities().key.require_decryptable()
             if has_new_keys:
                 # Keep the check short: the master cannot replace workers while it waits for the result.
                 check_master_keys(config, store, may_read_all=False)

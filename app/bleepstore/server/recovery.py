@@ -142,7 +142,7 @@ def _prepare_cold_tier(config: Config, store: Store, tier: Tier | None) -> None:
         from bleepstore.cluster.status import cold_tier
 
         cold_tier.prepare(config, tier)
-    elif store.metadata.keeps_notes:
+    else:
         properties.COLD_TIER.update(store.metadata, lambda _: "")  # after `tier detach`, tiering may now begin again
 
 

@@ -32,8 +32,6 @@ def reminded(scene: Scene, bucket: str) -> list[str]:
 
 
 class AgingContract(Contract):
-    optional_feature = "ages"
-
     def test_versions_come_in_the_order_of_their_writing(self, scene: Scene) -> None:
         first, other = scene.bucket(Versioning.ENABLED), scene.bucket()
         for key in ("b", "a", "c", "a"):

@@ -44,8 +44,6 @@ def sweep(scene: Scene) -> None:
 
 
 class AnnotationContract(Contract):
-    optional_feature = "annotates"
-
     def test_an_annotation_comes_back_as_it_was_given(self, scene: Scene) -> None:
         version = put(scene, scene.bucket(), "k")
         payload = bytes(range(256)) * 4_096 + b"sealed"
@@ -157,8 +155,6 @@ class AnnotationContract(Contract):
         ],
     )
     def test_a_lock_protects_annotations(self, scene: Scene, lock: Lock, protects: bool, yields: bool) -> None:
-        if not scene.store.locks:
-            pytest.skip("this engine has no object lock: locks = False")
         version = put(scene, scene.bucket(Versioning.ENABLED), "k", lock)
         annotate(scene, version, "a")
         if protects:

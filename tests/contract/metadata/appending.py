@@ -66,8 +66,6 @@ def appending(scene: Scene, bucket: str, key: str, upload_id: str, number: int, 
 
 
 class AppendContract(Contract):
-    optional_feature = "appends"
-
     @pytest.mark.parametrize("versioning", STATES)
     def test_an_object_grows_and_keeps_the_rest(self, scene: Scene, versioning: Versioning) -> None:
         bucket = scene.bucket(versioning)

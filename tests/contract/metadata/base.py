@@ -13,15 +13,6 @@ from tests.contract.metadata.scene import Scene
 USAGES_MAX = 1_000
 
 
-def is_part_of(part: type, request: pytest.FixtureRequest) -> bool:
-    """Return whether the requesting test is defined in the class `part`.
-
-    The contract classes are combined by inheritance, so an autouse fixture of one class also runs for the tests of all
-    the others.
-    """
-    return request.function.__name__ in vars(part)
-
-
 class Contract:
     """Base class of every part of the metadata contract.
 
@@ -30,14 +21,6 @@ class Contract:
     """
 
     remembers_ops = False
-
-    @pytest.fixture(autouse=True)
-    def has_feature(self, scene: Scene, request: pytest.FixtureRequest) -> None:
-        """Skip the tests of a part whose `optional_feature` names an attribute that is false for this engine."""
-        for part in type(self).__mro__:
-            feature = vars(part).get("optional_feature")
-            if feature and is_part_of(part, request) and not getattr(scene.store, feature):
-                pytest.skip(f"this engine does not set `{feature}`")
 
     @pytest.fixture
     def store(self, tmp_path: Path) -> Iterator[MetadataStore]:

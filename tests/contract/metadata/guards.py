@@ -79,8 +79,6 @@ def assert_rejected(scene: Scene, bucket: str, guard: Guard, content: Content | 
 
 
 class GuardContract(Contract):
-    optional_feature = "checks_guards"
-
     @pytest.mark.parametrize("versioning", list(Versioning))
     def test_every_field_of_a_guard_must_match(self, scene: Scene, versioning: Versioning) -> None:
         bucket = scene.bucket(versioning)
@@ -146,17 +144,13 @@ class GuardContract(Contract):
             partial(scene.upload, bucket, "k"),
             partial(scene.complete, bucket, "k", upload_id, [PartRun(1, 1, 10)]),
         ]
-        if store.replicates:
-            changes += [partial(publish, scene, scene.new(bucket, key)._replace(is_replica=True)) for key in "kn"]
-        if store.appends:
-            changes.append(partial(store.append, appending(scene, bucket, "k", upload_id, 2), scene.op()))
-        if store.renames_max:
-            changes.append(partial(rename, scene, bucket, "k", "new"))
-        if store.annotates:
-            annotate(scene, version, "a")
-            changes.append(partial(annotate, scene, version, "b"))
-            changes.append(partial(store.delete_annotation, version, "a", scene.now_ms, scene.op()))
-            changes.append(partial(store.publish_annotated, scene.new(bucket, "new"), None, scene.op(), version))
+        changes += [partial(publish, scene, scene.new(bucket, key)._replace(is_replica=True)) for key in "kn"]
+        changes.append(partial(store.append, appending(scene, bucket, "k", upload_id, 2), scene.op()))
+        changes.append(partial(rename, scene, bucket, "k", "new"))
+        annotate(scene, version, "a")
+        changes.append(partial(annotate, scene, version, "b"))
+        changes.append(partial(store.delete_annotation, version, "a", scene.now_ms, scene.op()))
+        changes.append(partial(store.publish_annotated, scene.new(bucket, "new"), None, scene.op(), version))
         make_read_only(scene, bucket)
         for change in changes:
             with pytest.raises(BucketReadOnly):
@@ -169,18 +163,15 @@ class GuardContract(Contract):
         store, bucket = scene.store, scene.bucket()
         version = put(scene, bucket, "k")
         upload_id = begin(scene, bucket, "k")
-        if store.annotates:
-            annotate(scene, version, "a")
+        annotate(scene, version, "a")
         make_read_only(scene, bucket)
         assert store.move_blob(version, scene.blob(), scene.now_ms)
         assert store.move_part(upload_id, store.parts(upload_id, 1, 1, 1)[0], scene.blob(), scene.now_ms)
         store.abort_upload(bucket, "k", upload_id, scene.op(), scene.now_ms)
-        if store.replicates:
-            change = VersionChange(replication=ReplicationChange(seen="", new="P"))
-            assert store.update_version(bucket, "k", None, change, scene.op()).attributes.replication == "P"
-        if store.annotates:
-            store.publish_annotated(guarded(scene, bucket), None, scene.op(), version)
-            assert names(scene, scene.versions(bucket, "k")[0]) == ["a"]
+        change = VersionChange(replication=ReplicationChange(seen="", new="P"))
+        assert store.update_version(bucket, "k", None, change, scene.op()).attributes.replication == "P"
+        store.publish_annotated(guarded(scene, bucket), None, scene.op(), version)
+        assert names(scene, scene.versions(bucket, "k")[0]) == ["a"]
         with pytest.raises(BucketAlreadyOwnedByYou):
             scene.bucket(name=bucket)
         remove(scene, bucket, guard_of(scene, bucket))

@@ -18,8 +18,6 @@ def add(kind: str, name: str, text: str = "{}") -> IdentityEdit:
 
 
 class IdentityContract(Contract):
-    optional_feature = "keeps_identities"
-
     def test_identities_change_together_or_not_at_all(self, scene: Scene) -> None:
         store = scene.store
         assert store.change_identities([add("user", "ann", "a"), add("key", "K1", "k")])
@@ -98,8 +96,6 @@ class SharedIdentityContract(Contract):
     """Tests for engines that several processes can share. Requires the `reopen` fixture, like `DurableContract`."""
 
     def test_every_process_is_told_of_a_change(self, scene: Scene, reopen: object) -> None:
-        if not scene.store.keeps_identities:
-            pytest.skip("this engine keeps no identities: keeps_identities = False")
         if not scene.store.shared:
             pytest.skip("only one process can use this engine: shared = False")
         assert callable(reopen)

@@ -26,8 +26,6 @@ def change(scene: Scene, bucket: str, key: str, version_id: str, seen: Lock | No
 
 
 class LockContract(Contract):
-    optional_feature = "locks"
-
     def test_a_bucket_can_begin_with_versioning(self, scene: Scene) -> None:
         new = NewBucket("begins", OWNER, REGION, scene.now_ms, {"a": "b"}, Versioning.ENABLED)
         made = scene.store.create_bucket(new, scene.op())

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import pytest
-
 from bleepstore.domain.types import BlobRef, Content
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene, race, task
 
 
 class NotesContract(Contract):
-    optional_feature = "keeps_notes"
-
     def test_a_note_is_replaced_only_by_who_knows_it(self, scene: Scene) -> None:
         store = scene.store
         assert store.note("place") is None
@@ -24,8 +20,6 @@ class NotesContract(Contract):
 
     def test_notes_are_listed_and_deleted(self, scene: Scene) -> None:
         store = scene.store
-        if not store.deletes_notes:
-            pytest.skip("this engine cannot delete notes: deletes_notes = False")
         for name in ("x_1:é", "x_1:b", "x_1:a", "x_10:a", "x_1;", "xy1:a"):
             assert store.put_note(name, "old", None)
         assert list(store.list_notes("x_1:", 2)) == [("x_1:a", "old"), ("x_1:b", "old")]

@@ -47,8 +47,6 @@ def tag(scene: Scene, bucket: str, tags: Tags) -> None:
 
 
 class PremiseContract(Contract):
-    optional_feature = "checks_premises"
-
     def test_an_object_that_took_the_id_of_a_judged_marker_stays(self, scene: Scene) -> None:
         bucket = scene.bucket(Versioning.SUSPENDED)
         scene.delete(bucket, "k")

@@ -42,7 +42,6 @@ NEVER: Final = Condition(if_none_match=("other",))
 
 class QuotaContract(Contract):
     def test_without_a_quota_usage_is_told_all_the_same(self, scene: Scene) -> None:
-        require_quotas(scene)
         bucket = scene.bucket(Versioning.ENABLED)
         assert quota_of(scene, bucket) == Quota(None, None, 0, 0)
         assert scene.store.user_quota("nobody") == Quota(None, None, 0, 0)
@@ -57,7 +56,6 @@ class QuotaContract(Contract):
     def test_a_write_that_would_pass_a_limit_changes_nothing(
         self, scene: Scene, versioning: Versioning, condition: Condition | None
     ) -> None:
-        require_quotas(scene)
         bucket = scene.bucket(versioning)
         limit_bucket(scene, bucket, Limits(10, 2))
         write(scene, bucket, "a", 4, ROOT_ID, condition)
@@ -72,7 +70,6 @@ class QuotaContract(Contract):
         assert scene.sweep() == []
 
     def test_above_a_lowered_limit_one_can_delete_and_write_less(self, scene: Scene) -> None:
-        require_quotas(scene)
         bucket = scene.bucket()
         for key in KEYS:
             write(scene, bucket, key, 10, KEPT)
@@ -89,7 +86,6 @@ class QuotaContract(Contract):
         assert scene.store.user_quota(KEPT) == Quota(12, 1, 12, 1)
 
     def test_the_error_tells_whose_quota_it_is(self, scene: Scene) -> None:
-        require_quotas(scene)
         one, other = scene.bucket(), scene.bucket()
         limit_bucket(scene, one, Limits(1))
         scene.store.limit_user(KEPT, Limits(1))
@@ -101,9 +97,6 @@ class QuotaContract(Contract):
 
     @pytest.mark.parametrize("versioning", list(Versioning))
     def test_a_full_bucket_lets_objects_be_renamed(self, scene: Scene, versioning: Versioning) -> None:
-        require_quotas(scene)
-        if not scene.store.renames_max:
-            pytest.skip("this engine cannot rename")
         bucket = scene.bucket(versioning)
         write(scene, bucket, "a", 5, KEPT)
         limit_bucket(scene, bucket, Limits(None, 1))
@@ -113,7 +106,6 @@ class QuotaContract(Contract):
 
     @pytest.mark.parametrize("versioning", [Versioning.UNVERSIONED, Versioning.ENABLED])
     def test_racing_writers_reach_a_limit_and_never_pass_it(self, scene: Scene, versioning: Versioning) -> None:
-        require_quotas(scene)
         bucket = scene.bucket(versioning)
         limit_bucket(scene, bucket, Limits(10 * 7 + 3))
         outcomes = race([partial(write, scene, bucket, f"k{number}", 7, KEPT) for number in range(WRITERS)])
@@ -123,7 +115,6 @@ class QuotaContract(Contract):
         assert quota_of(scene, bucket).size_bytes == 70
 
     def test_racing_writers_of_one_user_reach_his_limit(self, scene: Scene) -> None:
-        require_quotas(scene)
         buckets = [scene.bucket() for _ in range(4)]
         scene.store.limit_user(KEPT, Limits(None, 10))
         outcomes = race(
@@ -141,7 +132,6 @@ class QuotaContract(Contract):
 
         A rejected write is repeated without limits, to confirm that it does exceed a limit.
         """
-        require_quotas(scene)
         tried(scene, lambda data: self._exactly_those_are_refused(scene, data))
 
     def _exactly_those_are_refused(self, scene: Scene, data: st.DataObject) -> None:
@@ -280,16 +270,11 @@ class History:
         elif kind == "copy" and current is not None and current.content.manifest is not None:
             new = written(scene, self.buckets[size_bytes % 2], other, current.size_bytes, user, current.content)
             scene.store.publish(new, None, scene.op())
-        elif kind == "rename" and is_there and key != other and scene.store.renames_max:
+        elif kind == "rename" and is_there and key != other:
             rename(scene, bucket, key, other)
-        elif kind == "append" and is_there and scene.store.appends:
+        elif kind == "append" and is_there:
             assert current is not None
             append(scene, current, size_bytes, user)
-
-
-def require_quotas(scene: Scene) -> None:
-    if not scene.store.has_quotas:
-        pytest.skip("this engine has no quotas")
 
 
 def quota_of(scene: Scene, bucket: str) -> Quota:

@@ -62,8 +62,6 @@ def identity(version: Version | None) -> Any:
 
 
 class RenameContract(Contract):
-    optional_feature = "renames_max"
-
     @pytest.mark.parametrize("versioning", STATES)
     def test_everything_about_an_object_moves_to_its_new_key(self, scene: Scene, versioning: Versioning) -> None:
         bucket = scene.bucket(versioning)
@@ -98,8 +96,6 @@ class RenameContract(Contract):
 
     @pytest.mark.parametrize("versioning", STATES)
     def test_its_annotations_move_too(self, scene: Scene, versioning: Versioning) -> None:
-        if not scene.store.annotates:
-            pytest.skip("this engine has no annotations: annotates = False")
         bucket = scene.bucket(versioning)
         scene.put(bucket, "old")
         scene.put(bucket, "new")
@@ -326,8 +322,6 @@ class RenameContract(Contract):
     def test_the_new_version_is_locked_like_the_old_one(
         self, scene: Scene, lock: Lock | None, retention: Lock | None, expected: Lock | None
     ) -> None:
-        if not scene.store.locks:
-            pytest.skip("this engine has no object lock: locks = False")
         bucket = scene.bucket(Versioning.ENABLED)
         old = scene.store.publish(scene.new(bucket, "old")._replace(lock=lock), None, scene.op())
         rename(scene, bucket, "old", "new", retention=retention)
@@ -339,8 +333,6 @@ class RenameContract(Contract):
                 scene.delete(bucket, "old", old.version_id)
 
     def test_rules_are_reminded_of_the_new_key(self, scene: Scene) -> None:
-        if not scene.store.ages:
-            pytest.skip("this engine has no ages: ages = False")
         bucket = scene.bucket()
         scene.put(bucket, "old")
         scene.store.put_document(bucket, "lifecycle", "{}", scene.op())
@@ -349,8 +341,6 @@ class RenameContract(Contract):
         assert list(found) == [Reminder(0, "new")]
 
     def test_a_scan_that_has_passed_the_old_key_finds_the_new_one(self, scene: Scene) -> None:
-        if not scene.store.ages:
-            pytest.skip("this engine has no ages: ages = False")
         name = scene.bucket()
         bucket = scene.store.bucket(name)
         scene.put(name, "old")

@@ -31,7 +31,7 @@ from bleepstore.metadata.engines.memory import MemoryStore
 from tests.contract.metadata.annotations import annotate, sweep
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.exchange import export, load
-from tests.contract.metadata.quotas import limit_bucket, quota_of, require_quotas
+from tests.contract.metadata.quotas import limit_bucket, quota_of
 from tests.contract.metadata.scene import OWNER, START_MS, Scene, inline, race
 
 MARKER = Content()
@@ -57,8 +57,6 @@ def add(scene: Scene, *replicas: NewVersion) -> None:
 
 
 def add_if(scene: Scene, new: NewVersion, condition: Condition) -> None:
-    if not scene.store.checks_replica_conditions:
-        pytest.skip("the engine does not set `checks_replica_conditions`")
     scene.store.publish(new, condition, scene.op())
 
 
@@ -80,8 +78,6 @@ def assert_order(scene: Scene, newest_first: Sequence[NewVersion]) -> None:
 
 
 class ReplicaContract(Contract):
-    optional_feature = "replicates"
-
     @pytest.mark.parametrize("seed", range(3))
     def test_replicas_have_one_order_however_they_arrive(self, scene: Scene, seed: int) -> None:
         bucket = scene.bucket(Versioning.ENABLED)
@@ -209,8 +205,6 @@ class ReplicaContract(Contract):
             add(scene, replica(bucket, 1, Content(blob=blob)))
 
     def test_a_late_replica_leaves_newer_versions_their_annotations_and_pending_changes(self, scene: Scene) -> None:
-        if not scene.store.annotates:
-            pytest.skip("this engine has no annotations: annotates = False")
         bucket = scene.bucket(Versioning.ENABLED)
         add(scene, replica(bucket, 2), replica(bucket, 1))
         before = scene.versions(bucket, "k")
@@ -222,7 +216,6 @@ class ReplicaContract(Contract):
         assert scene.store.update_version(bucket, "k", before[0].version_id, change, scene.op()).tags == change.tags
 
     def test_a_late_replica_counts_as_bytes_but_not_as_a_current_object(self, scene: Scene) -> None:
-        require_quotas(scene)
         bucket = scene.bucket(Versioning.ENABLED)
         limit_bucket(scene, bucket, Limits(80, 1))
         add(scene, replica(bucket, 1), replica(bucket, 3))

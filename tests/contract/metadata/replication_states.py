@@ -27,8 +27,6 @@ def attributes_of(scene: Scene, bucket: str, key: str) -> list[Attributes]:
 
 
 class ReplicationStateContract(Contract):
-    optional_feature = "replicates"
-
     @pytest.mark.parametrize("attributes", [Attributes(), TYPED], ids=["bare", "typed"])
     def test_a_replication_state_changes_only_from_the_state_seen(self, scene: Scene, attributes: Attributes) -> None:
         bucket, version_id = pending(scene, attributes)
@@ -73,13 +71,11 @@ class ReplicationStateContract(Contract):
     @pytest.mark.parametrize("state", ["", "PENDING b"])
     def test_appends_and_renames_do_not_inherit_the_replication_state(self, scene: Scene, state: str) -> None:
         expected = TYPED._replace(replication=state)
-        if scene.store.appends:
-            bucket, _ = pending(scene)
-            append = appending(scene, bucket, "k", begin(scene, bucket, "k"), 2, replication=state)
-            scene.store.append(append, scene.op())
-            assert attributes_of(scene, bucket, "k") == [expected, PENDING]
-        if scene.store.renames_max:
-            bucket, _ = pending(scene)
-            rename(scene, bucket, "k", "new", replication=state, marker_replication="PENDING c")
-            assert attributes_of(scene, bucket, "new") == [expected]
-            assert attributes_of(scene, bucket, "k") == [Attributes(replication="PENDING c"), PENDING]
+        bucket, _ = pending(scene)
+        append = appending(scene, bucket, "k", begin(scene, bucket, "k"), 2, replication=state)
+        scene.store.append(append, scene.op())
+        assert attributes_of(scene, bucket, "k") == [expected, PENDING]
+        bucket, _ = pending(scene)
+        rename(scene, bucket, "k", "new", replication=state, marker_replication="PENDING c")
+        assert attributes_of(scene, bucket, "new") == [expected]
+        assert attributes_of(scene, bucket, "k") == [Attributes(replication="PENDING c"), PENDING]

@@ -64,12 +64,11 @@ def _as_keys(scene: Scene, bucket: str, texts: list[str]) -> None:
         completed = scene.complete(bucket, text, upload_id, [PartRun(1, 1, 5)])
         scene.delete(bucket, text, version_id)
         assert scene.ids(bucket, text) == [completed.version_id]
-    if store.renames_max:
-        other = scene.bucket()
-        scene.put(other, source := "the first key")
-        for text in texts:
-            rename(scene, other, source, source := text)
-            assert [row.key for row in store.list_current(ListQuery(other)).entries] == [text]
+    other = scene.bucket()
+    scene.put(other, source := "the first key")
+    for text in texts:
+        rename(scene, other, source, source := text)
+        assert [row.key for row in store.list_current(ListQuery(other)).entries] == [text]
 
 
 def _as_values(scene: Scene, bucket: str, texts: list[str]) -> None:
@@ -83,25 +82,21 @@ def _as_values(scene: Scene, bucket: str, texts: list[str]) -> None:
         assert (version.key, version.tags, version.attributes) == (text, pairs, attributes)
         store.put_document(bucket, "tagging", text, scene.op())
         assert store.bucket(bucket).documents["tagging"] == text
-        if store.keeps_notes:
-            assert store.put_note("text", text, store.note("text"))
-            assert store.note("text") == text
+        assert store.put_note("text", text, store.note("text"))
+        assert store.note("text") == text
 
 
 def _as_names(scene: Scene, bucket: str, texts: list[str]) -> None:
     store, version = scene.store, scene.current(bucket, texts[0])
     assert version is not None
-    if store.annotates:
-        for text in texts:
-            annotate(scene, version, text)
-        assert names(scene, version) == texts
-        for number, text in enumerate(texts, start=1):
-            assert names(scene, version, after=text) == texts[number:]
-            assert names(scene, version, prefix=text) == [each for each in texts if each.startswith(text)]
-    if store.ages:
-        reminders = [Reminder(1, text) for text in texts]
-        store.remind(store.bucket(bucket), reminders)
-        assert set(store.reminders(store.bucket(bucket), 2, 100)) == set(reminders)
-    if store.keeps_identities:
-        assert store.change_identities([IdentityEdit(bucket, text, None, text) for text in texts])
-        assert list(store.identities(bucket, "", 100)) == [(text, text) for text in texts]
+    for text in texts:
+        annotate(scene, version, text)
+    assert names(scene, version) == texts
+    for number, text in enumerate(texts, start=1):
+        assert names(scene, version, after=text) == texts[number:]
+        assert names(scene, version, prefix=text) == [each for each in texts if each.startswith(text)]
+    reminders = [Reminder(1, text) for text in texts]
+    store.remind(store.bucket(bucket), reminders)
+    assert set(store.reminders(store.bucket(bucket), 2, 100)) == set(reminders)
+    assert store.change_identities([IdentityEdit(bucket, text, None, text) for text in texts])
+    assert list(store.identities(bucket, "", 100)) == [(text, text) for text in texts]

@@ -164,8 +164,6 @@ class WholeContract(Contract):
 
     def test_the_positions_show_each_consumers_backlog(self, scene: Scene) -> None:
         store, bucket = scene.store, scene.bucket()
-        if not store.lists_consumers:
-            pytest.skip("this engine does not list its consumers")
         assert store.feed_positions().consumers == {}
         mark = store.register_consumer("slow")
         store.register_consumer("fast")

@@ -66,7 +66,7 @@ def fixed_field(read: Callable[[Workspace, str], Any], default: str) -> Field:
 
 def quota_field(get: Callable[[Store, str], Quota], put: Callable[[Store, str, int | None, int | None], None]) -> Field:
     def read(space: Workspace, name: str) -> Entry | None:
-        found = get(space.store, name)._asdict() if space.store.metadata.has_quotas else {}
+        found = get(space.store, name)._asdict()
         return {key: found[key] for key in ("max_bytes", "max_objects") if found.get(key) is not None} or None
 
     def write(space: Workspace, name: str, value: Entry | None) -> None:

@@ -71,7 +71,7 @@ class Workspace:
         with closing(MemoryStore()) as copy:
             copy.open()
             _copy_settings(store.metadata, copy)
-            for name in paced(users if store.metadata.has_quotas else ()):
+            for name in paced(users):
                 if user := self.identities.user(name):
                     quota = store.metadata.user_quota(user.id)
                     copy.limit_user(user.id, Limits(quota.max_bytes, quota.max_objects))

@@ -103,7 +103,7 @@ class Exporter:
                 yield {"kind": "identity", "of": kind.value, "name": name, "record": record}
 
     def _limits(self, users: Collection[str]) -> Iterator[Line]:
-        for user in sorted(users) if self._metadata.has_quotas else ():
+        for user in sorted(users):
             quota = self._metadata.user_quota(user) if user else None
             if quota is not None and Limits(quota.max_bytes, quota.max_objects) != NO_LIMITS:
                 yield {

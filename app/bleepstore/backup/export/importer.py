@@ -167,7 +167,7 @@ class Importer:
         if self._file.buckets.keys() - self._state.kept:
             properties.RESTORED_MS.offer(self._metadata, str(runtime.now_ms()))
             properties.EVENT_EPOCH_S.offer(self._metadata, str(runtime.now_ms() // 1_000))
-        for name in self._file.buckets if self._metadata.replicates else ():
+        for name in self._file.buckets:
             for destination_id in replication.rules_of(self._metadata.bucket(name)).enabled:
                 subscriptions.register(self._metadata, replication.consumer_name(name, destination_id))
 
@@ -217,7 +217,7 @@ class Importer:
         has_buckets = metadata.usage(0).buckets > 0
         # Lift quotas during the import. A quota may have been lowered after the objects were written, and would reject
         # them.
-        quotas = {user: metadata.user_quota(user) for user in self._file.writers if metadata.has_quotas}
+        quotas = {user: metadata.user_quota(user) for user in self._file.writers}
         limits = [(user, quota.max_bytes, quota.max_objects) for user, quota in sorted(quotas.items())]
         return self._state._replace(
             is_new=not has_identities and not has_buckets,
@@ -392,10 +392,6 @@ class Importer:
         self._save()  # once the settings apply, a resumed import could not safely write the versions again
         if self._metadata.bucket(bucket).versioning is not versioning:
             self._metadata.set_versioning(bucket, versioning, new_op_id())
-        if READ_ONLY in documents and not self._metadata.checks_guards:
-            raise ImportRefused(
-                f"The bucket {bucket} is read-only, which the metadata engine {self._metadata.name} does not support."
-            )
         # READ_ONLY comes first, because a bucket that follows an origin must never be writable (I17).
         # A policy comes last, so that an abandoned import does not leave it without its ids.
         for kind, text in sorted(documents.items(), key=lambda each: (each[0] != READ_ONLY, each[0] == "policy")):
@@ -413,9 +409,7 @@ class Importer:
         self.report.uncopied = self.report.uncopied.including(version)
         # Replicas can leave a key's ids out of order, and an ordinary write would then advance the timestamp in the id.
         # It would also advance the time of a replica that stands above a later seed.
-        is_replica = self._metadata.replicates and (
-            has_version_time(version.version_id) or version.attributes.replication_status == REPLICA
-        )
+        is_replica = has_version_time(version.version_id) or version.attributes.replication_status == REPLICA
         if version.is_delete_marker and not is_replica:
             self._flush_versions()
             marker = Removal(

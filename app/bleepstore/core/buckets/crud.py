@@ -19,7 +19,6 @@ from contextlib import suppress
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import placement
-from bleepstore.core.buckets import object_lock
 from bleepstore.core.buckets.public_access import DefaultBlock
 from bleepstore.core.buckets.slashes import for_new_bucket
 from bleepstore.core.feed.describe import op_id
@@ -111,10 +110,7 @@ def create_bucket(store: Store, spec: BucketSpec, more: Mapping[str, str] | None
     if backend is not None:
         documents[placement.DOCUMENT] = placement.document(backend)
     documents |= for_new_bucket(store, documents)
-    versioning = Versioning.UNVERSIONED
-    if spec.has_object_lock:
-        object_lock.require_engine(store)
-        versioning = Versioning.ENABLED
+    versioning = Versioning.ENABLED if spec.has_object_lock else Versioning.UNVERSIONED
     new = NewBucket(spec.name, spec.owner_id, region, store.now_ms(), documents, versioning)
     try:
         store.metadata.create_bucket(new, op_id(store, new))
@@ -177,7 +173,7 @@ def delete_bucket(store: Store, name: str) -> None:
     """Delete an empty bucket. Raises: NoSuchBucket, BucketNotEmpty (old versions and delete markers count too)."""
     metadata = store.metadata
     # They are read first, so that those of a new bucket with the same name are safe.
-    owned = properties.of_bucket(metadata, name) if metadata.deletes_notes else []
+    owned = properties.of_bucket(metadata, name)
     metadata.delete_bucket(name, op_id(store, name), store.now_ms())
     with suppress(S3Error):  # the bucket is gone, and a leftover property only takes space
         for property_name, text in owned:

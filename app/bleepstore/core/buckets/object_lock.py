@@ -14,7 +14,6 @@ from bleepstore.domain.errors import (
     InvalidRequest,
     NoSuchVersion,
     ObjectLocked,
-    S3NotImplemented,
 )
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.object_lock import DOCUMENT, Configuration, Lock, LockChange
@@ -42,19 +41,12 @@ def require(bucket: Bucket) -> None:
         raise InvalidRequest("Bucket is missing Object Lock Configuration")
 
 
-def require_engine(store: Store) -> None:
-    """Raise S3NotImplemented unless the metadata engine supports Object Lock."""
-    if not store.metadata.locks:
-        raise S3NotImplemented(f"The metadata engine {store.metadata.name} has no object lock.")
-
-
 def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
     """Enable Object Lock, or replace the bucket's default retention. Existing versions are not affected.
 
-    Raises: InvalidBucketState (versioning is not enabled), InvalidRetentionPeriod, InvalidArgument, S3NotImplemented,
+    Raises: InvalidBucketState (versioning is not enabled), InvalidRetentionPeriod, InvalidArgument,
     NoSuchBucket.
     """
-    require_engine(store)
     rules_of(bucket).require_locks_allowed()
     if new.retention is not None:
         object_lock.check_retention(new.retention)

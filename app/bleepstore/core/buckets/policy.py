@@ -65,7 +65,7 @@ def put_policy(store: Store, bucket: Bucket, document: bytes, *, keeps_principal
             "Until then, name the user's ARN."
         )
     ids = None
-    if policy.names and store.metadata.keeps_identities:
+    if policy.names:
         ids = bindings.present_ids(store.identities().id_of, policy.names)
         if old is not None and old.ids is not None:
             ids = {name: each for name in policy.names if (each := (old.ids if name in kept else ids).get(name))}

@@ -55,7 +55,7 @@ def require_room(store: Store, bucket: Bucket, key: str, user_id: str | None, si
     metadata = store.metadata
     has_limit = quotas.limits_of(bucket).max_bytes is not None
     checked: dict[str | None, Quota] = {None: metadata.bucket_quota(bucket)} if has_limit else {}
-    if user_id is not None and metadata.has_quotas:
+    if user_id is not None:
         checked[user_id] = metadata.user_quota(user_id)
     for whose, quota in checked.items():
         limits, used = Limits(quota.max_bytes), (quota.size_bytes, quota.objects)

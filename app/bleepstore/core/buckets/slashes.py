@@ -30,7 +30,7 @@ def adopt_at_start(config: Config, store: Store) -> None:
 def adopt_if_new(store: Store) -> None:
     """Give the rule to a store that has no buckets and has never been served. Call this before its session begins."""
     metadata = store.metadata
-    if not metadata.keeps_notes or (properties.SESSION.text(metadata) and metadata.name != "memory"):
+    if properties.SESSION.text(metadata) and metadata.name != "memory":
         return
     if not (store.why_read_only() or any(iterate.bucket_names(metadata))):
         properties.SLASHES.update(metadata, lambda _: MINIO)

@@ -126,7 +126,6 @@ class StoreClock:
         self._metadata = store.metadata
         self._local = store.local_clock or LocalClock(store.now_ms, store.monotonic)
         self._boot = boot or boot_id()
-        self._text: str | None = None  # the state, for engines without system properties
 
     def read(self) -> Moment:
         """Return the current time on the clock that all of the store's servers share.
@@ -191,9 +190,9 @@ class StoreClock:
         time.
         """
         metadata = self._metadata
-        text = properties.CLOCK.text(metadata) if metadata.keeps_notes else self._text
+        text = properties.CLOCK.text(metadata)
         previous = loaded(text)
-        if text is None and metadata.keeps_notes:
+        if text is None:
             previous = _loaded_former(properties.FORMER_CLOCK.text(metadata))
         # Read the wall clock first, so that a pause before the monotonic reading cannot make anything seem older.
         wall_ms = self._local.wall_ms()
@@ -201,8 +200,7 @@ class StoreClock:
         return text, previous, state._replace(date_ms=wall_ms) if self._local.is_trusted else state
 
     def _save(self, state: State, expected: str | None) -> bool:
-        self._text = dumped(state)
-        return not self._metadata.keeps_notes or properties.CLOCK.swap(self._metadata, self._text, expected)
+        return properties.CLOCK.swap(self._metadata, dumped(state), expected)
 
     def _update_local_clock(self, state: State) -> None:
         floor_ms = max(state.date_ms, state.wall_ms) - JUMP_MIN_MS

@@ -84,7 +84,7 @@ def count_missing(metadata: MetadataStore, ring: KeyRing) -> Counter[str]:
     This reads all rows, but only if the store has used a name that is not in `ring`.
     """
     missing = Counter[str]()
-    used = read(metadata) if metadata.keeps_notes else {}
+    used = read(metadata)
     if names := used.keys() - set(ring.names):
         for encryption in _encryptions(metadata):
             if encryption is not None and encryption.kind != SSE_C and encryption.key_id in names:
@@ -100,8 +100,7 @@ def import_check_values(metadata: MetadataStore, exported: str) -> None:
     Call this when importing the exported objects. An imported value replaces an existing value for the same key name.
     """
     _update(metadata, lambda checks: checks | _load(exported))
-    if metadata.keeps_notes:  # the imported objects may need a key that was found to be unused
-        properties.REMOVED_KEYS.as_json().update(metadata, lambda old: old and old | {"unused": {}})
+    properties.REMOVED_KEYS.as_json().update(metadata, lambda old: old and old | {"unused": {}})
 
 
 def read(metadata: MetadataStore) -> dict[str, str]:
@@ -110,8 +109,7 @@ def read(metadata: MetadataStore) -> dict[str, str]:
 
 
 def _update(metadata: MetadataStore, edit: Callable[[dict[str, str]], dict[str, str]]) -> None:
-    if metadata.keeps_notes:
-        properties.KEY_CHECKS.encoded(_load).update(metadata, lambda old: dict(list(edit(old).items())[-NAMES_MAX:]))
+    properties.KEY_CHECKS.encoded(_load).update(metadata, lambda old: dict(list(edit(old).items())[-NAMES_MAX:]))
 
 
 def _check_against_objects(

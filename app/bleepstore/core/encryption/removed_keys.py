@@ -75,8 +75,6 @@ def check(
     A reload must be quick, so it fails instead of searching a large store. It does not record that a key is unused,
     because the old workers still have that key.
     """
-    if not metadata.keeps_notes:
-        return
     record = _RECORD.read(metadata)
     removed = {name for name, text in key_checks.read(metadata).items() if not keys.opens(Wrapped(text, name))}
     removed = (removed | set(record.get("services", ()))) - {*keys.services, *keys.lost}

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
 from bleepstore.core import tasks
-from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 
@@ -24,12 +23,8 @@ def subscribe(store: Store, *names: str) -> None:
 
     A consumer then stays registered for at least a minute (`runner.RETIRE_AFTER_S`), even if nothing needs it. A
     caller therefore subscribes first, and then saves the configuration that needs the consumer.
-
-    Raises: S3NotImplemented if the metadata engine lacks what consumers need.
     """
     metadata = store.metadata
-    if not (metadata.keeps_notes and metadata.lists_consumers):
-        raise S3NotImplemented(f"The metadata engine {metadata.name} does not support events or replication.")
     tasks.announce(store, tasks.FEED)
     register(metadata, *names)
     store.feed.known |= {HISTORY, *names}

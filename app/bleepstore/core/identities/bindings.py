@@ -108,7 +108,7 @@ def add_ids(metadata: MetadataStore, bucket: Bucket, text: str, ids: Ids) -> Non
 
 def bind_old_policies(records: Records) -> None:
     """Make sure that the policies of earlier releases have been bound. Call this before a name changes hands."""
-    if records.metadata.keeps_notes and not properties.POLICIES_BOUND.read(records.metadata):
+    if not properties.POLICIES_BOUND.read(records.metadata):
         for _ in review(records):
             pass
         with suppress(S3Error):  # a full disk must not prevent the removal of a user

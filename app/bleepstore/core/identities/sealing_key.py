@@ -29,7 +29,7 @@ from typing import Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.domain.config.names import REMOTE_TARGETS
-from bleepstore.domain.errors import InternalError, S3Error, ServiceUnavailable
+from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.identities import Kind
 from bleepstore.keys.sealing import WrongKey, seal, unseal
 from bleepstore.metadata import properties
@@ -219,8 +219,6 @@ class IdentityKey:
         Each call reads the encrypted key from the metadata. If this process has not seen that value before, it decrypts
         the key in a thread, which takes about 0.1 s. Raises: IdentityKeyUnknown.
         """
-        if not self._metadata.keeps_notes:
-            raise ServiceUnavailable("This server's metadata engine cannot store the identity key.")
         if self._note is None or properties.IDENTITY_KEY.text(self._metadata) != self._note:
             runtime.offload(self._open)
         key = self._key

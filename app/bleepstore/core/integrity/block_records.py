@@ -55,7 +55,7 @@ class BlockRecords:
         sections = {f"{ref}/{number}": values[at : at + step + VALUE_BYTES] for number, at in enumerate(starts)}
         for name, section in sections.items():
             self._cache(name, section)
-        if metadata is None or not metadata.keeps_identities:
+        if metadata is None:
             return
         with suppress(S3Error):
             edits = []

@@ -82,8 +82,6 @@ def read(metadata: MetadataStore) -> Record:
 
 def update(metadata: MetadataStore, change: Callable[[Record], Record]) -> Record:
     """Change the record atomically, and return the result. `change` may be called several times. Raises: S3Error."""
-    if not metadata.keeps_notes:
-        return change(read(metadata))
     return properties.DAMAGE.encoded(_loaded, _dumped).update(metadata, change)
 
 

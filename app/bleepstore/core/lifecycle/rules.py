@@ -11,7 +11,7 @@ from bleepstore.core import iterate
 from bleepstore.core.store import Store
 from bleepstore.domain.config import lifecycle
 from bleepstore.domain.config.lifecycle import DOCUMENT, Configuration, Verdict, VersionPosition
-from bleepstore.domain.errors import InternalError, InvalidStorageClass, NoSuchLifecycleConfiguration, S3NotImplemented
+from bleepstore.domain.errors import InternalError, InvalidStorageClass, NoSuchLifecycleConfiguration
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import REPLICA, Bucket, Tags, Upload, Version
@@ -32,10 +32,8 @@ def configuration(bucket: Bucket) -> Configuration:
 def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
     """Replace the bucket's lifecycle rules.
 
-    Raises: InvalidArgument, InvalidRequest, InvalidStorageClass, NoSuchBucket, S3NotImplemented.
+    Raises: InvalidArgument, InvalidRequest, InvalidStorageClass, NoSuchBucket.
     """
-    if not store.metadata.ages:
-        raise S3NotImplemented(f"The metadata engine {store.metadata.name} does not support lifecycle rules.")
     rules_of(bucket).require_lifecycle_allowed()
     lifecycle.check(new)
     for number, rule in enumerate(new.rules, 1):

@@ -193,7 +193,7 @@ class Mover:
             report.bytes_moved += row.expected.size_bytes
         else:
             report.shared += 1
-        if done.copy is not None and done.is_taken and self._store.metadata.doubts_copies:
+        if done.copy is not None and done.is_taken:
             cache_put(self._copies, row.blob, done.copy)
         self._progress(report)
 

@@ -104,8 +104,6 @@ class Rows:
             return now is not None and (now.sequence, now.content.blob) == (version.sequence, blob)
 
         def exchange(new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
-            if not metadata.doubts_copies:
-                return metadata.move_blob(version, new, now_ms)
             return metadata.move_blob(version, new, now_ms, sure_until_s=sure_until_s)
 
         name = f"{version.bucket}/{version.key} version {version.version_id}"
@@ -124,8 +122,6 @@ class Rows:
         def exchange(new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
             if is_shared():  # the object has been copied or forked since its move began
                 return False
-            if not metadata.doubts_copies:
-                return metadata.move_part(upload_id, part, new, now_ms)
             return metadata.move_part(upload_id, part, new, now_ms, sure_until_s=sure_until_s)
 
         name = f"{self._bucket}/{key} upload {upload_id} part {part.number}"

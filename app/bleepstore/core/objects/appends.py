@@ -33,7 +33,6 @@ from bleepstore.domain.errors import (
     InvalidWriteOffset,
     NoSuchUpload,
     S3Error,
-    S3NotImplemented,
     TooManyParts,
 )
 from bleepstore.domain.multipart import PART_NUMBER_MAX, runs_of
@@ -90,8 +89,6 @@ def append_object(
     Raises: InvalidWriteOffset (the object changed concurrently), TooManyParts, InvalidRequest (empty body), and any
     error of `ingest.receive_body` or `Appending.append`.
     """
-    if not store.metadata.appends:
-        raise S3NotImplemented(f"The metadata engine {store.metadata.name} cannot append to objects.")
     manifest = version.content.manifest
     if manifest is not None and manifest.parts_count >= PART_NUMBER_MAX:
         raise TooManyParts

@@ -22,7 +22,6 @@ from bleepstore.domain.errors import (
     NoSuchKey,
     PreconditionFailed,
     S3Error,
-    S3NotImplemented,
     SlowDown,
 )
 from bleepstore.domain.names import check_key
@@ -76,7 +75,7 @@ class PrefixRenamer:
     def run(self, progress: Progress | None = None) -> RenameReport:
         """Rename all objects under the source prefix. Objects written there during the run may be missed.
 
-        Raises: InvalidRequest (the prefixes overlap), S3NotImplemented, and ServiceUnavailable or SlowDown if a failure
+        Raises: InvalidRequest (the prefixes overlap), and ServiceUnavailable or SlowDown if a failure
         persists.
         """
         self._progress = progress or self._progress
@@ -93,8 +92,6 @@ class PrefixRenamer:
             after = page[-1].key
 
     def _check(self) -> None:
-        if not self._store.metadata.renames_max:
-            raise S3NotImplemented(f"The metadata engine {self._store.metadata.name} cannot rename objects.")
         require_writable(self._bucket)
         if self._target.startswith(self._source):
             raise InvalidRequest("A prefix cannot be moved to itself or to a prefix below it.")

@@ -28,7 +28,7 @@ def create_upload(
     checksum_type: str | None,
 ) -> Upload:
     """Start a replica's upload. Raises: the errors of `require_destination` and `multipart.create_upload`."""
-    replicas.require_destination(store, bucket, version_id)
+    replicas.require_destination(bucket, version_id)
     check_origin(version_id, 0, store.now_ms())
     attributes = new.attributes._replace(headers=(*new.attributes.headers, (REPLICA_ID_HEADER, version_id)))
     new = new._replace(attributes=attributes)

@@ -27,7 +27,6 @@ from bleepstore.domain.errors import (
     InvalidRequest,
     NoSuchVersion,
     PreconditionFailed,
-    S3NotImplemented,
 )
 from bleepstore.domain.object_lock import Lock, LockChange, lock_for_new_object
 from bleepstore.domain.payload import Payload
@@ -70,10 +69,8 @@ class Ciphertext(NamedTuple):
     checksum: Checksum | None
 
 
-def require_destination(store: Store, bucket: Bucket, version_id: str) -> None:
-    """Check that a bucket can hold a replica with this id. Raises: S3NotImplemented, InvalidBucketState."""
-    if not store.metadata.replicates:
-        raise S3NotImplemented(f"The metadata engine {store.metadata.name} cannot store replicas.")
+def require_destination(bucket: Bucket, version_id: str) -> None:
+    """Check that a bucket can hold a replica with this id. Raises: InvalidBucketState."""
     if bucket.versioning is Versioning.UNVERSIONED and version_id != NULL_VERSION:
         raise _unversioned()
 
@@ -91,7 +88,7 @@ def put_object(
 
     Raises: BadDigest, and the errors of `receive` and `publish`.
     """
-    require_destination(store, bucket, origin.version_id)
+    require_destination(bucket, origin.version_id)
     check_origin(origin.version_id, origin.modified_ms, store.now_ms())
     inline_max_bytes = store.limits.inline_max_bytes
     if condition is None and payload.size_bytes is not None and payload.size_bytes > inline_max_bytes:
@@ -213,11 +210,9 @@ def publish(
     Raises: InvalidRequest (the id is taken by other content, or the bucket has no Object Lock), and the errors of
     `require_destination`, `check_origin` and `MetadataStore.publish`.
     """
-    require_destination(store, bucket, new.version_id)
+    require_destination(bucket, new.version_id)
     now_ms = store.now_ms()
     check_origin(new.version_id, new.created_ms, now_ms)
-    if condition is not None and not store.metadata.checks_replica_conditions:
-        raise S3NotImplemented(f"The metadata engine {store.metadata.name} cannot check a replica's preconditions.")
     if is_replacement(new.version_id, condition):
         new = new._replace(replaces=Replacement(now_ms, store.date_ms()))
     if new.lock is not None:

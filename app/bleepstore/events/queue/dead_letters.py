@@ -59,7 +59,7 @@ def add(metadata: MetadataStore, letter: DeadLetter, consumer: str = QUEUE) -> b
     if not letter.messages:
         del fields["messages"]  # earlier releases read the queue's letters, and reject this field
     text = json.dumps(fields, ensure_ascii=False, separators=(",", ":"))
-    return metadata.keeps_identities and _change(metadata, consumer, letter.position, text)
+    return _change(metadata, consumer, letter.position, text)
 
 
 def remove(metadata: MetadataStore, position: int, consumer: str = QUEUE) -> None:

@@ -61,7 +61,7 @@ def put(store: Store, bucket: Bucket, kind: Kind, new: Configuration, permit: Pe
     OperationAborted, and the errors of `permit`.
     """
     if new.destination is not None:
-        _require_support(store, new.destination)
+        _require_support(new.destination)
         _check_destination(store, bucket, kind, new, new.destination, permit)
         tasks.announce(store, tasks.REPORTS)
     _change(store, bucket, kind, new.id, new)
@@ -101,9 +101,7 @@ def request_run(store: Store, bucket: Bucket, kind: Kind, id_: str) -> status.St
     return found
 
 
-def _require_support(store: Store, destination: Destination) -> None:
-    if not (store.metadata.keeps_notes and store.metadata.ages):
-        raise S3NotImplemented(f"The metadata engine {store.metadata.name} does not support reports.")
+def _require_support(destination: Destination) -> None:
     if destination.format == reports.PARQUET and not (find_spec("arro3") and find_spec("arro3.io")):
         from bleepstore.util import extras
 

@@ -7,44 +7,43 @@ of annotations.
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Sequence
 from typing import Final
 
 from bleepstore.domain.annotations import Annotation
-from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.domain.types import Condition, NewVersion, Published, Version
 
 STAGED_MS: Final = 3_600_000  # staged annotations expire if their version is not published within this time
 
 
-class Annotations:
-    """The optional methods of a metadata engine for annotations (named pieces of text attached to an object version).
+class Annotations(ABC):
+    """The methods of a metadata engine for annotations (named pieces of text attached to an object version).
 
-    An engine that implements these methods sets `annotates` to True. Each `version` argument is a `Version` that the
-    caller has read earlier. The engine finds the stored version by `version.sequence`.
+    Each `version` argument is a `Version` that the caller has read earlier. The engine finds the stored version by
+    `version.sequence`.
     """
 
-    annotates = False
-
+    @abstractmethod
     def put_annotation(self, version: Version, new: Annotation, payload: bytes, op_id: str) -> None:
         """Add an annotation, or replace the one with the same name. `payload` is stored unchanged.
 
         Raises: AnnotationLimitExceeded, NoSuchBucket, NoSuchVersion (the version has been deleted).
         """
-        raise S3NotImplemented("This server's metadata engine has no annotations.")
 
+    @abstractmethod
     def annotation(self, version: Version, name: str) -> tuple[Annotation, bytes] | None:
         """Return an annotation and its payload, or None."""
-        return None
 
+    @abstractmethod
     def annotations(self, version: Version, prefix: str, after: str, limit: int) -> Sequence[Annotation]:
         """Return a version's annotations whose names begin with `prefix`, in name order, starting after `after`."""
-        return ()
 
     def possibly_annotated(self, versions: Sequence[Version]) -> Sequence[Version]:
         """Return the given versions of one bucket, without those that a single read shows to have no annotations."""
         return versions
 
+    @abstractmethod
     def delete_annotation(
         self, version: Version, name: str, now_ms: int, op_id: str, *, bypasses_governance: bool = False
     ) -> None:
@@ -53,6 +52,7 @@ class Annotations:
         Raises: ObjectLocked if a lock protects the version at `now_ms`.
         """
 
+    @abstractmethod
     def publish_annotated(self, new: NewVersion, condition: Condition | None, op_id: str, source: Version) -> Published:
         """Commit a new object version as `MetadataStore.publish` does, and copy the annotations of `source` to it.
 
@@ -61,8 +61,8 @@ class Annotations:
 
         Raises: the errors of `MetadataStore.publish`; ConditionalRequestConflict if the source has been deleted.
         """
-        raise S3NotImplemented("This server's metadata engine has no annotations.")
 
+    @abstractmethod
     def stage_annotations(self, version: Version, given: Iterable[tuple[Annotation, bytes]], now_ms: int) -> Version:
         """Store the annotations for a copy of `version`, before the copy itself is committed.
 
@@ -71,11 +71,10 @@ class Annotations:
 
         Raises: NoSuchBucket.
         """
-        raise S3NotImplemented("This server's metadata engine has no annotations.")
 
+    @abstractmethod
     def drop_annotations(self, now_ms: int) -> bool:
         """Delete one batch of annotations whose versions no longer exist. Return whether there may be more."""
-        return False
 
 
 __all__ = ["STAGED_MS", "Annotations"]

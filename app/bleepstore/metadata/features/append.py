@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from typing import TYPE_CHECKING
 
-from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.domain.types import Published
 
 if TYPE_CHECKING:
     from bleepstore.domain.appends import Append
 
 
-class Appending:
-    """The optional engine interface for appending. An engine that implements `append()` sets `appends = True`."""
+class Appending(ABC):
+    """The engine interface for appending."""
 
-    appends = False
-
+    @abstractmethod
     def append(self, append: Append, op_id: str) -> Published:
         """Append data to an object, and return the resulting version.
 
@@ -33,7 +32,6 @@ class Appending:
          * The upload is no longer open, for a reason other than an earlier append.
          * The new part's number is not higher than all existing part numbers.
         """
-        raise S3NotImplemented("This server's metadata engine cannot append to objects.")
 
 
 __all__ = ["Appending"]

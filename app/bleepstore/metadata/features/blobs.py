@@ -132,14 +132,11 @@ class MoveMethods(ABC):
         # a very late commit could leave the row referring to a deleted copy. The caller therefore chooses a deadline
         # that comes before any such tombstone could expire.
 
+    @abstractmethod
     def fill_blob(
         self, version: Version, new: BlobRef, checksum: Checksum | None, now_ms: int, *, sure_until_s: float = inf
     ) -> bool:
-        """Do what `move_blob` does, and set the row's checksum in the same commit, unless `checksum` is None.
-
-        Only an engine that sets `checks_guards` must implement this.
-        """
-        raise NotImplementedError
+        """Do what `move_blob` does, and set the row's checksum in the same commit, unless `checksum` is None."""
 
     @abstractmethod
     def move_part(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:

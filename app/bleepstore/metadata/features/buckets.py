@@ -14,9 +14,7 @@ class BucketMethods(ABC):
     def create_bucket(self, new: NewBucket, op_id: str) -> Bucket:
         """Create a bucket.
 
-        `new.versioning` is the bucket's initial versioning state. An engine that supports Object Lock (see `locks`)
-        must apply this field, because a bucket with Object Lock is versioned from the start. Other engines may ignore
-        the field.
+        `new.versioning` is the bucket's initial versioning state. A bucket with Object Lock is versioned from the start.
 
         Raises: BucketAlreadyOwnedByYou, BucketAlreadyExists (the bucket has another owner).
         """

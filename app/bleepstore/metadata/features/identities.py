@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import NamedTuple
-
-from bleepstore.domain.errors import S3NotImplemented
 
 IDENTITY_EDITS_MAX = 50  # records that one commit may change
 BLOCKS_KIND = "blocks"  # the block checksums of blobs
@@ -30,30 +29,28 @@ class IdentityEdit(NamedTuple):
         return self.kind.partition("/")[0] not in _UNCACHED_KINDS
 
 
-class Identities:
-    """The optional methods with which a metadata engine stores IAM records.
+class Identities(ABC):
+    """The methods with which a metadata engine stores IAM records.
 
-    An engine that implements them sets `keeps_identities` to True. To the engine, a record is an opaque string,
-    identified by its kind and name.
+    To the engine, a record is an opaque string, identified by its kind and name.
     """
 
-    keeps_identities = False
-
+    @abstractmethod
     def identity(self, kind: str, name: str) -> str | None:
         """Return the text of the IAM record with this kind and name, or None if there is no such record."""
-        return None
 
+    @abstractmethod
     def identities(self, kind: str, after: str, limit: int) -> Sequence[tuple[str, str]]:
         """Return (name, text) for the records of one kind, in name order, starting after `after`."""
-        return ()
 
+    @abstractmethod
     def change_identities(self, edits: Sequence[IdentityEdit]) -> bool:
         """Apply up to IDENTITY_EDITS_MAX edits in one commit.
 
         If any record differs from its `expected` value, change nothing and return False.
         """
-        raise S3NotImplemented("This server's metadata engine keeps no users.")
 
+    @abstractmethod
     def identities_generation(self) -> int:
         """Return a counter with which callers can tell whether their cached IAM records are still valid. Never blocks.
 
@@ -61,7 +58,6 @@ class Identities:
         acknowledged. While the counter is odd, a change may be in progress, and callers must not cache the records that
         they read.
         """
-        return 0
 
 
 __all__ = ["BLOCKS_KIND", "IDENTITY_EDITS_MAX", "Identities", "IdentityEdit"]

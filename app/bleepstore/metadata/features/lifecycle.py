@@ -9,6 +9,7 @@ lock change, or when it becomes current again. For these changes, the engine its
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -33,8 +34,8 @@ class Reminder(NamedTuple):
     key: str
 
 
-class Aging:
-    """Optional engine methods for lifecycle rules. An engine that implements them sets the attribute `ages` to true.
+class Aging(ABC):
+    """The engine methods for lifecycle rules.
 
     Some changes can make a lifecycle rule apply to a version that was already checked. In a bucket with lifecycle
     rules, the operations below must therefore schedule an immediate recheck of the object key, by adding a `Reminder`
@@ -43,30 +44,23 @@ class Aging:
      * `update_version()`;
      * `rename()`, for the new key;
      * `remove()` with a version id, if it makes an older version current or leaves a delete marker as the current one.
-
-    An engine also sets the attribute `checks_premises` to true if its `remove()` method does both of the following:
-
-     * It checks, as part of the commit, that the reasons for the deletion (`Removal.premise`) still hold.
-     * It evaluates Object Lock as of the time `Removal.locks_at_ms`.
     """
 
-    ages = False
-    checks_premises = False
-
+    @abstractmethod
     def configured(self, kind: str, after: str, limit: int) -> Sequence[str]:
         """Return the sorted names of the buckets that have a bucket configuration document of the given `kind`.
 
         Only names that sort after the name `after` are returned.
         """
-        return ()
 
+    @abstractmethod
     def reminded(self, after: str, limit: int) -> Sequence[str]:
         """Return the sorted names of the buckets in which keys are scheduled to be rechecked against lifecycle rules.
 
         Only names that sort after the name `after` are returned.
         """
-        return ()
 
+    @abstractmethod
     def written_after(self, bucket: Bucket, sequence: int, limit: int) -> Written:
         """Return up to `limit` of a bucket's versions in write order, starting after the sequence number `sequence`.
 
@@ -78,18 +72,19 @@ class Aging:
         supports several processes (`MetadataStore.shared`), writes may commit out of order. A version can then appear
         behind the caller's position. This affects only sequence numbers assigned in the last minute.
         """
-        return Written((), sequence)
 
+    @abstractmethod
     def remind(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
         """Schedule object keys to be rechecked against lifecycle rules.
 
         Rechecks that already exist are left unchanged.
         """
 
+    @abstractmethod
     def reminders(self, bucket: Bucket, before_ms: int, limit: int) -> Sequence[Reminder]:
         """Return a bucket's scheduled rechecks that are due before `before_ms`, oldest first."""
-        return ()
 
+    @abstractmethod
     def forget_reminders(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
         """Delete scheduled rechecks. Deleting a missing one is not an error."""
 

@@ -34,11 +34,7 @@ T = TypeVar("T")
 class ObjectMethods(ABC):
     """The object methods of `MetadataStore`.
 
-    An engine sets `replicates` if it stores replication states (`Attributes.replication`) and accepts replicas. It
-    also sets `checks_replica_conditions` if `publish` accepts a replica with a condition, and `NewVersion.replaces`.
-
-    An engine that sets `checks_guards` implements `fill_blob` and `NewVersion.modified_ms`. Once it has found the
-    bucket, it makes these checks before all others, in the commit:
+    Once an engine has found the bucket, it makes these checks before all others, in the commit:
 
      * A publish or removal with a `Guard` raises PreconditionFailed unless the guard matches. Replicas have no guard.
      * If the bucket has the document READ_ONLY, a publish or removal without a guard raises BucketReadOnly. So do
@@ -47,9 +43,6 @@ class ObjectMethods(ABC):
     """
 
     writes_at_once: int
-    replicates = False
-    checks_replica_conditions = False
-    checks_guards = False
 
     @abstractmethod
     def look_up(self, bucket: str, key: str, version_id: str | None = None, *, inline: bool = False) -> Lookup:
@@ -95,7 +88,7 @@ class ObjectMethods(ABC):
         does not use are queued for garbage collection. The commit raises NoSuchUpload if the upload is already
         completed, and ConditionalRequestConflict if the upload's part list has changed.
 
-        A replica (`new.is_replica`, only if the engine sets `replicates`) follows other rules:
+        A replica (`new.is_replica`) follows other rules:
 
          * It keeps its id and time. If the key has a version with that id, ETag and size, that version is returned and
            nothing changes. If the version with that id differs, PreconditionFailed is raised. So it is in a bucket that
@@ -159,13 +152,13 @@ class ObjectMethods(ABC):
         `condition` is checked against the named version or, without a version id, against the current object. If the
         named version is a delete marker, it has no ETag, size or time to compare, so any such comparison fails.
 
-        Depending on its feature flags, an engine also checks the following:
+        The engine also checks the following:
 
-         * `ages` (support for lifecycle rules): the key's highest sequence number is still `removal.newest`, the number
-           that the caller saw. With a version id, the check also passes if the number has increased (see `Removal`).
-         * `checks_premises`: the facts on which a lifecycle rule based the deletion are still true (see `Premise`).
-         * `locks` (Object Lock): the version is not protected at the time `removal.locks_at_ms`. Likewise,
-           `publish()` does not replace a version that is protected at the time `new.created_ms`.
+         * The key's highest sequence number is still `removal.newest`, the number that the caller saw. With a version
+           id, the check also passes if the number has increased (see `Removal`).
+         * The facts on which a lifecycle rule based the deletion are still true (see `Premise`).
+         * Object Lock does not protect the version at the time `removal.locks_at_ms`. Likewise, `publish()` does not
+           replace a version that is protected at the time `new.created_ms`.
 
         Raises: NoSuchBucket, PreconditionFailed, ObjectLocked; NoSuchKey or NoSuchVersion if the condition needs an
         object and there is none.

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from bleepstore.domain.errors import S3NotImplemented
+from abc import ABC, abstractmethod
+
 from bleepstore.domain.quotas import Limits, Quota
 from bleepstore.domain.types import Bucket
 
-NO_QUOTAS = "This server's metadata engine has no quotas."
 
-
-class Quotas:
-    """Optional engine methods for quotas. An engine that implements them sets `has_quotas`.
+class Quotas(ABC):
+    """The engine methods for quotas.
 
     A commit raises QuotaExceeded if it would take a bucket or a user over its limit on bytes or objects. This applies
     to writing an object, completing an upload, appending and renaming. A commit that only deletes is never rejected.
@@ -22,19 +21,17 @@ class Quotas:
     A bucket's limits are stored in its "quota" configuration document (domain/quotas.py).
     """
 
-    has_quotas = False
-
+    @abstractmethod
     def bucket_quota(self, bucket: Bucket) -> Quota:
         """Return a bucket's limits and current usage, including every acknowledged commit."""
-        raise S3NotImplemented(NO_QUOTAS)
 
+    @abstractmethod
     def user_quota(self, user_id: str) -> Quota:
         """Return a user's limits and current usage. This also works for a user who has no limits and no objects."""
-        raise S3NotImplemented(NO_QUOTAS)
 
+    @abstractmethod
     def limit_user(self, user_id: str, limits: Limits) -> None:
         """Set a user's limits. They apply from the next commit."""
-        raise S3NotImplemented(NO_QUOTAS)
 
 
 __all__ = ["Quotas"]

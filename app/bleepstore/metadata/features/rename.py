@@ -2,24 +2,25 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.domain.types import Published
 
 if TYPE_CHECKING:
     from bleepstore.domain.renames import Rename
 
 
-class Renaming:
-    """The part of the metadata engine interface that RenameObject uses. Implementing it is optional.
+class Renaming(ABC):
+    """The part of the metadata engine interface that RenameObject uses.
 
-    `renames_max` is the number of objects that one commit can rename, or 0 if the engine cannot rename.
+    `renames_max` is the number of objects that one commit can rename.
     """
 
-    renames_max = 0
+    renames_max: int
 
+    @abstractmethod
     def rename(self, renames: Sequence[Rename], op_id: str) -> Sequence[Published]:
         """Rename up to `renames_max` objects of one bucket atomically, in one commit.
 
@@ -42,7 +43,6 @@ class Renaming:
           * IdempotencyParameterMismatch if the token was used for a different request.
           * NoSuchBucket, PreconditionFailed, ObjectLocked.
         """
-        raise S3NotImplemented("This server's metadata engine cannot rename objects.")
 
 
 __all__ = ["Renaming"]

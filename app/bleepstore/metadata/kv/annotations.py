@@ -30,8 +30,6 @@ from bleepstore.metadata.kv.rows import dump, load, load_version
 class KeyedAnnotations(Feed, Annotations):
     """Implements the optional engine methods for object annotations (`Annotations`) on a key-value store."""
 
-    annotates = True
-
     @abstractmethod
     def publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published: ...
 

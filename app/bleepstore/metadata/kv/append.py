@@ -20,8 +20,6 @@ from bleepstore.metadata.kv.rows import UploadRow, dump_part, dump_upload, load_
 
 
 class Appends(Renames):
-    appends = True
-
     def append(self, append: Append, op_id: str) -> Published:
         source = self.look_up(append.bucket, append.key).version
         published = self._retried(lambda: self._append_part(append, op_id))

@@ -18,8 +18,6 @@ from bleepstore.metadata.kv.rows import dump_bucket, dump_feed, load, load_bucke
 
 
 class Feed(Outboxes):
-    lists_consumers = True
-
     def register_consumer(self, name: str) -> int:
         self._drain(self._scope_ids())
 

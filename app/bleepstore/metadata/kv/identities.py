@@ -18,8 +18,6 @@ from bleepstore.metadata.polled_generation import PolledGeneration
 
 
 class KeyedIdentities(KeyValueBase, MetadataStore):
-    keeps_identities = True
-
     def __init__(self, *args: Any, **named: Any) -> None:
         super().__init__(*args, **named)
         # If other processes can change identities, the keyspace stores a change counter that each process watches.

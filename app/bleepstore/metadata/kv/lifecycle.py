@@ -26,9 +26,6 @@ from bleepstore.metadata.kv.rows import BucketRow, load, load_bucket, load_versi
 
 
 class KeyedLifecycle(KeyValueBase, Aging):
-    ages = True
-    checks_premises = True
-
     def configured(self, kind: str, after: str, limit: int) -> Sequence[str]:
         names = (bucket.name for bucket in self._all_buckets() if kind in bucket.documents and bucket.name > after)
         return sorted(names)[:limit]

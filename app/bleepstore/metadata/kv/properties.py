@@ -20,9 +20,6 @@ _PAGE = 1_000
 
 
 class KeyedProperties(KeyValueBase, MetadataStore):
-    keeps_notes = True
-    deletes_notes = True
-
     def note(self, name: str) -> str | None:
         value = self._value(layout.CATALOGUE, layout.NOTE + name.encode())
         return None if value is None else value.decode()

@@ -60,8 +60,6 @@ class OtherBucket(NamedTuple):
 
 
 class KeyedQuotas(Counters):
-    has_quotas = True
-
     def bucket_quota(self, bucket: Bucket) -> Quota:
         return Quota(*quotas.limits_of(bucket), *self._used(bucket.id, EVERYBODY).limited)
 

@@ -48,11 +48,6 @@ class KeyValueStore(
     a change is retried after a conflict, and SlowDown is raised after ATTEMPTS_MAX attempts.
     """
 
-    locks = True
-    replicates = True
-    checks_replica_conditions = True
-    checks_guards = True
-
     def open(self) -> None:
         self._keyspace.open()
         try:

@@ -80,7 +80,6 @@ class RqliteStore(RemoteSqlStore):
     shared = True
     is_remote = True
     backup_advice = "Use rqlite's own backups."
-    _commits_groups = True
     _cooperates = True
 
     def __init__(

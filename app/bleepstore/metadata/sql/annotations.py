@@ -168,7 +168,6 @@ DROP_ANNOTATIONS: Final = Mutation(
 class SqlAnnotations(SqlWrites):
     """The annotation methods of the SQL engines."""
 
-    annotates = True
     _scan_cursor = _SCAN_START  # the last sequence that `drop_annotations` has checked
 
     def put_annotation(self, version: Version, new: Annotation, payload: bytes, op_id: str) -> None:

@@ -49,7 +49,6 @@ class EditIdentity(Request):
 
 
 class SqlIdentities(SqlWrites):
-    keeps_identities = True
     _generations: GenerationCounters | None
 
     def identity(self, kind: str, name: str) -> str | None:

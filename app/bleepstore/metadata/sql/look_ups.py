@@ -38,9 +38,8 @@ def look_up_all(read: Callable[[str, Params], list[Any]], wanted: Sequence[Wante
     results: dict[Wanted, Lookup | Exception] = {}
     for position, _, columns, data in found:
         bucket, key, _, _ = each = distinct[position]
-        inline = data if each.inline else None  # an engine that reads bytes with hex() gives b"" for NULL
         try:
-            version = None if columns is None or key is None else rows.version(bucket, key, json.loads(columns), inline)
+            version = None if columns is None or key is None else rows.version(bucket, key, json.loads(columns), data)
             results[each] = Lookup(buckets[bucket], version)
         except (S3Error, ValueError) as error:  # a row that cannot be decoded must not fail the other look-ups
             results[each] = error

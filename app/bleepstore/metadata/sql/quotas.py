@@ -30,8 +30,6 @@ LIMIT_USER: Final = Mutation(
 
 
 class SqlQuotas(SqlWrites):
-    has_quotas = True
-
     def bucket_quota(self, bucket: Bucket) -> Quota:
         found = self._opened.rows(READ_BUCKET, {"id": bucket.id})
         return Quota(*quotas.limits_of(bucket), *(found[0] if found else (0, 0)))

@@ -101,11 +101,8 @@ class RemoteSqlStore(SqlStore):
 
     Each committed write gets a sequence number in the `operations` table. The attribute `newest` is the sequence number
     of this process's latest write. A subclass can use `newest` to detect a replica that does not have that write yet.
-
-    A group of writes has many result rows, so writes are grouped only once `transact` has returned a list of rows.
     """
 
-    _commits_groups = False
     _cooperates = False  # whether `query`, `read` and `transact` wait on the hub if a greenlet calls them
 
     def __init__(self) -> None:
@@ -142,8 +139,6 @@ class RemoteSqlStore(SqlStore):
     @abstractmethod
     def transact(self, statements: Sequence[Statement]) -> Sequence[Any]:
         """Run the statements in one transaction, and return the rows that the last statement produces.
-
-        An engine may instead always return just the first row. Each write then has a transaction of its own.
 
         Raises:
 
@@ -188,10 +183,7 @@ class RemoteSqlStore(SqlStore):
     def commit_alone(self, request: Request) -> Outcome:
         """Run a write request in a transaction of its own. If it is rejected, the outcome has only the reason."""
         try:
-            # `transact` returns a list with the one row of _TELL, or, if it cannot commit groups, that row's columns.
-            returned: Sequence[Any] = self.transact(list(self._statements(request)))
-            self._commits_groups = len(returned) == 1
-            found, result, number = returned[0] if self._commits_groups else returned
+            ((found, result, number),) = self.transact(list(self._statements(request)))  # the one row of _TELL
         except Refused as refused:
             return Outcome(None, (), refused.name)
         except Done:
@@ -210,7 +202,7 @@ class RemoteSqlStore(SqlStore):
         """Called after a commit of `requests`, with the numbers of all rows that it has added to `operations`."""
 
     def _view_of(self, request: Request) -> View | None:
-        return self._writer.view_of(request) if self._commits_groups else None
+        return self._writer.view_of(request)
 
     def _shortage(self, request: Request) -> S3Error | None:
         """Return the error for a request that needs room which the server does not have."""

@@ -57,14 +57,6 @@ from bleepstore.metadata.sql.quotas import SqlQuotas
 
 
 class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
-    keeps_notes = True
-    deletes_notes = True
-    lists_consumers = True
-    doubts_copies = True
-    locks = True
-    ages = True
-    checks_premises = True
-
     def _write_rows(self, mutation: Mutation, named: dict[str, Value]) -> Sequence[Sequence[Any]]:
         return self.write(mutation, named).rows
 

@@ -46,10 +46,6 @@ RENAMES_MAX = 1_000
 
 
 class SqlWrites(MetadataStore):
-    replicates = True
-    checks_replica_conditions = True
-    checks_guards = True
-
     @property
     @abstractmethod
     def _opened(self) -> Reads: ...
@@ -119,8 +115,6 @@ class SqlWrites(MetadataStore):
     ) -> Version:
         outcome: Version | Outcome = self.submit(UpdateRequest(bucket, key, version_id, change, op_id))
         return outcome if isinstance(outcome, Version) else rows.version(bucket, key, outcome.rows[0])
-
-    appends = True
 
     def append(self, append: Append, op_id: str) -> Published:
         return published_by(self.write(appending.APPEND, appending.named(append), op_id))

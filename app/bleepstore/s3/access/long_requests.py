@@ -20,7 +20,7 @@ class Caller:
 
     def __init__(self, request: S3Request) -> None:
         self._request = request
-        self._is_checked = request.enforces_access and request.is_signed and request.store.metadata.keeps_identities
+        self._is_checked = request.enforces_access and request.is_signed
         self._token = session_token(request)
         self._stamp, self._generation, self._began_s = "", -1, time.time()
         self.check()

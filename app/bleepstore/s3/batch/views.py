@@ -77,8 +77,6 @@ def create_job(request: S3Request) -> S3Response:
         permissions.require(request, "s3:PutJobTagging", roles.job_arn(store, job_id), keys)
     if not _ROLE_ARN.fullmatch(role_arn):
         raise BadJobRequest(f"RoleArn must be the ARN of a role, which is arn:aws:iam::{ACCOUNT_ID}:role/NAME.")
-    if not (store.metadata.keeps_identities and store.metadata.keeps_notes):
-        raise S3NotImplemented(f"The metadata engine {store.metadata.name} cannot store jobs.")
     job = Job(
         id=job_id,
         fingerprint=hashlib.sha256("".join(sorted(map(elements.rendered, given.children))).encode()).hexdigest(),

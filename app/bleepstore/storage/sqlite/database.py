@@ -349,10 +349,10 @@ def _close(connection: apsw.Connection) -> None:
 
 
 @contextmanager
-def as_s3_errors(path: str = "") -> Iterator[None]:
+def as_s3_errors(path: str) -> Iterator[None]:
     """Convert SQLite and operating system errors into S3 errors, and mark the database at `path` if it is damaged.
 
-    The messages contain no paths, because clients see them. Plug-ins that were copied from 0.11.2 pass no `path`.
+    The messages contain no paths, because clients see them.
     """
     with file_errors_as_s3():
         try:

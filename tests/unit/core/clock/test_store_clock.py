@@ -319,17 +319,3 @@ def test_the_sweep_runs_when_a_full_disk_prevents_saving_the_clock(world: World)
     world.unwatched(2 * MINUTE_S)
     store = dataclasses.replace(world.store, metadata=Full())  # type: ignore[arg-type]
     assert Sweeper(store, "test").run_once().blobs_deleted == 1
-
-
-def test_without_system_properties_each_process_keeps_its_own_clock(world: World) -> None:
-    class Plain:
-        keeps_notes = False
-
-        def __getattr__(self, name: str) -> object:
-            return getattr(world.metadata, name)
-
-    clock = StoreClock(dataclasses.replace(world.store, metadata=Plain()))  # type: ignore[arg-type]
-    assert clock.read().steady_ms == START_MS
-    world.unwatched(30)
-    world.jump(DAY_S)
-    assert clock.read().steady_ms == START_MS + 30_000

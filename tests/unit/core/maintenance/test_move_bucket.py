@@ -389,17 +389,10 @@ def test_a_move_suspended_for_days_copies_the_blob_again(town: Town, monkeypatch
     check(town, {"k": b"precious"})
 
 
-@pytest.mark.parametrize("engine", [MemoryStore, None], ids=["memory", "one that cannot doubt copies"])
-def test_reusing_a_swept_copy_loses_data_unless_rechecked_or_disabled(
-    engine: type[MemoryStore] | None, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    if engine is None:
-        monkeypatch.setattr(MemoryStore, "doubts_copies", False)
-        second_object_survives_the_first(Town(MemoryStore()))  # the second object gets its own copy
-        return
+def test_reusing_a_swept_copy_loses_data_unless_rechecked(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("bleepstore.core.maintenance.move_bucket.NOT_SURE", math.inf)
     with pytest.raises((AssertionError, BlobMissing, InternalError)):
-        second_object_survives_the_first(Town(engine()))
+        second_object_survives_the_first(Town(MemoryStore()))
 
 
 # -- copies between backends -----------------------------------------------------------------------------------------

@@ -25,15 +25,14 @@ bp = S3Blueprint("versioning")
 def get_bucket_versioning(request: S3Request) -> S3Response:
     bucket = request.bucket
     document = xml.documents.versioning_configuration(bucket.versioning, bucket_settings.mfa_delete(bucket))
-    engine = request.store.metadata
     for_senders = {  # specs/replicas.md
         "x-bleepstore-replicas": "1",
-        "x-bleepstore-replica-conditions": str(int(engine.checks_replica_conditions)),
+        "x-bleepstore-replica-conditions": "1",
         "x-bleepstore-bucket-created": str(request.bucket.created_ms),
     }
-    if engine.replicates and (version_id := request.headers.get("x-bleepstore-unsent-version")):
+    if version_id := request.headers.get("x-bleepstore-unsent-version"):
         for_senders["x-bleepstore-unsent"] = str(int(unsent.may_have_change(request.store, bucket, version_id)))
-    return xml_response(document, headers=for_senders if engine.replicates else {})
+    return xml_response(document, headers=for_senders)
 
 
 @bp.put("/<bucket>", subresource="versioning", action="s3:PutBucketVersioning")

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from bleepstore.core import lookup
-from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response
@@ -31,6 +30,4 @@ def restore_object(request: S3Request) -> S3Response:
     days = xml.read.read_restore(read_all(request.payload, xml.CONFIGURATION_MAX_BYTES))
     request.looked_up = lookup.version(request.store, request.bucket.name, request.key, request.version_id)
     version = require_object(request)
-    if not request.store.metadata.ages:
-        raise S3NotImplemented(f"The metadata engine {request.store.metadata.name} cannot restore objects.")
     return S3Response(200 if transitions.restore(request.store, version, days) else 202)
