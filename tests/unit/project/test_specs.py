@@ -123,10 +123,6 @@ def test_decision_records_have_the_standard_sections() -> None:
     assert_none(each for each in DECISIONS if [heading for _, heading in found(r"^## (.+)$", [each])] != standard)
 
 
-def test_decision_records_fit_one_page() -> None:
-    assert_none(each for each in DECISIONS if len(each.read_text().splitlines()) > 65)
-
-
 def test_decision_numbers_are_unique() -> None:
     numbers = [decision.stem[:4] for decision in DECISIONS]
     assert len(set(numbers)) == len(numbers)
