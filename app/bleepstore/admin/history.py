@@ -13,17 +13,14 @@ from bleepstore.admin.fields import Fields
 from bleepstore.auth.authz.fingerprints import fingerprint
 from bleepstore.domain import past_times
 from bleepstore.domain.dates import exact_time
-from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.cluster.greetings import record_format
     from bleepstore.history import commands, jobs
 else:
     commands = LazyModule("bleepstore.history.commands")
     jobs = LazyModule("bleepstore.history.jobs")
-    record_format = LazyModule("bleepstore.cluster.greetings.record_format")
 
 bp = flask.Blueprint("history", __name__)
 
@@ -94,9 +91,7 @@ def cancel_bucket_job(job_id: str) -> Accepted:
 
 
 def _submit(kind: jobs.Kind, bucket: str, target: str, fields: Fields) -> Accepted:
-    config, time = call().server.config, fields.text("time")
-    if config.is_cluster and not record_format.RecordFormat(config.cluster.data_dir, record_format.FORKS).is_shared():
-        raise ServiceUnavailable("Buckets can be rewound and forked once all nodes have been upgraded.")
+    time = fields.text("time")
     try:
         at_ms = None if time is None else past_times.moment_ms(time, call().store.now_ms())
     except ValueError as error:

@@ -259,14 +259,11 @@ def _node_upgrades(config: Config) -> NodeUpgrades:
     if not config.is_cluster:
         return NodeUpgrades()
     from bleepstore.cluster.greetings.master_keys import SharedKey
-    from bleepstore.cluster.greetings.record_format import ACCOUNTS, ARRIVALS, FINDINGS, GUARDS, RecordFormat
+    from bleepstore.cluster.greetings.record_format import ACCOUNTS, RecordFormat
 
     directory = config.cluster.data_dir
     return NodeUpgrades(
-        know_arrivals=RecordFormat(directory, ARRIVALS).is_shared,
-        check_guards=RecordFormat(directory, GUARDS).is_shared,
         know_accounts=RecordFormat(directory, ACCOUNTS).is_shared,
-        observe_findings=RecordFormat(directory, FINDINGS).is_shared,
         have_master_key=SharedKey(directory).is_shared,
     )
 

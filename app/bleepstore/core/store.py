@@ -78,10 +78,7 @@ class KnownUsers:
 class NodeUpgrades:
     """Tells whether all nodes of a cluster have been upgraded far enough for a feature. Without a cluster, they have."""
 
-    know_arrivals: Callable[[], bool] = lambda: True  # replicas have a time of arrival
-    check_guards: Callable[[], bool] = lambda: True  # buckets can be read-only, and can have origins
     know_accounts: Callable[[], bool] = lambda: True  # a bucket policy can name a tenant by its account number
-    observe_findings: Callable[[], bool] = lambda: True  # scans of origins observe the document ORIGIN_FINDINGS
     have_master_key: Callable[[], bool] = lambda: True  # they can decrypt what this node encrypts with SSE-S3
 
 

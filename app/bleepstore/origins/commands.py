@@ -17,7 +17,6 @@ from bleepstore.domain.errors import (
     InvalidArgument,
     InvalidBucketState,
     NoSuchBucket,
-    ServiceUnavailable,
 )
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
@@ -103,8 +102,6 @@ def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
     if attachment.origin not in origins.configured:
         known = ", ".join(origins.configured) or "none"
         raise InvalidArgument(f"storage.origins has no origin named {attachment.origin}. It has: {known}.")
-    if not store.all_nodes.check_guards():
-        raise ServiceUnavailable("An origin can be attached once all nodes have been upgraded.")
     if spec.has_object_lock:
         raise InvalidBucketState("Object Lock cannot protect an origin's objects until the bucket is detached.")
     if attachment.copy is not Copy.NEVER:

@@ -65,7 +65,6 @@ class Scan:
         counts = self._counts
         began_s = self._store.monotonic()
         round_ = self._round
-        is_upgraded = self._store.all_nodes.observe_findings()
         with closing(self._listing):
             self._list()
             self._compare()
@@ -73,16 +72,14 @@ class Scan:
             round_.record(lambda old: old._replace(listing_ms=listing_ms))
             doubt = None if self._request.accepts_deletions else self._missing.doubt(round_.bucket, counts["objects"])
             self._is_held = doubt is not None
-            held = self._missing.sample(adds_keys=bool(counts["new"])) if doubt and is_upgraded else self._known.held
-            # Store what to hide and hold back before any row changes (I17). Older nodes' scans would ignore it.
-            round_.note(**self._excluded.findings(is_certain=is_upgraded), is_searched=self._is_searched, held=held)
-            if doubt and not is_upgraded:
-                raise doubt
+            held = self._missing.sample(adds_keys=bool(counts["new"])) if doubt else self._known.held
+            # Store what to hide and hold back before any row changes (I17).
+            round_.note(**self._excluded.findings(), is_searched=self._is_searched, held=held)
             if counts["different"]:
                 self._update()
         round_.note(
-            **self._excluded.findings(is_certain=is_upgraded),
-            is_searched=is_upgraded and not self._source.settings.include_backups,
+            **self._excluded.findings(),
+            is_searched=not self._source.settings.include_backups,
             held=held if doubt else (),
             dot_file=self._dot_file,
             scanned_without=self._source.settings.exclude,

@@ -61,26 +61,22 @@ def probe(config: Config) -> Iterator[str]:
             yield about + status.reason_of(error).removeprefix(about)
 
 
-def attach_missing(config: Config, store: Store, owner_id: str) -> bool:
-    """Create the missing buckets, and return False if that has to wait for other nodes. Raises: S3Error."""
+def attach_missing(config: Config, store: Store, owner_id: str) -> None:
+    """Create the missing buckets. Raises: S3Error."""
     access = {each.name: each.access for each in config.server.default_buckets}
     for name, origin in store.startup_origins.items():
         if _find(store, name) is None:
-            if not store.all_nodes.check_guards():
-                return False
             policy = canned(access[name], name) if access.get(name) else None
             commands.attach(store, BucketSpec(name, owner_id, policy=policy), origin)
-    return True
 
 
 def attach_in_cluster(config: Config, store: Store, owner_id: str) -> None:
-    """Attach the configured buckets once all nodes run a release that supports origins. That may take a long time."""
+    """Attach the configured buckets once the cluster can store them."""
     logged = ""
     while not (store.why_read_only() or store.retirement.has_begun):
         try:
-            if attach_missing(config, store, owner_id):
-                return
-            reason = "not all nodes have started with this release yet"
+            attach_missing(config, store, owner_id)
+            return
         except S3Error as error:
             reason = status.reason_of(error)
         if reason != logged:

@@ -99,13 +99,11 @@ class Excluded:
         is_own = name in self._own_names or name in self._exports
         self._rows[name if is_own else ""] += sign
 
-    def findings(self, *, is_certain: bool) -> dict[str, Any]:
+    def findings(self) -> dict[str, Any]:
         """Return the fields of `Findings` that hide the counted rows. Raises: Refused."""
         own_names = tuple(sorted(name for name, count in self._rows.items() if name and count))
         if len("".join(own_names).encode()) > OWN_NAMES_MAX_BYTES:
             raise Refused(
                 f"The bucket has too many backups and exports to hide, such as {own_names[0]!r}. Exclude their folder."
             )
-        patterns = self._settings.exclude
-        has_rows = bool(self._rows[""] or (patterns and not is_certain))
-        return {"patterns": patterns, "has_excluded_rows": has_rows, "own_names": own_names}
+        return {"patterns": self._settings.exclude, "has_excluded_rows": bool(self._rows[""]), "own_names": own_names}

@@ -1,7 +1,5 @@
 """The interleavings of a scan with other work, forced one step at a time on a real store without a server."""
 
-from dataclasses import replace
-
 import pytest
 
 from bleepstore.bootstrap.store_factory import build_store
@@ -72,14 +70,11 @@ def test_a_copy_that_ends_after_its_object_was_deleted_leaves_nothing(store):
     assert (keys(store), list(store.storage.scan(2**62))) == ([], [])
 
 
-def test_a_doubtful_scan_adds_nothing_while_an_older_node_could_follow_it(store, tmp_path):
+def test_a_doubtful_scan_adds_new_keys_and_removes_none(store, tmp_path):
     (tmp_path / "origin/kept").rename(tmp_path / "origin/renamed")
-    mixed = replace(store, all_nodes=replace(store.all_nodes, observe_findings=lambda: False))
-
-    for each, expected in ((mixed, ["kept"]), (store, ["kept", "renamed"])):
-        with pytest.raises(Refused, match="--accept-deletions"):
-            actions.scan(OriginRound(each, store.metadata.bucket("photos")), Request(Action.SCAN))
-        assert keys(store) == expected
+    with pytest.raises(Refused, match="--accept-deletions"):
+        actions.scan(OriginRound(store, store.metadata.bucket("photos")), Request(Action.SCAN))
+    assert keys(store) == ["kept", "renamed"]
 
 
 def test_a_retired_worker_leaves_its_round_to_another(store):

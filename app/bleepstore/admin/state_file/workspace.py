@@ -85,7 +85,7 @@ class Workspace:
                 unstarted_tasks={},
                 tiered=None,
                 # A starting node may not have heard from the others yet.
-                all_nodes=replace(store.all_nodes, check_guards=lambda: True, know_accounts=lambda: True),
+                all_nodes=replace(store.all_nodes, know_accounts=lambda: True),
             )
             yield Workspace(copied, self.by, unrecorded, is_rehearsal=True, prunes=self.prunes)
 

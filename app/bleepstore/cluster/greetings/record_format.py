@@ -12,13 +12,9 @@ from typing import Final
 
 from bleepstore import runtime
 
-ARRIVALS: Final = 1  # replicas have a time of arrival
-GUARDS: Final = 2  # buckets can be read-only, and can have origins
-ZONES: Final = 3  # the layout can have zones
-FORKS: Final = 4  # buckets can be forks, and jobs can pause their lifecycle rules
-FINDINGS: Final = 5  # scans of origins respect the bucket document ORIGIN_FINDINGS
 ACCOUNTS: Final = 6  # a tenant's account number in a bucket policy does not mean root
-NEWEST: Final = ACCOUNTS
+NEW: Final = (ACCOUNTS,)  # the formats that some release which may serve beside this one does not know
+NEWEST: Final = max(NEW)
 
 
 class RecordFormat:

@@ -7,7 +7,6 @@ from collections.abc import Collection, Sequence
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
-from bleepstore.cluster.greetings import record_format
 from bleepstore.cluster.node.state import Refusal
 from bleepstore.config.checks.cluster import VOTERS_MAX
 from bleepstore.storage.erasure.layout import Layout, Node, in_turns
@@ -45,10 +44,9 @@ def describe(layout: Layout, node_id: str) -> str:
 
 def require_all_or_none(greetings: Collection[Hello], known: Collection[str] = ()) -> None:
     """Raise Refusal if only some of these nodes have a zone, or if a zone that is not in `known` looks mistyped."""
-    if any(each.zone for each in greetings):
-        _require_upgraded(greetings)
-        if names := ", ".join(each.node for each in greetings if not each.zone):
-            raise Refusal(f"cluster.zone is set on some nodes, but not on {names}. Set it on all nodes, or on none")
+    names = ", ".join(each.node for each in greetings if not each.zone)
+    if names and any(each.zone for each in greetings):
+        raise Refusal(f"cluster.zone is set on some nodes, but not on {names}. Set it on all nodes, or on none")
     for each in greetings:
         _require_distinct(each, known, {other.zone for other in greetings})
 
@@ -56,7 +54,6 @@ def require_all_or_none(greetings: Collection[Hello], known: Collection[str] = (
 def require_fit(layout: Layout, newcomer: Hello) -> None:
     """Raise Refusal if the layout has zones, and a node that is to enter it has none or a mistyped one."""
     if layout.has_zones and not newcomer.zone:
-        _require_upgraded([newcomer])
         raise Refusal(
             f"the cluster has the zones {', '.join(sorted({*layout.zones.values()}))}, but {newcomer.node} has none. "
             "Set its cluster.zone, restart it, and run the command again"
@@ -75,8 +72,3 @@ def _require_distinct(node: Hello, known: Collection[str], others: Collection[st
             f"the zone {node.zone} of {node.node} differs from the zone {twins[0]} only in case. Use one spelling in "
             "cluster.zone, or a clearly different name for a different zone, and restart the node"
         )
-
-
-def _require_upgraded(greetings: Collection[Hello]) -> None:
-    if old := [f"{each.node} ({each.release})" for each in greetings if each.record_format < record_format.ZONES]:
-        raise Refusal(f"older releases cannot read a layout with zones. First upgrade {', '.join(old)}")

@@ -65,7 +65,7 @@ class ClusterNode:
         self._pool.open()
         self._layout = managed_rqlite.load_layout(self._directory)
         self._found: Layout | None = None  # the layout of a cluster that does not list this node
-        self._formats = [record_format.RecordFormat(self._directory, n) for n in range(1, record_format.NEWEST + 1)]
+        self._formats = [record_format.RecordFormat(self._directory, number) for number in record_format.NEW]
         self._keys = master_keys.KeyAnnouncement(config)
         self._run = secrets.token_hex(8)
         self._started_s = time.monotonic()

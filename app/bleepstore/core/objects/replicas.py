@@ -224,9 +224,7 @@ def publish(
             lock = lock_for_new_object(new.lock, object_lock.configuration(bucket), now_ms)
             upload_id = "" if new.completes is None else new.completes.upload_id
             operation = op_id(store, bucket, new.key, size_bytes=new.size_bytes, etag=new.etag, upload_id=upload_id)
-    state = State(
-        {}, is_replica=True, arrived_ms=now_ms if store.all_nodes.know_arrivals() else 0, is_migrated=is_migrated
-    )
+    state = State({}, is_replica=True, arrived_ms=now_ms, is_migrated=is_migrated)
     attributes = new.attributes._replace(restored=None, replication=state.dump())
     new = new._replace(attributes=attributes, lock=lock, is_replica=True)
     try:

@@ -122,23 +122,21 @@ def test_each_version_is_scanned_once_until_the_rules_change(world: World, monke
     assert keys(world) == []
 
 
-@pytest.mark.parametrize("is_upgraded", [True, False])
-def test_noncurrent_days_count_from_a_replicas_arrival_if_that_is_recorded(world: World, is_upgraded: bool) -> None:
+def test_noncurrent_days_count_from_a_replicas_arrival(world: World) -> None:
     world.metadata.set_versioning(BUCKET, Versioning.ENABLED, world.op())
     rules(world, Rule("old", True, Filter(""), noncurrent_days=3))
     world.put_inline("k", b"good")
     then_ms, bucket = world.clock_ms + 1, world.metadata.bucket(BUCKET)
     world.later(5 * DAY_S)
-    store = replace(world.store, all_nodes=replace(world.store.all_nodes, know_arrivals=lambda: is_upgraded))
-    replicas.add_marker(store, bucket, "k", "r" * 32, then_ms, OWNER)
+    replicas.add_marker(world.store, bucket, "k", "r" * 32, then_ms, OWNER)
     sent_on = rules_of(bucket).with_copy(rows(world)[-1], "1f2e3d4c", Copy(COMPLETED))
-    assert sent_on.arrived_ms == (world.clock_ms if is_upgraded else 0)
+    assert sent_on.arrived_ms == world.clock_ms
     counts = []
     for _ in range(5):
         run(world)
         counts.append(len(rows(world)))
         world.later(DAY_S)
-    assert counts == ([2, 2, 2, 2, 1] if is_upgraded else [1] * 5)
+    assert counts == [2, 2, 2, 2, 1]
 
 
 def test_an_object_overwritten_during_its_expiry_is_kept(world: World) -> None:
