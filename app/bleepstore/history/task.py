@@ -28,8 +28,9 @@ class HistoryJob(DurableJob):
             round_.step()
         jobs.retire(self.store, self._id)
 
-    def log_postponed(self, error: S3Error) -> None:
-        jobs.log.warning("history.postponed", extra={"job": self._id, "reason": error.message})
+    def log_postponed(self, error: Exception) -> None:
+        fields = {"job": self._id, "reason": str(error)}
+        jobs.log.warning("history.postponed", extra=fields, exc_info=not isinstance(error, S3Error))
 
 
 KIND: Final = JobKind(

@@ -59,8 +59,9 @@ class OriginJob(DurableJob):
                 log.warning("origin.hidden_files_public", extra={"bucket": self._bucket.name, "reason": warning})
             self._warned = warning
 
-    def log_postponed(self, error: S3Error) -> None:
-        log.warning("origin.failed", extra={"bucket": self._bucket.name, "reason": status.reason_of(error)})
+    def log_postponed(self, error: Exception) -> None:
+        fields = {"bucket": self._bucket.name, "reason": status.reason_of(error)}
+        log.warning("origin.failed", extra=fields, exc_info=not isinstance(error, S3Error))
 
     def _wait_s(self, attachment: Attachment, found: Status, is_held: bool) -> float:
         now_s = self.store.monotonic()
@@ -106,8 +107,7 @@ class OriginJob(DurableJob):
             raise
         except Exception as error:
             reason = status.reason_of(error)
-            fields = {"bucket": self._bucket.name, "reason": reason}
-            log.warning("origin.failed", extra=fields, exc_info=not isinstance(error, S3Error))
+            self.log_postponed(error)
             round_.record(
                 lambda old: old._replace(
                     request=None, refusal=reason if old.request else old.refusal, activity="", failures=old.failures + 1

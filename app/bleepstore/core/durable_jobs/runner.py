@@ -19,18 +19,19 @@ from bleepstore.runtime.back_off import pause_after
 POLL_EVERY_S: Final = 0.5  # a poll reads one system property
 LOOK_EVERY_S: Final = 30.0  # at all jobs, in case a change was missed
 LEASE_EVERY_S: Final = 1.0
-RETRY_S: Final = (1.0, 15.0)  # the pause after a failure doubles from the first value to the second
 
 
 class DurableJob(ABC):
     """What one process knows about a job."""
 
+    retry_s = 1.0, 15.0  # the pause after a failure doubles from the first value to the second
+
     def __init__(self, store: Store, lease_name: str) -> None:
         self.store, self.lease_name = store, lease_name
         self.due_s = 0.0
+        self.failures = 0  # in a row
         self._lease = HeartbeatLease(store, lease_name)
         self._is_running = False
-        self._failures = 0
 
     @abstractmethod
     def wait_s(self) -> float:
@@ -38,13 +39,14 @@ class DurableJob(ABC):
 
     @abstractmethod
     def work(self) -> None:
-        """Run a round. Raises: Superseded; S3Error if a later round may succeed."""
+        """Run a round. Raises: Superseded. After any other error, a later round tries again."""
 
     @abstractmethod
-    def log_postponed(self, error: S3Error) -> None: ...
+    def log_postponed(self, error: Exception) -> None: ...
 
     def start_if_due(self) -> None:
-        if not (self._is_running or self.store.retirement.has_begun) and self.store.monotonic() >= self.due_s:
+        is_due = not self._is_running and self.store.monotonic() >= self.due_s
+        if is_due and not (self.store.retirement.has_begun or self.store.why_read_only()):
             self._is_running, self.due_s = True, inf
             runtime.spawn(self._run)
 
@@ -52,8 +54,7 @@ class DurableJob(ABC):
         """Run a round if one is due and the lease is free. Return the seconds until the next step."""
         if (wait_s := self.wait_s()) > 0:
             return wait_s
-        self._lease.keep()
-        if not self._lease.is_held:
+        if not self.keep_lease():
             return LEASE_EVERY_S
         try:
             with renewing(self._lease.keep, LEASE_EVERY_S), suppress(Superseded):
@@ -62,14 +63,19 @@ class DurableJob(ABC):
             self._lease.release()
         return 0.0
 
+    def keep_lease(self) -> bool:
+        """Take or renew the lease. Return False if another process has it, or if this one must not work."""
+        self._lease.keep()
+        return self._lease.is_held
+
     def _run(self) -> None:
         wait_s = LEASE_EVERY_S
         try:
-            wait_s, self._failures = self.step(), 0
-        except S3Error as error:
+            wait_s, self.failures = self.step(), 0
+        except Exception as error:
             self.log_postponed(error)
-            self._failures += 1
-            wait_s = pause_after(self._failures, *RETRY_S)
+            self.failures += 1
+            wait_s = pause_after(self.failures, *self.retry_s)
         finally:
             self._is_running, self.due_s = False, min(self.due_s, self.store.monotonic() + wait_s)
 
@@ -101,8 +107,9 @@ class Runner:
             if signal != self._seen or store.monotonic() >= self._look_s:
                 found = list(kind.find(store))
                 self._jobs = {each.lease_name: self._jobs.get(each.lease_name, each) for each in found}
-                self._seen, self._look_s = signal, store.monotonic() + LOOK_EVERY_S
                 for job in self._jobs.values():
-                    job.due_s = 0.0
+                    if signal != self._seen or not job.failures:
+                        job.due_s = 0.0
+                self._seen, self._look_s = signal, store.monotonic() + LOOK_EVERY_S
         for job in self._jobs.values():
             job.start_if_due()

@@ -117,7 +117,7 @@ def epoch(metadata: MetadataStore) -> str:
 
 
 def _wake_runners(metadata: MetadataStore) -> None:
-    with suppress(S3Error):  # the change is committed, and runners also look once a minute
+    with suppress(S3Error):  # the change is committed, and runners also look regularly
         properties.JOBS_CHANGED.offer(metadata, secrets.token_hex(8))
 
 

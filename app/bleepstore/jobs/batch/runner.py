@@ -1,20 +1,21 @@
-"""The background task that chooses the next job and moves it through its states.
+"""Chooses the next batch job, and moves it through its states.
 
-Every worker watches for jobs, but only the holder of a lease works on them. It is a heartbeat lease, which
-changes hands within seconds of a crash. Holding it costs writes, so it is released whenever no job is due.
+The jobs take turns, so together they are one durable job with one lease. Their checkpoints do the fencing.
 """
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
+from math import inf
 from typing import Any, Final
 
 from bleepstore import runtime
-from bleepstore.core.background import BACKOFF_MIN_S, Background, Step, StepObserver
+from bleepstore.core.background import BACKOFF_MAX_S, BACKOFF_MIN_S, BATCH_PAUSE_S, StepObserver
 from bleepstore.core.clock.moment import Moment
-from bleepstore.core.leases import HeartbeatLease, renewing
+from bleepstore.core.clock.store_clock import StoreClock
+from bleepstore.core.durable_jobs.runner import DurableJob, JobKind, Runner
 from bleepstore.core.store import Store
 from bleepstore.domain.batch import ENDING, RUNNABLE, UNPREPARED, Counts, Failure, Job, JobFailed, JobStatus
 from bleepstore.domain.errors import S3Error
@@ -23,10 +24,8 @@ from bleepstore.jobs.batch.execution import Execution
 from bleepstore.jobs.batch.progress import Progress
 from bleepstore.jobs.batch.session import Session
 from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataUnavailable
 
-POLL_S: Final = 0.25  # how often an idle runner reads the generation of jobs
-LOOK_EVERY_S: Final = 60.0  # for changes that left the generation as it was, such as those by nodes of release 0.14
-LEASE_POLL_S: Final = 1.0
 PRUNE_EVERY_S: Final = 600.0
 SUSPENDED_MAX_MS: Final = 30 * 86_400_000
 FAULTS_MAX: Final = 8  # consecutive server errors, outside tasks, that fail a job
@@ -36,36 +35,55 @@ THRESHOLD_TASKS: Final = 1_000  # once this many tasks have run, the job fails i
 AWAITING_CONFIRMATION: Final = "AwaitingConfirmation"
 RESTORED: Final = "RestoredFromBackup"
 
-
-@dataclass(slots=True)
-class JobReport:
-    tasks_succeeded: int = 0
-    tasks_failed: int = 0
-    jobs_complete: int = 0
-    jobs_cancelled: int = 0
-    jobs_failed: int = 0
+_log = logging.getLogger("bleepstore.batch")
 
 
-class JobRunner(Background):
-    logs_counters = False  # each job logs its own end
+class JobRunner(DurableJob):
+    retry_s = BACKOFF_MIN_S, BACKOFF_MAX_S
 
     def __init__(self, store: Store, open_session: Callable[[Job], Session], watch: StepObserver | None = None) -> None:
-        self.report = JobReport()
-        # Every worker runs the steps. `_work_under_lease` takes its lease only if a job is due, and pruning needs none.
-        super().__init__(records.TASK, store, None, self.report, sleep=self._wait, watch=watch)
+        super().__init__(store, records.TASK)
         self._open_session = open_session
-        self._work_lease = HeartbeatLease(store, records.TASK)
-        self._work = Step("work", self._work_under_lease, LOOK_EVERY_S)
-        self.steps = (self._work, Step("prune", self._prune, PRUNE_EVERY_S))
-        self._generation = ""
+        self._watch = watch
+        self._clock = StoreClock(store)
+        self._prune_s = 0.0
         self._executions: dict[str, Execution] = {}  # of the jobs that take turns
         self._previous_id = ""
         self._faults = "", 0, 0  # a job's id, its number of consecutive server errors, and the time of the first
-        self._publish_counters(with_zeros=True)
+        # Prometheus sees a series' first increase only if it starts with a zero.
+        self._count(tasks_succeeded=0, tasks_failed=0, jobs_complete=0, jobs_cancelled=0, jobs_failed=0)
 
-    def work(self, now: Moment) -> bool:
+    def run_forever(self) -> None:
+        Runner(self.store, JobKind(records.TASK, properties.JOBS_CHANGED, lambda _: [self])).run_forever()
+
+    def wait_s(self) -> float:
+        began_s, now = self.store.monotonic(), self._clock.read()
+        self._prune(now)
+        if any(_is_due(job, now) for job in records.unfinished(self.store.metadata)):
+            return 0.0
+        self._ran(began_s)
+        return inf
+
+    def work(self) -> None:
+        began_s = self.store.monotonic()
+        try:
+            while self.keep_lease() and self.take_turn(now := self._clock.read()):
+                self._prune(now)
+                runtime.sleep(BATCH_PAUSE_S)
+        finally:
+            self._executions.clear()
+        self._ran(began_s)
+
+    def log_postponed(self, error: Exception) -> None:
+        reason = error.advice if isinstance(error, MetadataUnavailable) else ""
+        fields = {"error": type(error).__name__, "reason": reason or str(error)}
+        _log.warning("batch.failed", extra=fields, exc_info=not isinstance(error, MetadataUnavailable))
+        if self._watch is not None:
+            self._watch.failed()
+
+    def take_turn(self, now: Moment) -> bool:
         """Advance the most urgent job by one step. Return False if there was nothing to do."""
-        metadata = self._store.metadata
+        metadata = self.store.metadata
         known = checkpoints.read_all(metadata)
         jobs = list(records.unfinished(metadata))
         if ended := known.keys() - {job.id for job in jobs}:
@@ -98,25 +116,6 @@ class JobRunner(Background):
         self._executions = {job_id: each for job_id, each in self._executions.items() if job_id in kept}
         return min(first, key=lambda job: job.id == self._previous_id)
 
-    def _work_under_lease(self, now: Moment) -> bool:
-        metadata = self._store.metadata
-        self._generation = properties.JOBS_CHANGED.read(metadata)
-        if not self._work_lease.is_held and not any(_is_due(job, now) for job in records.unfinished(metadata)):
-            return False
-        self._work_lease.keep()
-        if not self._work_lease.is_held:
-            self._executions.clear()
-            runtime.sleep(LEASE_POLL_S)
-            return True
-        with renewing(self._work_lease.keep, LEASE_POLL_S):
-            has_worked = self.work(now)
-        if not has_worked:
-            self._work_lease.release()
-        return has_worked
-
-    def _release_lease(self) -> None:
-        self._work_lease.release()
-
     def _advance(self, job: Job, jobs: Collection[Job], progress: Progress) -> None:
         if job.status in ENDING:
             self._execution_of(job).finish_report(progress)
@@ -125,14 +124,14 @@ class JobRunner(Background):
             self._prepare(job)
         elif job.status is JobStatus.SUSPENDED:
             raise JobFailed("JobNotConfirmed", "The job was not confirmed within 30 days.")
-        elif job.epoch != records.epoch(self._store.metadata):
+        elif job.epoch != records.epoch(self.store.metadata):
             self._move(job, RUNNABLE, **self._suspension(RESTORED))
         else:
             for other in jobs:
                 if other.status is JobStatus.ACTIVE and other is not job:
                     self._move(other, (JobStatus.ACTIVE,), status=JobStatus.PAUSED)
             if self._move(job, RUNNABLE, status=JobStatus.ACTIVE):
-                self._run(job, progress)
+                self._run_batch(job, progress)
 
     def _prepare(self, job: Job) -> None:
         if not self._move(job, UNPREPARED, status=JobStatus.PREPARING):
@@ -142,7 +141,7 @@ class JobRunner(Background):
             changes = self._suspension(AWAITING_CONFIRMATION) if job.needs_confirmation else {"status": JobStatus.READY}
             self._move(job, UNPREPARED, total=total, **changes)
 
-    def _run(self, job: Job, before: Progress) -> None:
+    def _run_batch(self, job: Job, before: Progress) -> None:
         counts = before.task_counts
         _check_threshold(counts)
         after = self._execution_of(job).run_batch(before)
@@ -150,8 +149,8 @@ class JobRunner(Background):
             reason = _omissions(job, before) or job.status_reason
             self._move(job, RUNNABLE, status=JobStatus.COMPLETING, total=counts.done, status_reason=reason)
         else:
-            self.report.tasks_succeeded += after.task_counts.succeeded - counts.succeeded
-            self.report.tasks_failed += after.task_counts.failed - counts.failed
+            new = after.task_counts
+            self._count(tasks_succeeded=new.succeeded - counts.succeeded, tasks_failed=new.failed - counts.failed)
 
     def _fail(self, job: Job, failure: Failure) -> None:
         self._executions.pop(job.id, None)
@@ -162,47 +161,44 @@ class JobRunner(Background):
             self._move(job, (*UNPREPARED, *RUNNABLE, job.status), status=JobStatus.FAILING, failures=failures)
 
     def _end(self, job: Job, status: JobStatus) -> None:
-        counts = checkpoints.read_all(self._store.metadata).get(job.id, Progress()).task_counts
+        counts = checkpoints.read_all(self.store.metadata).get(job.id, Progress()).task_counts
         self._executions.pop(job.id, None)
-        if self._move(job, ENDING, status=status, counts=counts, failures=job.failures, ended_ms=self._store.now_ms()):
-            self.report.jobs_complete += status is JobStatus.COMPLETE
-            self.report.jobs_cancelled += status is JobStatus.CANCELLED
-            self.report.jobs_failed += status is JobStatus.FAILED
+        if self._move(job, ENDING, status=status, counts=counts, failures=job.failures, ended_ms=self.store.now_ms()):
+            self._count(**{f"jobs_{status.name.lower()}": 1})
             fields = {"job": job.id, "status": status, "succeeded": counts.succeeded, "failed": counts.failed}
             if job.failures:
-                self._log.warning("batch.job_failed", extra=fields | {"reason": job.failures[0].reason})
+                _log.warning("batch.job_failed", extra=fields | {"reason": job.failures[0].reason})
             else:
-                self._log.info("batch.job_ended", extra=fields)
+                _log.info("batch.job_ended", extra=fields)
 
     def _move(self, job: Job, expected: Collection[JobStatus], **changes: Any) -> bool:
         """Apply the changes only if the job still has an expected status, because a client may have cancelled it."""
         new = records.update(
-            self._store.metadata, job.id, lambda old: replace(old, **changes) if old.status in expected else old
+            self.store.metadata, job.id, lambda old: replace(old, **changes) if old.status in expected else old
         )
         return new.status is changes["status"]
 
     def _suspension(self, cause: str) -> dict[str, Any]:
-        return {"status": JobStatus.SUSPENDED, "suspended_cause": cause, "suspended_ms": self._store.now_ms()}
+        return {"status": JobStatus.SUSPENDED, "suspended_cause": cause, "suspended_ms": self.store.now_ms()}
 
     def _execution_of(self, job: Job) -> Execution:
         if job.id not in self._executions:
-            self._executions[job.id] = Execution(self._store, job, self._open_session(job))
+            self._executions[job.id] = Execution(self.store, job, self._open_session(job))
         return self._executions[job.id]
 
-    def _prune(self, now: Moment) -> bool:
-        records.prune(self._store.metadata, now.date_ms)
-        return False
+    def _prune(self, now: Moment) -> None:
+        if self.store.monotonic() >= self._prune_s:
+            self._prune_s = self.store.monotonic() + PRUNE_EVERY_S
+            records.prune(self.store.metadata, now.date_ms)
 
-    def _wait(self, seconds: float) -> None:
-        """Sleep, but wake early if a job may have been created or changed."""
-        until_s = self._monotonic() + seconds
-        while (left_s := until_s - self._monotonic()) > 0:
-            # A failed attempt may itself have changed the generation.
-            runtime.sleep(min(left_s, BACKOFF_MIN_S if self._work.failures else POLL_S))
-            with suppress(S3Error):  # the metadata may be unavailable
-                if properties.JOBS_CHANGED.read(self._store.metadata) != self._generation:
-                    self._work.due_s = min(self._work.due_s, self._monotonic())
-                    return
+    def _ran(self, began_s: float) -> None:
+        if self._watch is not None:
+            self._watch.ran(self.store.monotonic() - began_s)
+
+    def _count(self, **actions: int) -> None:
+        if self._watch is not None:
+            for action, count in actions.items():
+                self._watch.did(action, count)
 
 
 def _urgency(job: Job, known: Mapping[str, Progress]) -> tuple[bool, bool, bool, int, int]:

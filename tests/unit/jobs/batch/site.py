@@ -52,7 +52,7 @@ class Site(World):
 
     def step(self, worker: JobRunner, times: int = STEPS_MAX) -> None:
         """Let the runner work until it is idle, for at most `times` steps."""
-        all(worker.work(StoreClock(self.store).read()) for _ in range(times))
+        all(worker.take_turn(StoreClock(self.store).read()) for _ in range(times))
 
     def found(self, name: str) -> Job:
         job = records.find(self.metadata, name)

@@ -8,9 +8,12 @@ import pytest
 
 from bleepstore import runtime
 from bleepstore.core.background import BACKOFF_MIN_S
+from bleepstore.core.durable_jobs.runner import LOOK_EVERY_S, JobKind, Runner
+from bleepstore.core.leases import HeartbeatLease
 from bleepstore.domain.batch import JobStatus
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.jobs.batch import runner
+from bleepstore.jobs.batch import records, runner
+from bleepstore.metadata import properties
 from tests.support.faulty import faulty
 from tests.unit.jobs.batch.site import STEPS_MAX, Outage, Site
 
@@ -29,11 +32,34 @@ def test_many_attempts_within_a_short_outage_do_not_fail_a_job() -> None:
     assert site.found("j").status is JobStatus.COMPLETE
 
 
-def test_a_failing_runner_pauses_before_a_new_job_wakes_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    site, slept = Site(), list[float]()
-    worker = site.runner()
+def test_a_failing_runner_keeps_its_pause_until_a_job_changes(monkeypatch: pytest.MonkeyPatch) -> None:
+    site = Site()
     site.create(site.job("j"))
-    monkeypatch.setattr(runtime, "sleep", slept.append)
-    worker.steps[0].postpone(0)
-    worker._wait(60)
-    assert slept == [BACKOFF_MIN_S]
+    worker = site.runner(faulty(site.metadata, Outage(STEPS_MAX), ("publish",)))
+    monkeypatch.setattr(runtime, "spawn", lambda call: call() if call == worker._run else None)
+    poll = Runner(worker.store, JobKind(records.TASK, properties.JOBS_CHANGED, lambda _: [worker])).poll
+    for _ in range(5):
+        site.later(LOOK_EVERY_S * 2)
+        poll()
+    assert (worker.failures, worker.due_s) == (5, site.store.monotonic() + 16 * BACKOFF_MIN_S)
+    site.later(LOOK_EVERY_S)
+    poll()
+    assert worker.failures == 5
+    site.create(site.job("k"))
+    poll()
+    assert worker.failures == 6
+
+
+def test_no_job_runs_while_another_process_holds_the_lease_named_batch() -> None:
+    """Nodes of earlier releases take this lease too, so its name and kind must stay."""
+    site = Site()
+    site.create(site.job("j"))
+    other, worker = HeartbeatLease(site.store, "batch"), site.runner()
+    other.keep()
+    worker.step()
+    assert site.found("j").status is JobStatus.NEW
+    other.release()
+    worker.step()
+    assert site.found("j").status is JobStatus.COMPLETE
+    other.keep()
+    assert other.is_held
