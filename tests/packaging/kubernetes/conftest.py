@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import suppress
+from pathlib import Path
 
 import pytest
 import yaml
@@ -18,6 +19,7 @@ from tests.packaging.helm.charts import CHART, Refused
 from tests.packaging.image.conftest import BUILD_TIMEOUT_S, build, docker
 from tests.packaging.kubernetes.releases import KUBECONFIG, TODAY, Release, Version
 from tests.support.components import missing_commit, require_path
+from tests.support.releases import BEFORE_BLOCKS
 
 LOAD = os.environ.get("BLEEPSTORE_TEST_KUBERNETES_LOAD")  # without it, the cluster must have the images already
 EARLIER_COMMIT = os.environ.get("BLEEPSTORE_TEST_UPGRADE_FROM", "04733c38")
@@ -33,17 +35,26 @@ def cluster() -> None:
 
 @pytest.fixture(scope="session")
 def earlier(tmp_path_factory: pytest.TempPathFactory) -> Version:
-    """The chart and the image of an earlier release, from the repository's history."""
-    tree = tmp_path_factory.mktemp("earlier")
+    return _released(EARLIER_COMMIT, tmp_path_factory.mktemp("earlier"))
+
+
+@pytest.fixture(scope="session")
+def rolling_from(tmp_path_factory: pytest.TempPathFactory) -> Version:
+    """0.28.1, from which a cluster can be upgraded pod by pod."""
+    return _released(BEFORE_BLOCKS[:8], tmp_path_factory.mktemp("rolling-from"))
+
+
+def _released(commit: str, tree: Path) -> Version:
+    """Return the chart and the image of an earlier release, from the repository's history."""
     # With the file modes of a checkout, the build reuses the layer that compiles rqlited.
-    archive = subprocess.run(["git", "-c", "tar.umask=user", "archive", EARLIER_COMMIT], cwd=ROOT, capture_output=True)
+    archive = subprocess.run(["git", "-c", "tar.umask=user", "archive", commit], cwd=ROOT, capture_output=True)
     if archive.returncode != 0:
-        missing_commit(EARLIER_COMMIT)
+        missing_commit(commit)
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=tree, check=True)
     # Without --no-deps, an old pip takes `pyjwt[crypto]` for another, unpinned package. The packages stay the same.
     dockerfile = tree / "Dockerfile"
     dockerfile.write_text(dockerfile.read_text().replace("--require-hashes", "--require-hashes --no-deps"))
-    version = Version(tree / "helm/bleepstore", f"tested-at-{EARLIER_COMMIT}")
+    version = Version(tree / "helm/bleepstore", f"tested-at-{commit}")
     _provide(f"bleepstore:{version.tag}", "--target=cluster", str(tree))
     return version
 

@@ -26,9 +26,9 @@ def wait_until_whole(release: Release) -> None:
     release.exec("bleepstore", "cluster", "status", "--wait", str(TIMEOUT_S), pod=POD)
 
 
-def test_a_cluster_upgrades_replaces_a_volume_and_rolls_back(release: Release, earlier: Version) -> None:
+def test_a_cluster_upgrades_replaces_a_volume_and_rolls_back(release: Release, rolling_from: Version) -> None:
     release.values.append(CLUSTER)
-    release.upgrade(to=earlier)
+    release.upgrade(to=rolling_from)
     keys = release.fill()
     wait_until_whole(release)
     release.upgrade("--set=updateStrategy.type=RollingUpdate,updateStrategy.rollingUpdate.partition=2")

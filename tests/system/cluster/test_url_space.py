@@ -11,13 +11,11 @@ import pytest
 from tests import ROOT
 from tests.support.advice import advised
 from tests.support.cluster import Cluster
-from tests.support.releases import BEFORE_PATCHES, unpack_release
 from tests.system.cluster.operating import assert_serves, fails, fill, healthy, status, succeeds
 from tests.system.cluster.url_nodes import UrlNode, url_nodes
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(600)]
 
-BEFORE_CHOICE = "5cce9e72f9620471e3bef951c7859ce6e1e9c6dd"  # 0.26.0, which always founds a cluster with copies
 SIZE_BYTES = 4 << 20
 
 
@@ -87,28 +85,3 @@ def test_a_founder_without_the_extra_makes_the_cluster_keep_three_copies(nodes, 
     assert "needs the extra" in line
     healthy(nodes[0])
     assert copies_stored(nodes[2], tmp_path, "whole") == 3
-
-
-@pytest.mark.parametrize(("commit", "older"), [(BEFORE_CHOICE, 0), (BEFORE_PATCHES, 3)], ids=["0.26.0", "0.20.7"])
-def test_a_cluster_with_an_older_founder_keeps_three_copies_after_the_upgrade(nodes, tmp_path, commit, older):
-    cluster, node = Cluster(tmp_path, 0), nodes[older]
-    node.cwd = unpack_release(commit, tmp_path / "previous")
-    cluster.start(*nodes[:4])
-    node.terminate()
-    node.cwd = ROOT
-    cluster.start(node)
-    healthy(node)
-    assert copies_stored(node, tmp_path, "whole") == 3
-
-
-@pytest.mark.parametrize("commit", [BEFORE_CHOICE, BEFORE_PATCHES], ids=["0.26.0", "0.20.7"])
-def test_a_node_that_is_rolled_back_uses_the_code(nodes, tmp_path, commit):
-    cluster, node = Cluster(tmp_path, 0), nodes[1]
-    cluster.start(*nodes[:4])
-    objects = fill(nodes[0], "kept")
-    node.terminate()
-    node.cwd = unpack_release(commit, tmp_path / "previous")
-    cluster.start(node)
-    healthy(nodes[0])
-    assert_serves(node, objects)
-    assert copies_stored(node, tmp_path, "whole") == 2

@@ -7,11 +7,8 @@ from urllib.request import urlopen
 
 import pytest
 
-from bleepstore.cluster.greetings import hello
-from tests import ROOT
 from tests.support.advice import advised
 from tests.support.cluster import Cluster, have_ended
-from tests.support.releases import unpack_release
 from tests.support.waiting import PATIENCE_S, wait_until
 from tests.system.cluster import ledger
 from tests.system.cluster.load import Load
@@ -29,46 +26,29 @@ from tests.system.cluster.operating import (
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1_200)]
 
-BEFORE_ZONES = "a6d4c6e2a3f0cb87a0170a644ea8ca9ced7576b0"  # 0.18.0
 
-
-def test_zones_wait_for_the_upgrade_and_then_keep_the_old_release_out(unformed: Cluster, tmp_path: Path) -> None:
-    cluster, old = unformed, unpack_release(BEFORE_ZONES, tmp_path / "old")
+def test_zones_are_added_to_a_running_cluster_and_removed_again(unformed: Cluster) -> None:
+    cluster = unformed
     first, second, third = cluster.nodes
-    third.cwd = old  # it must read the layout that the first node writes
     objects = fill(cluster.start().nodes[0], "kept")
     set_zones([first, second], "ab")
     for node in (first, second):
         healthy(node.restart())
-    assert "First upgrade node3" in fails(first, "cluster", "rebalance")
-    assert_serves(third, objects)
-    third.cwd = ROOT
-    assert "but not on node3" in str(healthy(third.restart())["warnings"])
+    assert "but not on node3" in fails(first, "cluster", "rebalance")
+    assert "but not on node3" in str(healthy(third)["warnings"])
     set_zones([third], "c")
     healthy(third.restart())
     assert "No data has to move" in succeeds(first, "cluster", "rebalance")
     wait_for_spare_zone(first)
 
-    third.kill9()
-    layouts = {path: path.read_bytes() for path in (third.disk / "documents/layout", third.directory / "layout.json")}
-    third.cwd, third.environ = old, {}
-    assert "written by a newer version" in third.refusal()
-    assert layouts == {path: path.read_bytes() for path in layouts}
     third.wipe()
-    third.start(wait=False).wait_for(hello.WAITING)
-    assert "First upgrade node3" in fails(first, "cluster", "replace", "node3")
-    third.kill9()
-    third.cwd = ROOT
-    set_zones([third], "c")
     third.start(wait=False)
     succeeds(first, "cluster", "replace", "node3")
     wait_for_spare_zone(first)
 
     fourth = cluster.add_node()
-    for fourth.cwd, refusal in ((old, "First upgrade node4"), (ROOT, "node4 has none")):
-        fourth.start(wait=False)
-        assert refusal in fails(first, "cluster", "join", fourth.address)
-        fourth.kill9()
+    assert "node4 has none" in fails(first, "cluster", "join", fourth.start(wait=False).address)
+    fourth.kill9()
     set_zones([fourth], "a")
     succeeds(first, "cluster", "join", fourth.start(wait=False).address)
     wait_for_spare_zone(first)
@@ -76,13 +56,11 @@ def test_zones_wait_for_the_upgrade_and_then_keep_the_old_release_out(unformed: 
     succeeds(first, *advised(refusal, "cluster leave", "no longer survive the loss of a zone"))
     assert "The zone a has 2 of the 3 voters" in str(healthy(first)["zone_obstacles"])
 
-    for node in (first, second, fourth):  # without zones, the old release can return
+    for node in (first, second, fourth):
         node.environ = {}
         healthy(node.restart())
     succeeds(first, "cluster", "rebalance")
-    healthy(first)
-    second.cwd = old
-    healthy(second.restart())
+    assert healthy(first)["zone_obstacles"] == ["The layout has no zones."]
     assert_serves(second, objects)
 
 

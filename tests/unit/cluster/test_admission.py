@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from bleepstore import __version__
 from bleepstore.cluster.greetings import admission
 from bleepstore.cluster.greetings.hello import Hello
 from bleepstore.cluster.greetings.neighbours import Rejection
@@ -72,3 +73,10 @@ def test_restarts_slow_down_until_a_run_is_stable() -> None:
     back_off.started()
     now_s += STABLE_S
     assert back_off.failed() == 0.25
+
+
+def test_only_releases_from_0_28_on_may_serve_beside_this_one() -> None:
+    admission.check_releases(replace(A, release=each) for each in ("0.28.0", "0.100.0", "1.0.0rc1", __version__))
+    for release in ("0.9.1", "0.27.1"):
+        with pytest.raises(Refusal, match=f"node b runs release {release}.* 0.28.1 first"):
+            admission.check_releases([replace(A, release=__version__), replace(B, release=release)])

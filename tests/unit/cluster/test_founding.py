@@ -39,7 +39,7 @@ def founded(
         for each, size_bytes in zip(nodes, sizes or [1 << 40] * len(nodes), strict=True)
         for number in range(disks_each)
     ]
-    greetings = [Hello(each.id, each.incarnation, each.address, code_objection="") for each in nodes]
+    greetings = [Hello(each.id, each.incarnation, each.address) for each in nodes]
     greetings[-1] = replace(greetings[-1], code_objection=objection)
     return founding.first_layout(config, greetings, nodes, disks)
 
@@ -120,7 +120,6 @@ def test_a_setting_means_the_same_with_urls_as_without(settings, code, caplog):
     ("options", "reason"),
     [
         ({"objection": "it lacks the extra"}, "node d: it lacks the extra"),
-        ({"objection": Hello.parse({"node": "d", "incarnation": "", "address": ""}).code_objection}, "before 0.27"),
         ({"sizes": [1_000, 1_000, 1_000, 100]}, "would hold less"),
         ({"places": "xxxy"}, "fewer of them"),
         ({"places": "xxxy", "disks_each": 2}, "fewer nodes"),

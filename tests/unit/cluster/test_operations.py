@@ -15,7 +15,6 @@ from bleepstore.healing.status import DiskStatus, PoolStatus
 from bleepstore.healing.survey_state import Cursor, SurveyState
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import DiskState, PoolRefused
-from bleepstore.version import __version__
 from tests.unit.cluster.layouts import THREE, disk, healed, layout_of, node, nodes_of
 
 
@@ -60,16 +59,11 @@ def test_the_printed_tolerance_is_limited_by_the_quorum(nodes: Nodes, sentence: 
     assert status.to_json()["storage"]["spare_nodes"] == int(sentence[0])
 
 
-@pytest.mark.parametrize(("last_release", "is_safe"), [("0.11.2", True), (__version__, False)])
-def test_unchecked_fragments_are_an_obstacle_once_the_upgrade_is_finished(last_release: str, is_safe: bool) -> None:
+def test_unchecked_fragments_are_an_obstacle_after_an_upgrade() -> None:
     layout = layout_of("abc", Code(2, 1))
-    reports = tuple(
-        replace(each, greeting=replace(each.greeting, release=release))
-        for each, release in zip(nodes_of(layout).reports, (__version__, __version__, last_release), strict=True)
-    )
     survey = SurveyState((layout,), True, Cursor(sets_left=0), checked=None)
-    status = ClusterStatus(Nodes(reports, True), healed(layout, survey=survey, tolerated=0))
-    assert status.to_json()["can_lose_node"] is is_safe
+    status = ClusterStatus(nodes_of(layout), healed(layout, survey=survey, tolerated=0))
+    assert status.obstacles == ["The healer has yet to check the fragments after the upgrade."]
     assert "have not been checked since the upgrade" in rendered(status)
 
 

@@ -13,7 +13,6 @@ Changes = dict[str, Any]
 
 DOWN: Changes = {"leader": ""}
 FULL: Changes = {"is_full": True}
-OLD: Changes = {"round": -1, "checked": -1}
 
 
 def damaged(*findings: str, remedy: str = "rebuild") -> Changes:
@@ -44,8 +43,6 @@ def reports(changes: list[Changes]) -> list[Report]:
         ([damaged("pages"), damaged("pages"), damaged("pages", "object 1")], "", ""),
         ([{"checked": 1}, damaged(), {}], "", ""),
         ([damaged(UNCHECKED, remedy=""), damaged(), {}], "", ""),
-        ([OLD, damaged(), {}], "", ""),
-        ([{}, damaged(), OLD], "", "b"),
     ],
 )
 def test_a_repair_needs_a_better_source_and_a_quorum(changes: list[Changes], successor: str, repaired: str) -> None:
@@ -55,17 +52,17 @@ def test_a_repair_needs_a_better_source_and_a_quorum(changes: list[Changes], suc
 
 def test_a_voter_that_cannot_run_copies_only_the_best_database() -> None:
     assert voter_reports.has_source(reports([damaged(), damaged(), DOWN]))
-    for leader in (damaged(), OLD, {"checked": 1}):
+    for leader in (damaged(), {"checked": 1}):
         assert not voter_reports.has_source(reports([leader, {}, DOWN]))
 
 
 def test_growth_is_refused_when_the_quorum_needs_a_full_voter() -> None:
     for full in ([FULL], [{}, FULL, FULL], [{}, FULL, DOWN]):
         assert voter_reports.is_full(reports(full))
-    for roomy in ([FULL, {}, OLD], [{}, {}, FULL | DOWN], [FULL, FULL, {}, {}, {}]):
+    for roomy in ([FULL, {}, {}], [{}, {}, FULL | DOWN], [FULL, FULL, {}, {}, {}]):
         assert not voter_reports.is_full(reports(roomy))
 
 
-def test_reports_of_other_releases_are_understood() -> None:
-    assert Report.load('{"id": "a", "later": 1}', "a", has_leader=False) == Report("a")
-    assert Report.load("", "a", has_leader=True).leader
+def test_a_report_may_be_absent_or_have_the_fields_of_a_later_release() -> None:
+    assert Report.load('{"id": "a", "later": 1}') == Report("a")
+    assert Report.load("") == Report()

@@ -5,8 +5,9 @@ These functions do no I/O. Each check returns normally if it passes, and otherwi
 
 from __future__ import annotations
 
+import re
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.cluster.greetings.hello import Hello
@@ -19,9 +20,20 @@ from bleepstore.storage.erasure.layout import Node
 if TYPE_CHECKING:
     from bleepstore.storage.erasure.layout import Layout
 
+OLDEST_RELEASE: Final = (0, 28)  # that may serve beside this one; see "Rules for releases" in specs/cluster.md
 REASONS_MAX: Final = 3  # a message explains at most this many nodes that do not answer
 
 _OWN_ID: Final = "Give each node its own cluster.node_id, and never copy a node's data directory"
+
+
+def check_releases(nodes: Iterable[Hello]) -> None:
+    """Check that none of these nodes runs a release that would misread this one's records."""
+    for each in nodes:
+        if tuple(map(int, re.findall(r"\d+", each.release))) < OLDEST_RELEASE:
+            raise Refusal(
+                f"node {each.node} runs release {each.release}, but this release cannot serve beside one before 0.28. "
+                "Stop all such nodes, and upgrade them. To avoid an outage, upgrade the whole cluster to 0.28.1 first"
+            )
 
 
 def founders(own: Hello, answers: Answers, nodes_min: int) -> list[Hello]:

@@ -4,7 +4,7 @@
     node.layout    {}         -> {layout}: the text of `Layout.dump`
     node.prepare   {}         -> {node, disks}: the fields of a Node and of its Members
     node.pause     {seconds}  -> {}
-    node.room      {}         -> {bytes}: the free space on the Raft directory's disk, plus its databases; since 0.12
+    node.room      {}         -> {bytes}: the free space on the Raft directory's disk, plus its databases
 
 A reader ignores fields that it does not know, and uses the default for those that are absent.
 """
@@ -69,7 +69,7 @@ class Hello:
     zone: str = ""  # the setting `cluster.zone`; the layout may still have another
     cold_tier_error: str = ""  # why the node cannot read from the cold tier; see tiering/raft/read_check.py
     outsiders: str = ""  # the nodes that its URLs name but that are not members, as space-separated addresses
-    code_objection: str = "it runs a release before 0.27"  # set only by empty nodes; see `founding.objection`
+    code_objection: str = ""  # set only by empty nodes; see `founding.objection`
     has_clients: bool = True  # whether the node has just had requests; see node/idle.py
     master_keys: str = ""  # their fingerprints, separated by spaces; see master_keys.py
     encrypts_by_default: bool = False  # whether the node knows that all nodes have had its master key
@@ -146,7 +146,7 @@ def pause(config: Config, address: str, seconds: float) -> None:
 
 
 def available_bytes(config: Config, address: str) -> int:
-    """Return how much disk space a node has for its metadata. Raises: PeerUnavailable, UnknownRoute."""
+    """Return how much disk space a node has for its metadata. Raises: PeerUnavailable."""
     return int(_call(config, address, "node.room", {}, HELLO_MAX_S)["bytes"])
 
 

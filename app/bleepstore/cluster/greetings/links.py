@@ -20,7 +20,7 @@ from bleepstore.managed_rqlite import http_address, raft_address
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.peers.client import Peer
-from bleepstore.storage.peers.errors import RemoteError, UnknownRoute
+from bleepstore.storage.peers.errors import RemoteError
 from bleepstore.storage.peers.handshake import Identity
 
 if TYPE_CHECKING:
@@ -39,8 +39,6 @@ def broken_links(config: Config, nodes: Sequence[Node]) -> list[str]:
         try:
             with closing(Peer(config, node.address, lambda: Identity(config.cluster.node_id))) as peer:
                 broken = peer.call(ROUTE, {"nodes": others}, 2 * TEST_MAX_S)["broken"]
-        except UnknownRoute:
-            return []  # a rolling upgrade from 0.11 must not wait for this
         except (S3Error, RemoteError) as error:
             return [f"{node.id} has not tested its links: {error}"]
         return [f"{node.id} cannot reach {other}: {reason}" for other, reason in broken.items()]

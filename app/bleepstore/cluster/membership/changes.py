@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster.greetings import hello
+from bleepstore.cluster.greetings import admission, hello
 from bleepstore.cluster.membership import zones
 from bleepstore.cluster.membership.arrival import ANSWER_WAIT_S, patiently, wait_until_serving
 from bleepstore.cluster.membership.drain import draining, wait_until_drained
@@ -104,7 +104,7 @@ class Membership:
         member = _report_of(self._require_quorum(), node_id)
         old = member.node
         if member.has_data and member.greeting and member.greeting.counter:
-            if Report.load(member.greeting.voter, "", has_leader=False).problem.startswith(NOT_RUNNING):
+            if Report.load(member.greeting.voter).problem.startswith(NOT_RUNNING):
                 # After a few more failures of its rqlited, the node becomes `refused`, and can then be replaced.
                 raise Waiting(f"{node_id} has its data, but is {member.state}: {member.reason}")
             # The node may also be the result of an interrupted replacement, whose predecessor is still in Raft.
@@ -124,6 +124,7 @@ class Membership:
         return node
 
     def _prepare(self, address: str, greeting: hello.Hello, layout: Layout) -> tuple[Node, list[Member]]:
+        admission.check_releases([greeting])
         _require_free_address(layout, greeting.address, greeting.node)
         zones.require_fit(layout, greeting)
         if greeting.pool and greeting.status != hello.REFUSED:  # it may yet find that its data directory is unusable

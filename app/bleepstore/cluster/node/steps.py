@@ -126,6 +126,9 @@ class ClusterNode:
                 raise Waiting("waiting for the other nodes to answer")
             peers = admission.members(self._hello(), layout, answers)
             try:
+                admission.check_releases(
+                    peers
+                )  # an old node does not check, so this one gives way even if it ran first
                 self._admit(layout, peers, answers)
                 if self._is_listed(layout):
                     return self._take_part(layout, peers)
@@ -231,6 +234,7 @@ class ClusterNode:
         nodes: list[Hello] = []
         try:
             admission.check_address(own, answers)
+            admission.check_releases(greetings(answers))
             if self._found is not None:
                 raise Waiting(admission.outsider_advice(own, self._found, answers))
             if rqlited.has_log(os.path.join(self._directory, state.RAFT_DIRECTORY)):
@@ -452,6 +456,7 @@ class ClusterNode:
                 # A node that has only just been refused may become replaceable at its next step.
                 error = PeerUnavailable if own.status == hello.REFUSED else Refusal
                 raise error(f"node {own.node} belongs to a cluster already ({own.reason or own.status})")
+            admission.check_releases(each for each in greetings(self._answers) if each.pool)
             for each in greetings(self._answers):
                 if each.pool and (names := neighbours.differences(own, each)):
                     raise Refusal(

@@ -41,7 +41,6 @@ from bleepstore.storage.erasure.layout import Layout
 from bleepstore.storage.erasure.placement import zone_shortfall
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.handshake import WRONG_SECRET
-from bleepstore.version import __version__
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -129,9 +128,9 @@ class ClusterStatus:
             f"The URLs name a node at {each}, which is not a member. {join_advice(each)}"
             for each in self.nodes.outsiders
         ]
-        if len(self._releases) > 1:
-            found.append(f"The nodes run different releases: {', '.join(self._releases)}.")
         greetings = [each.greeting for each in reports if each.greeting]
+        if len(releases := sorted({each.release for each in greetings})) > 1:
+            found.append(f"The nodes run different releases: {', '.join(releases)}.")
         for name in sorted({name for each in greetings for name in differences(greetings[0], each)}):
             ids: dict[object, list[str]] = {}
             for each in greetings:
@@ -175,10 +174,6 @@ class ClusterStatus:
             "warnings": self.warnings,
             "rebalance_due": bool(rebalance.reason_for(self.nodes, self.pool)),
         }
-
-    @property
-    def _releases(self) -> list[str]:
-        return sorted({each.greeting.release for each in self.nodes.reports if each.greeting})
 
     @property
     def _no_quorum(self) -> str:
@@ -255,9 +250,7 @@ class ClusterStatus:
         elif pool.survey_sets_left:
             yield f"The healer has yet to check {pool.survey_sets_left} of the {len(pool.layout.sets)} sets of blobs."
         elif pool.survey.is_from_older_release:
-            # While an older release may be running the survey, waiting for the check would stall the upgrade.
-            if self._releases == [__version__]:
-                yield "The healer has yet to check the fragments after the upgrade."
+            yield "The healer has yet to check the fragments after the upgrade."
         elif pool.awaited:
             yield awaited_advice(pool.awaited)
         elif pool.tolerated_unit != "node" or not pool.tolerated:

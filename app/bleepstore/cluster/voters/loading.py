@@ -31,11 +31,10 @@ from bleepstore.config.checks.cluster import VOTERS_MAX
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import EditNotes, MetadataStore, MetadataUnavailable
-from bleepstore.metadata.rqlite.admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
+from bleepstore.metadata.rqlite.admin import SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sql.operations import Statement
 from bleepstore.metadata.sql.remote import RemoteSqlStore
 from bleepstore.metadata.sqlite import rqlite_format
-from bleepstore.storage.peers.errors import UnknownRoute
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -75,12 +74,7 @@ class Loading:
         if self._size_bytes <= SMALL_MAX_BYTES and not is_resumed:
             return False
         least_bytes = needed_bytes(self._size_bytes)
-        try:
-            available = dict(self._space_of_nodes() if self._config.is_cluster else self._space_of_disks())
-        except UnknownRoute:  # a supervisor before 0.12 would not join again
-            if self._size_bytes <= LOAD_MAX_BYTES and not is_resumed:
-                return False
-            raise ServiceUnavailable("To restore this much metadata, first upgrade all nodes.") from None
+        available = dict(self._space_of_nodes() if self._config.is_cluster else self._space_of_disks())
         if short := [f"{name} has {size >> 20} MiB" for name, size in available.items() if size < least_bytes]:
             raise ServiceUnavailable(
                 f"Each voter needs {least_bytes >> 20} MiB of disk space for the metadata, but {', '.join(short)}. "

@@ -223,7 +223,7 @@ class CheckedProcess(Process):
                 _log.warning("rqlited.repairing", extra={"directory": self.directory, "reason": reason})
                 self._retire()
                 return True
-            is_electing = voter_reports.leader_of(reports) is None and all(each.round >= 0 for each in reports)
+            is_electing = voter_reports.leader_of(reports) is None
             if is_electing or not voter_reports.is_settled(reports) or voter_reports.better_leader(reports):
                 return False
         self._refusal = (reason, time.monotonic() + REFUSAL_S)

@@ -28,7 +28,7 @@ from bleepstore.cluster.voters.repair import CheckedProcess
 from bleepstore.cluster.voters.voter_reports import Report
 from bleepstore.managed_rqlite import raft_address
 from bleepstore.runtime.back_off import every, retry
-from bleepstore.storage.erasure.layout import Layout, Node
+from bleepstore.storage.erasure.layout import Layout
 from bleepstore.storage.local import files
 from bleepstore.util import durable_files, file_modes
 
@@ -91,12 +91,7 @@ class Voter:
 
         `peers` are the other nodes of the layout that respond.
         """
-        others = [
-            Report.load(
-                each.voter, raft_id(Node(each.node, each.address, each.incarnation)), has_leader=each.has_leader
-            )
-            for each in peers
-        ]
+        others = [Report.load(each.voter) for each in peers]
         operations = [Operation(each.operation, each.operation_number) for each in peers]
         self._signs = signs = self._process.signs() if may_rest else None
         heard = [each.run for each in peers], operations, [each._replace(free_bytes=0) for each in others]

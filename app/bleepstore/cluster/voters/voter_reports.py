@@ -33,7 +33,7 @@ class Report(NamedTuple):
     voters: Sequence[str] = ()
     is_full: bool = False  # whether the database must not grow
     free_bytes: int = 0
-    round: int = -1  # the newest round that the voter knows; -1: its release makes no checks
+    round: int = -1  # the newest round that the voter knows; -1 before its first step
     checked: int = -1  # the round of its last check
     damage: Sequence[str] = ()  # the findings of that check
     remedy: Remedy = ""  # what could repair the damage
@@ -43,12 +43,12 @@ class Report(NamedTuple):
         return json.dumps(self._asdict())
 
     @classmethod
-    def load(cls, text: str, raft_id: str, *, has_leader: bool) -> Report:
-        """Parse the result of `dump`. Older releases send no report, so build theirs from the other arguments."""
+    def load(cls, text: str) -> Report:
+        """Parse the result of `dump`. A node without a voter sends "", which gives an empty report."""
         with suppress(ValueError, TypeError):
             found = json.loads(text)
             return cls(**{name: found[name] for name in cls._fields if name in found})
-        return cls(raft_id, "unknown" if has_leader else "")
+        return cls()
 
 
 def announce(data_dir: str, reports: Sequence[Report]) -> None:
@@ -78,7 +78,7 @@ def is_full(reports: Sequence[Report]) -> bool:
 def is_settled(reports: Sequence[Report]) -> bool:
     """Return whether every running voter has finished the newest round."""
     newest = max(each.round for each in reports)
-    return all(each.checked == newest for each in reports if each.leader and each.round >= 0)
+    return all(each.checked == newest for each in reports if each.leader)
 
 
 def leader_of(reports: Sequence[Report]) -> Report | None:

@@ -1,4 +1,4 @@
-"""Reads get the same bytes, access decisions, log events and metrics as from release 0.20.7, on the same data."""
+"""Reads get the same bytes, access decisions, log events and metrics as from release 0.28.1, on the same data."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 
 from tests.api.s3.conftest import ring
 from tests.support.iam_users import ALLOW_ALL, iam_of, new_user, policy
-from tests.support.releases import BEFORE_PATCHES, unpack_release
+from tests.support.releases import BEFORE_BLOCKS, unpack_release
 from tests.support.servers import RunningServer
 from tests.support.signing import Keys, anonymous, presign, sign
 from tests.system.server.fast_path.way_checks import FLAGS, assert_no_differences, check_repeated
@@ -85,7 +85,7 @@ def ways(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ways]:
     home = tmp_path_factory.mktemp("released-reads")
     flags = *FLAGS, "--encryption.keys", ring("first"), "--server.trusted_proxies", "127.0.0.1"
     flags += "--encryption.by_default", "false"
-    with both_ways(home, seed_more, *flags, release=unpack_release(BEFORE_PATCHES, home / "release")) as both:
+    with both_ways(home, seed_more, *flags, release=unpack_release(BEFORE_BLOCKS, home / "release")) as both:
         yield both
 
 
