@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from bleepstore.domain.identities import Actor
+from bleepstore.core.identities.sessions import Ties
+from bleepstore.domain.identities import Actor, Role
 from tests.support.servers import RunningServer
 
 if TYPE_CHECKING:
@@ -28,3 +29,8 @@ def identities_of(server: RunningServer) -> Iterator[Identities]:
         yield store.identities()
     finally:
         store.metadata.close()
+
+
+def ties_to(role: Role | None) -> Ties:
+    """Return the ties of a session that no user has started."""
+    return Ties("", "", "", None, may_call_iam=False, role_id=role.id if role else "", inherited=0)

@@ -49,7 +49,7 @@ OWNERSHIP = _declare("place:*", _SAME_STORAGE, "a backend's ownership record")
 SESSION = _declare("run", _SAME_STORAGE, "the store's session")
 TICKS = _declare("ticks", _DATABASE, "the store's counter")
 CLOCK = _declare("time", _DATABASE, "the store's clock")
-FORMER_CLOCK = _declare("clock", _DATABASE, "the clock that earlier releases write during a rolling upgrade")
+FORMER_CLOCK = _declare("clock", _DATABASE, "the clock as early releases stored it")
 
 # Restores, rebuilds and imports set this, so that replication does not send outdated changes over newer ones.
 RESTORED_MS = _declare("restored", Transfer.CONVERSION, "the time of the last restore")

@@ -12,7 +12,6 @@ from typing import Final, NamedTuple
 
 from bleepstore.config import ConfigError
 from bleepstore.domain.dates import parse_date
-from bleepstore.domain.names import HOST_ID
 from bleepstore.migration.journal import SOURCE, Journal
 from bleepstore.migration.report import Report
 from bleepstore.migration.service import Service
@@ -35,7 +34,6 @@ _CONTINUATIONS: Final = {
 class Identity(NamedTuple):
     id: str  # empty if the service does not tell
     buckets: dict[str, str]  # their creation times by name
-    is_bleepstore: bool = False
 
 
 def identify(service: Service, *, needs_buckets: bool = True) -> Identity:
@@ -49,17 +47,14 @@ def identify(service: Service, *, needs_buckets: bool = True) -> Identity:
                 reason = f"{reason.removesuffix('.')}. {service.keys_hint}"
             raise Unavailable(reason) from None
         identity = Identity("", {})
-    if not identity.is_bleepstore and service.is_minio:
+    if not identity.id and service.is_minio:
         with suppress(Rejected, ValueError, KeyError):  # it takes an administrator's keys
             return identity._replace(id=json.loads(service.minio_admin("info"))["deploymentID"])
     return identity
 
 
 def is_same_store(source: Identity, here: Identity) -> bool:
-    if source.id or here.id:
-        return source.id == here.id
-    # Releases before 0.13 do not tell their id.
-    return source.is_bleepstore and bool(source.buckets) and source.buckets.items() <= here.buckets.items()
+    return bool(source.id) and source.id == here.id
 
 
 def recognise(
@@ -112,8 +107,7 @@ def _from_bucket_listing(service: Service) -> Identity:
         is_truncated = page.text("IsTruncated").strip().lower()
         token = page.text(element) if element else "".join(names[-1:])
         if is_truncated == "false" or not (is_truncated or (element and token)):
-            found = page.headers
-            return Identity(found.get("x-bleepstore-store", ""), buckets, found.get("x-amz-id-2") == HOST_ID)
+            return Identity(page.headers.get("x-bleepstore-store", ""), buckets)
         if not token or token in seen:
             raise Rejected(f"the list is incomplete, and {'it repeats a page' if token else NO_CONTINUATION}")
         seen.add(token)

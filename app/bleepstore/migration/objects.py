@@ -40,9 +40,6 @@ RELISTS_MAX: Final = 5  # of a key that changes while it is copied
 
 _STILL_HERE: Final = "Deleted at the source, but still here; --delete removes it"
 _MISMATCH: Final = "its bytes do not match its ETag or checksum; --skip etags copies it anyway"
-_CANNOT_REPLACE: Final = (
-    "it has changed, and this server cannot replace its copy in one step; upgrade the server, or delete the copy here"
-)
 
 
 class Options(NamedTuple):
@@ -254,8 +251,6 @@ class Mirror:
         if task.removes and not self._options.deletes:
             self._note(_STILL_HERE, version)
             return False
-        if not self._here.replaces_replicas:
-            raise Rejected(_CANNOT_REPLACE)
         if doubt:
             self._note(f"--delete replaces it, although {doubt}", version)
         return True
@@ -309,12 +304,12 @@ class Mirror:
         return Obstacle(_MISMATCH, DAMAGED) if isinstance(self._source.client, VolumeClient) else Rejected(_MISMATCH)
 
     def _require_replaced(self, version: Listed, sent: Mapping[str, str]) -> None:
-        """Check that the copy was replaced. Older releases confirm identical bytes but change nothing (I14)."""
+        """Check that the copy was replaced. If the bytes are the same, the returned ETag does not prove that (I14)."""
         found = read_stored(self._here, version._replace(source_id=version.id)).headers
         if _is_replica(found) and (
             parse_date(found["last-modified"]) != version.second or differing_metadata(sent, found)
         ):
-            raise Rejected(_CANNOT_REPLACE)
+            raise Rejected("it has changed, but this server has confirmed the new copy and kept the old one")
 
     def _store(self, transfer: Transfer, version: Listed, store: Callable[[], str]) -> str:
         if not self._options.keeps_encryption:

@@ -87,11 +87,6 @@ class Service:
         return b"<VersioningConfiguration" in self._versioning.body
 
     @property
-    def replaces_replicas(self) -> bool:
-        """Whether the bucket replaces the version "null" in one commit. Source: specs/replicas.md."""
-        return self._versioning.headers.get("x-bleepstore-replica-conditions") == "1"
-
-    @property
     def is_seaweedfs(self) -> bool:
         return self._versioning.headers.get("server", "").startswith("SeaweedFS")
 

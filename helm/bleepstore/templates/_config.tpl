@@ -149,7 +149,7 @@
 - name: BLEEPSTORE_DATA_DIR
   value: /data
 {{- if not .Values.auth.identitySecret }}
-{{- /* This sets auth.spare_identity_key_file, under a name that images before 0.14 ignore. */}}
+{{- /* This sets auth.spare_identity_key_file, under a name that an older image ignores. */}}
 - name: CHART_SPARE_IDENTITY_KEY_FILE
   value: {{ ternary "/data" "/etc/bleepstore/auth" (empty (include "bleepstore.spareSecret" .)) }}/spare-identity-key
 {{- end }}

@@ -26,10 +26,6 @@ Parallel
 {{- $name := include "bleepstore.fullname" . -}}
 {{- with dig "data" "bleepstore.yaml" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) | fromYaml -}}
 {{- $wasCluster := not (empty (.cluster).peers) -}}
-{{- with (include "bleepstore.liveSpec" $ | fromJson).template -}}
-{{- /* The pods know better, because a failed upgrade with an older chart may have replaced the ConfigMap. */ -}}
-{{- $wasCluster = contains "BLEEPSTORE_CLUSTER_ADVERTISE_ADDR" (toJson .spec.containers) -}}
-{{- end -}}
 {{- if ne $wasCluster (eq $.Values.mode "cluster") -}}
 {{- fail "mode: an existing release cannot become a cluster, or stop being one. Install another release, and restore a backup there" -}}
 {{- end -}}

@@ -152,13 +152,13 @@ def test_apply_reports_inherited_limits(root: Caller, run: Run, monkeypatch: pyt
     assert f"set; expires {END}" in run("apply", "keys.json").out
 
 
-def test_release_0_2_can_load_a_key_with_several_policies(root: Caller, administered: RunningServer) -> None:
-    """Release 0.2 knows only these fields, and treats a policy that is not a JSON object as allowing nothing."""
+def test_a_keys_policies_are_stored_as_a_list_that_no_client_can_send(
+    root: Caller, administered: RunningServer
+) -> None:
     owner = root.user(allow("*")).name
     made = root.key(owner, *NO_PUT).key(owner, *NO_GET)
     with identities_of(administered) as identities:
         record = json.loads(identities.metadata.identity("key", made.keys.access_key) or "")
-    assert set(record) == {"name", "user", "sealed", "id", "created_ms", "policy"}
     assert isinstance(json.loads(record["policy"]), list)
     assert root.admin("POST", "credentials", {"user": owner, "policy": record["policy"]}).status == 400
 

@@ -32,7 +32,6 @@ def lists(caller: Caller) -> bool:
 
 @pytest.mark.parametrize("value", ["", "app"])
 def test_minios_upper_case_id_element_is_stored_with_the_aws_spelling(root: Caller, name: str, value: str) -> None:
-    """Servers of earlier releases cannot load a policy that contains "ID"."""
     statement = LISTING | {"Sid": ', "ID": stays'}
     assert put(root, name, {"ID": value, **document(statement)}) == 200
     assert root.admin("GET", f"policies/{name}").json["document"] == {"Id": value, **document(statement)}

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import json
-import time
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
-from bleepstore.domain.dates import iso_date
 from bleepstore.metadata.features.identities import IdentityEdit
-from tests.api.admin.callers import Caller, allow, done, element, new_name, text
+from tests.api.admin.callers import Caller, allow, done, new_name, text
 from tests.api.admin.conftest import CONFIGURED, Run
 from tests.support.identities import identities_of
 from tests.support.servers import RunningServer
@@ -85,22 +82,6 @@ def test_the_error_for_a_revoked_session_mentions_the_revocation(root: Caller) -
         assert b"This session was revoked" in answer.body
 
 
-def test_credentials_created_by_a_release_0_2_role_session_expire_with_that_session(
-    root: Caller, administered: RunningServer, role: str
-) -> None:
-    """Such a session cannot be revoked. Fails if `Identities._untied_origin` gives it no expiry."""
-    keys, until_s = Keys("ASIA" + "B" * 16, "secret-of-a-session"), int(time.time()) + 1_800
-    fields = {"until_s": until_s, "issued_s": 2**32, "role": role.rpartition("/")[2], "name": "job"}
-    with identities_of(administered) as identities:
-        token = identities.key.seal(json.dumps([keys.access_key, keys.secret_key, fields]), "session")
-    session = replace(root, keys=keys, headers=(("x-amz-security-token", token),))
-    for _ in range(2):
-        made = done(session.admin("POST", "credentials", {"user": root.user().name})).json
-        answer = session.sts("AssumeRole", RoleArn=role, RoleSessionName="next")
-        assert element(answer, "Expiration") == made["expires"] == iso_date(until_s * 1000)
-        session = session.with_credentials(answer)
-
-
 def test_only_root_revokes_roots_sessions(root: Caller) -> None:
     administrator = root.user(allow("*"))
     assert administrator.admin("DELETE", "users/root/sessions").status == 403
@@ -140,30 +121,10 @@ def test_every_kind_of_session_counts_towards_its_users_quota(root: Caller, role
     assert {session.s3("PUT", f"/{name}/more", b"x").code for session in sessions} == {"QuotaExceeded"}
 
 
-@pytest.mark.full
-def test_release_0_2_tokens_are_accepted_only_where_safe(root: Caller, administered: RunningServer, role: str) -> None:
-    """Tokens of release 0.2 contain no unique ids.
-
-    A rolling upgrade also requires that release 0.2 can read current tokens.
-    """
-    user, older = root.user(allow("*")), root.user(allow("*"))
+def test_a_token_that_is_not_tied_to_a_user_id_is_rejected(root: Caller, administered: RunningServer) -> None:
+    """Release 0.2 issued such tokens."""
+    keys = Keys("ASIA" + "A" * 16, "secret-of-a-session")
+    fields = {"until_s": 2**33, "issued_s": 2**32, "user": root.user(allow("*")).name}
     with identities_of(administered) as identities:
-
-        def old(**said: Any) -> Caller:
-            keys = Keys("ASIA" + "A" * 16, "secret-of-a-session")
-            fields = {"until_s": 2**33, "issued_s": 2**32, **said}
-            token = identities.key.seal(json.dumps([keys.access_key, keys.secret_key, fields]), "session")
-            return replace(root, keys=keys, headers=(("x-amz-security-token", token),))
-
-        own, federated = old(user=user.name), {"user": user.name, "name": "app", "limits": [["readonly"]]}
-        assert are_valid([own, old(**federated), old(role=role.rpartition("/")[2], name="job")]) == {True}
-        assert own.iam("CreateAccessKey").status == 403
-        assert not old(**federated, values={"aws:principaltag/team": ["b"]}).is_valid
-        assert not old(user=user.name, issued_s=1).is_valid
-        done(root.admin("DELETE", f"users/{user.name}/sessions"))
-        assert not own.is_valid
-        new = json.loads(identities.key.unseal(user.assume(role).headers[0][1], "session"))[2]
-        assert set(new) == {"until_s", "issued_s", "role", "name", "values"}
-        done(root.admin("DELETE", f"users/{user.name}"))
-        done(root.iam("UpdateUser", UserName=older.name, NewUserName=user.name))
-        assert not own.is_valid
+        token = identities.key.seal(json.dumps([keys.access_key, keys.secret_key, fields]), "session")
+    assert replace(root, keys=keys, headers=(("x-amz-security-token", token),)).s3("GET", "/").code == "InvalidToken"

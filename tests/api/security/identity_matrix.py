@@ -22,7 +22,7 @@ from tests.api.security.aws_rules import ABOUT_OBJECTS, Document, Place, Questio
 from tests.api.security.conftest import user_keys
 from tests.api.security.documented_actions import OF_OWNERS_ACCOUNT, ON_KEY, ON_UPLOAD, SIGNED_ONLY
 from tests.support.exchange import exchange
-from tests.support.identities import BY
+from tests.support.identities import BY, ties_to
 from tests.support.servers import RunningServer, boto_client
 from tests.support.signing import Draft, Keys, Signed, anonymous, sign
 
@@ -105,11 +105,11 @@ def callers(server: RunningServer, identities: Identities) -> dict[str, Caller]:
 
     trust = {"Effect": "Allow", "Principal": {"AWS": f"{IAM}:root"}, "Action": "sts:AssumeRole"}
     trusts = json.dumps({"Version": "2012-10-17", "Statement": [trust]})
-    roles.create_role(identities, BY, "visitor", trusts, now_ms)
+    ties = ties_to(roles.create_role(identities, BY, "visitor", trusts, now_ms))
     attachments.attach_policy(identities, BY, Role, "visitor", "readwrite")
     now_s = int(time.time())
     session = sessions.Session(
-        until_s=now_s + 3_600, issued_s=now_s, role="visitor", name="one", limits=((json.dumps(SOME),),)
+        until_s=now_s + 3_600, issued_s=now_s, role="visitor", name="one", limits=((json.dumps(SOME),),), ties=ties
     )
     made = sessions.issue(identities.key, session)
     who = Who(STORE, role="visitor", session="one", policies=(ALL,), limits=((SOME,),))

@@ -17,7 +17,7 @@ from bleepstore.config import load_config
 from bleepstore.config.state_file.schema import conformed
 from bleepstore.core.identities import sealing_key
 from bleepstore.core.identities.sessions import Session
-from bleepstore.domain.identities import Actor
+from bleepstore.domain.identities import Actor, Role
 from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.s3.parsing.unhashed_body import ReceivedBody
 from bleepstore.s3.pipeline import Pipeline
@@ -28,6 +28,7 @@ from bleepstore.s3.settings import Settings
 from bleepstore.s3.views import BLUEPRINTS
 from tests.support.cases import ci_except
 from tests.support.faulty import Countdown, Crash, faulty
+from tests.support.identities import ties_to
 
 COMMITS = ("change_identities", "put_document", "set_versioning", "create_bucket", "delete_bucket")
 LISTS = "Action: 's3:ListBucket', Resource: 'arn:aws:s3:::abc'"
@@ -98,9 +99,10 @@ def test_nobody_gains_access_halfway(interrupted, case):
     texts = (re.sub("|".join(WORDS), lambda word: WORDS[word[0]], each) for each in (BASE, *ACCESS[case]))
     base, one, other = map(yaml.safe_load, texts)
     router = Router([rule for blueprint in BLUEPRINTS for rule in blueprint.rules])
-    session = Session(issued_s=1 << 32, until_s=1 << 33, role="job", name="run")
     for old, new in ((one, other), (other, one)):
         for space in interrupted(base | old, base | new):
+            ties = ties_to(space.identities.find(Role, "job"))
+            session = Session(issued_s=1 << 32, until_s=1 << 33, role="job", name="run", ties=ties)
             callers = ANONYMOUS, space.identities.principal_of_user("ann"), space.identities.principal_of(session)
             for caller in filter(None, callers):
                 pipeline = Pipeline(router, DisabledAuthenticator(caller), space.store, Settings(), unrecorded)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import shutil
 import sqlite3
 import subprocess
@@ -108,20 +107,15 @@ def test_null_markers_and_objects_replace_each_other(minio, old, here):
     assert migrate(here, minio)["notes"] == []
 
 
-def test_a_server_that_cannot_replace_keeps_its_copy_and_the_run_fails(minio, old, here, front):
+def test_the_run_fails_if_a_replacement_is_confirmed_but_has_not_happened(minio, old, here, front):
     old.put_object(Bucket="plain", Key="k")
     migrate(here, minio)
     before = snapshot(old, "plain")
     old.put_object(Bucket="plain", Key="k", Metadata={"a": "b"})
-    says_so = rewrite(lambda _, head, body: (re.sub(rb"(?i)x-bleepstore-replica-conditions: 1\r\n", b"", head), body))
     confirmed = f"HTTP/1.1 200 OK\r\nETag: {before['k'][0]['ETag']}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
-    for fault in (
-        Fault(says_so, "GET", ("versioning",)),
-        Fault(lambda it: it.client.sendall(confirmed.encode()), "PUT"),
-    ):
-        front.add(fault)
-        assert "upgrade the server" in migrate(here, minio, *destination(here, front.url), status=1)["errors"]
-        assert_holds(here.client(), "plain", before)
+    front.add(Fault(lambda it: it.client.sendall(confirmed.encode()), "PUT"))
+    assert "kept the old one" in migrate(here, minio, *destination(here, front.url), status=1)["errors"]
+    assert_holds(here.client(), "plain", before)
     assert migrate(here, minio)["counts"] == {"copied": 1}
 
 

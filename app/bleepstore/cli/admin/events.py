@@ -84,16 +84,14 @@ def _drop(client: AdminClient, options: Options) -> None:
 
 
 def _letters(client: AdminClient, options: Options) -> list[dict[str, Any]]:
-    # A server before 0.13 knows only the queue's letters, and no parameter that names a consumer.
-    consumers = client.request("GET", "dead-letters", query={"limit": "1"}).get("consumers", [None])
-    names = {each or "queue": each for each in consumers}
+    names = client.request("GET", "dead-letters", query={"limit": "1"})["consumers"]
     if names and options.consumer not in (None, *names):
         print(f"{options.consumer} has no dead letters, unlike {', '.join(names)}.", file=sys.stderr)
     return [
-        each | {"consumer": consumer}
-        for name, consumer in names.items()
+        each | {"consumer": name}
+        for name in names
         if options.consumer in (None, name)
-        for each in client.all("dead-letters", consumer=consumer)
+        for each in client.all("dead-letters", consumer=name)
     ]
 
 
@@ -123,7 +121,7 @@ def _on_letters(verb: str, client: AdminClient, options: Options) -> None:
         except AdminError as error:
             if given or error.status not in (404, 502):  # these mean that one target is gone, or refuses
                 raise
-            failures[consumer] = f"{consumer or 'queue'}: {error}"
+            failures[consumer] = f"{consumer}: {error}"
     if failures:
         raise AdminError("; ".join(failures.values()))
     print_one({"resent" if verb == "resend" else "discarded": len(letters)}, options)

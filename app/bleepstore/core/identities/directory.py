@@ -28,7 +28,6 @@ from bleepstore.domain.identities import (
     SESSION_ARN_PREFIX,
     AccessKey,
     Group,
-    IdentityRecord,
     PolicyTarget,
     Role,
     User,
@@ -279,7 +278,7 @@ class Identities(Records):
         return Principal(self.root.id, name, access_key, member=identity)
 
     def _of_session(self, session: Session, access_key: str) -> Principal | None:
-        origin = self._untied_origin(session) if session.ties is None else self._origin(session.ties, session.limits)
+        origin = self._origin(session.ties, session.limits)
         if origin is None:
             return None
         limits = (*origin.limits, *origin.role_limits)
@@ -312,24 +311,6 @@ class Identities(Records):
             may_call_iam=ties.may_call_iam,
         )
 
-    def _untied_origin(self, session: Session) -> Origin | None:
-        """Return the user and restrictions (`Origin`) of a session issued by release 0.2, or None if it is invalid.
-
-        Session tokens from that release contain the user's name but no unique id. A token is therefore rejected if
-        there is any sign that the name now belongs to a different user.
-        """
-        if not session.user:
-            # This session cannot be revoked, so credentials that it creates must expire when it does.
-            return Origin(role_limits=session.limits, expires_ms=session.until_s * 1000)
-        if session.user != ROOT and any(name.startswith(_TAG) for name in session.values):
-            return None  # a federated user's tags, which were never checked against sts:TagSession
-        origin, user = self.origin_of(session.user), self.find(User, session.user)
-        if origin is None or (user is not None and _was_created_after(user, session)):
-            return None
-        if self.find(UserSessions, origin.user_id) is not None:
-            return None  # revoked or renamed
-        return origin._replace(limits=session.limits, packed_limits=session.limits, may_call_iam=False)
-
     def _session_principal(self, session: Session, user: str, access_key: str) -> Principal | None:
         """Return the principal for a session. `user` is the current name of the user who started the session."""
         values = {
@@ -347,9 +328,7 @@ class Identities(Records):
             )
             return _federated(Principal(self.root.id, session.name, access_key, member=identity), session.name)
         role = self.find(Role, session.role)
-        if role is None or (
-            _was_created_after(role, session) if session.ties is None else role.id != session.ties.role_id
-        ):
+        if role is None or role.id != session.ties.role_id:
             return None
         if role.boundary:
             limits.append(self._named([role.boundary]))
@@ -409,10 +388,6 @@ class Identities(Records):
 def tag_values(tags: Tags) -> dict[str, tuple[str, ...]]:
     """Convert an identity's tags to the policy condition keys aws:PrincipalTag/… and their values."""
     return {f"{_TAG}{name.lower()}": (value,) for name, value in tags}
-
-
-def _was_created_after(record: IdentityRecord, session: Session) -> bool:
-    return record.created_ms // 1000 > session.issued_s
 
 
 def _federated(principal: Principal, name: str) -> Principal:

@@ -27,20 +27,17 @@ TOKEN_MAX_CHARS: Final = 8_168  # together with "X-Amz-Security-Token: ", this r
 PLAIN_MAX_CHARS: Final = 6_000  # a longer token is compressed, to leave room in a presigned URL
 SESSION_MAX_BYTES: Final = 16 << 10  # before compression; each worker caches thousands of sessions
 CARRIED_MAX_CHARS: Final = 2_048  # if an access key's policies are longer, the token refers to the key instead
-# A reference to an access key has the form "key/CREATED_MS/ACCESS_KEY". Release 0.2 reads it as the name of a missing
-# policy, which allows nothing.
+# A reference to an access key has the form "key/CREATED_MS/ACCESS_KEY".
 _REFERENCE: Final = "key/"
 _PURPOSE: Final = "session"
-# The prefix of a compressed token. Release 0.3 rejects these, so a token is compressed only if it is otherwise too
-# long.
-_COMPRESSED: Final = "z."
-# The prefix of a compressed token whose groups and policies are stored in the metadata. Releases before 0.14 would
-# overlook those groups, and with them a Deny. They cannot decrypt such a token, because it has a purpose of its own.
+_COMPRESSED: Final = "z."  # the prefix of a compressed token
+# The prefix of a compressed token whose groups and policies are stored in the metadata. It is encrypted for a purpose of
+# its own, so that no reader can overlook those groups, and with them a Deny.
 _REFERRING: Final = "m."
 _PURPOSES: Final = {_COMPRESSED: "compressed session", _REFERRING: "session with a stored membership"}
 _GROUPS: Final = "jwt:groups"
-# `Session.ties` is stored among the condition keys, because release 0.2 rejects a token with an unknown field. Policies
-# cannot read this key, because they look up condition keys in lower case.
+# A token has `Session.ties` among its condition keys. Policies cannot read this key, because they look up condition keys
+# in lower case.
 _TIES: Final = "Ties"
 _MEMBERSHIP: Final = "Membership"  # stored likewise: the digest of the groups and policies (see memberships.py)
 STAMP: Final = "Stamp"  # stored likewise, in a token that stands for an access key (see `stamps.delegate`)
@@ -50,7 +47,6 @@ class Ties(NamedTuple):
     """Identifies the user, role and access key from which a session (a set of temporary credentials) was created.
 
     The fields `user`, `user_id`, `revocation`, `expires_ms` and `may_call_iam` have the same meaning as in `Origin`.
-    Session tokens issued by release 0.2 do not contain this record.
     """
 
     user: str
@@ -85,7 +81,7 @@ class Session:
     limits: PolicyLimits = ()
     values: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # policy condition values, by lower-case key
     transitive: Tags = ()  # the session tags that are passed on if these credentials are used to assume a role
-    ties: Ties | None = None
+    ties: Ties
 
 
 class SessionCredentials(NamedTuple):
@@ -126,7 +122,9 @@ def read(key: IdentityKey, metadata: MetadataStore, access_key: str, token: str)
     if token_key != access_key:
         raise InvalidToken
     values = {name: tuple(each) for name, each in fields.pop("values", {}).items()}
-    ties = Ties(*values.pop(_TIES)) if _TIES in values else None
+    if _TIES not in values:
+        raise InvalidToken  # release 0.2 issued it, and it cannot be revoked
+    ties = Ties(*values.pop(_TIES))
     fields = {name: frozen(value) for name, value in fields.items()}
     if _MEMBERSHIP in values:
         groups, fields["policies"] = memberships.find(metadata, key, *values.pop(_MEMBERSHIP))
@@ -187,10 +185,9 @@ def _token(
 
 
 def _text(keys: tuple[str, str], session: Session) -> str:
-    defaults = asdict(Session(until_s=0, issued_s=0))
+    defaults = asdict(Session(until_s=0, issued_s=0, ties=session.ties))
     fields = {name: value for name, value in asdict(session).items() if value != defaults[name]}
-    if "ties" in fields:
-        fields.setdefault("values", {})[_TIES] = fields.pop("ties")
+    fields.setdefault("values", {})[_TIES] = session.ties
     return json.dumps([*keys, fields], separators=(",", ":"))
 
 

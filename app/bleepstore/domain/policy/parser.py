@@ -120,7 +120,7 @@ def check_syntax(text: str) -> None:
 def with_aws_id(text: str) -> str:
     """Return a policy's text with MinIO's field name "ID" changed to AWS's spelling, "Id".
 
-    Earlier releases of BleepStore accept only "Id", and must still be able to load the stored policy.
+    A policy is stored and returned with that spelling, which is the only one that `Reader` accepts.
     """
     return _MINIOS_ID.sub(r'\1"Id"', text)
 

@@ -55,10 +55,7 @@ def after(metadata: MetadataStore, position: int, consumer: str = QUEUE) -> Iter
 
 def add(metadata: MetadataStore, letter: DeadLetter, consumer: str = QUEUE) -> bool:
     """Keep a dead letter. Return False if there is no room for it. Safe to repeat."""
-    fields = letter._asdict()
-    if not letter.messages:
-        del fields["messages"]  # earlier releases read the queue's letters, and reject this field
-    text = json.dumps(fields, ensure_ascii=False, separators=(",", ":"))
+    text = json.dumps(letter._asdict(), ensure_ascii=False, separators=(",", ":"))
     return _change(metadata, consumer, letter.position, text)
 
 

@@ -34,7 +34,7 @@ from botocore.exceptions import (
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, S3Error, SlowDown
 from bleepstore.domain.types import Health
-from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown, after_commit
+from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.engines import dynamodb_guards as guards
 from bleepstore.metadata.kv.keyspace import BATCH_MAX, Batch, Conflict, Entry, Keyspace
 from bleepstore.metadata.kv.layout import BUCKET
@@ -172,19 +172,13 @@ class DynamoKeyspace(Keyspace):
     def commit(self, scope: bytes, batch: Batch) -> None:
         if any(len(key) > SORT_KEY_MAX_BYTES for key in batch.writes):
             raise KeyTooLongError("With the metadata engine dynamodb, keys are limited to 970 bytes.")
-        sent = guards.with_guards(batch)
         try:
-            self._transact(scope, sent, guards.guarded_token())
+            self._transact(scope, guards.with_guards(batch), guards.guarded_token())
         except _Cancelled as cancelled:
             token = guards.next_token(batch, cancelled.busy, cancelled.changed)
             if token is not None:
                 self._rewrite_bucket(scope, batch.checks.get(BUCKET), token)
             raise
-        if BUCKET in batch.checks and BUCKET not in sent.checks:
-            with after_commit():
-                record = self.get(scope, BUCKET)
-            if record is None or guards.is_of_earlier_release(record.token):
-                raise OutcomeUnknown("The bucket was changed during the request. The outcome is unknown.")
 
     def check(self) -> Health:
         try:

@@ -21,10 +21,6 @@ other commit is always using one of them. The writer therefore pauses the guards
 commits only for the record. The pause ends when the writer succeeds. If the writer gives up, any commit can end the
 pause after <time>.
 
-A server of an earlier release may change the record without updating the guards. Checking a guard does not detect that
-change. A commit that checked a guard therefore reads the record afterwards, and is not acknowledged if an earlier
-release has changed the record.
-
 Source: "Transaction conflict handling in DynamoDB", Amazon DynamoDB developer guide.
 """
 
@@ -52,10 +48,6 @@ def paused_token() -> str:
 
 def is_guarded(token: int | str | None) -> bool:
     return str(token).endswith("+")
-
-
-def is_of_earlier_release(token: int | str) -> bool:
-    return str(token).isalnum()
 
 
 def with_guards(batch: Batch) -> Batch:

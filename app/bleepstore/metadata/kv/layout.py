@@ -107,8 +107,8 @@ Other decisions that depend on a range of keys or on several scopes:
 * *Which outboxes have changes?* A writer that does not find the row A first lists the bucket as active in the
   catalogue, and then writes A with its change. To deactivate a bucket, a reader of the feed reads that entry, deletes A
   and rewrites L in a commit that proves the outbox empty, and deletes the entry if it is unchanged. A concurrent writer
-  has either read L before that commit and must start again, or rewrites the entry after it. Earlier releases do not
-  activate buckets, so readers also go slowly round all outboxes.
+  has either read L before that commit and must start again, or rewrites the entry after it. Early releases did not
+  activate buckets, so each process checks all outboxes once.
 """
 
 from __future__ import annotations

@@ -20,7 +20,6 @@ from bleepstore.metadata.kv.rows import FeedRow, dump, dump_feed, load, load_buc
 
 ROUNDS_MAX = 1_000  # the most pages that one call takes from an outbox, or trims from the log
 IDLE_MS = 1_000  # a bucket stops being active when its outbox has been empty for this long
-PATROL_EVERY_MS, PATROL_BUCKETS = 1_000, 20  # how often a process checks how many buckets that are not active
 TURN_MAX_S = 1.0  # how long a thread waits for another one's collection before it collects as well
 
 
@@ -39,13 +38,12 @@ class Outboxes(KeyValueBase):
         # A commit has a key for each change, and two for each bucket. There are half as many buckets as changes.
         self._moved_max = self._keyspace.batch_max * 2 // 5
         self._idle_since_ms: dict[int, int] = {}  # by bucket id
-        self._patrolled_ms: int | None = None
-        self._patrolled_id = 0
+        self._has_checked_all = False
         self._turn = threading.Lock()
         self._turns_begun = self._turns_done = 0
 
     def _collect(self) -> None:
-        """Move every change that this release has committed so far to the log. Without a consumer, discard them.
+        """Move every change that has been committed so far to the log. Without a consumer, discard them.
 
         The threads of a process take turns, and one collection serves all those that were waiting when it began.
         """
@@ -64,7 +62,7 @@ class Outboxes(KeyValueBase):
 
     def _collect_active(self) -> None:
         now_ms = self._clock_ms()
-        self._patrol(now_ms)
+        self._activate_waiting()
         active = self._ids_under(layout.ACTIVE)
         busy, known = self._drain(active), self._idle_since_ms
         idle = self._idle_since_ms = {id_: known.get(id_, now_ms) for id_ in active if id_ not in busy}
@@ -72,25 +70,13 @@ class Outboxes(KeyValueBase):
             if abs(now_ms - since_ms) >= IDLE_MS:
                 self._deactivate(bucket_id)
 
-    def _patrol(self, now_ms: int) -> None:
-        """Activate buckets to which an earlier release has written, because its servers do not do so themselves.
-
-        The first call in a process checks all buckets. Later calls go round them, a few at a time.
-        """
-        if self._patrolled_ms is None:
-            ids = self._scope_ids()
-        elif abs(now_ms - self._patrolled_ms) >= PATROL_EVERY_MS:
-            start, end = layout.SCOPE + layout.number(self._patrolled_id + 1), layout.prefix_end(layout.SCOPE)
-            ids = [
-                layout.number_in(key) for key, _ in self._keyspace.scan(layout.CATALOGUE, start, end, PATROL_BUCKETS)
-            ]
-            self._patrolled_id = ids[-1] if len(ids) == PATROL_BUCKETS else 0
-        else:
-            return
-        for bucket_id in ids:
-            if self._queued(bucket_id, 1):
-                self._activate(bucket_id)
-        self._patrolled_ms = now_ms
+    def _activate_waiting(self) -> None:
+        """Once in each process, activate the buckets with changes from a release that kept no list of active buckets."""
+        if not self._has_checked_all:
+            for bucket_id in self._scope_ids():
+                if self._queued(bucket_id, 1):
+                    self._activate(bucket_id)
+            self._has_checked_all = True
 
     def _deactivate(self, bucket_id: int) -> None:
         """Take a bucket off the list of active buckets, unless it has changes or a writer gets in between."""

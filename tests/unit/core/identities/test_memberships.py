@@ -7,6 +7,7 @@ import pytest
 from bleepstore.core.identities import memberships, sealing_key, sessions
 from bleepstore.domain.errors import InvalidToken, ServiceUnavailable
 from bleepstore.metadata.engines.memory import MemoryStore
+from tests.support.identities import ties_to
 
 DAY_S = 86_400
 
@@ -22,7 +23,11 @@ def test_a_slot_is_shared_by_equal_groups_and_is_reused_only_after_their_last_se
 
     def issue(groups, day):
         session = sessions.Session(
-            issued_s=day * DAY_S, until_s=(day + 1) * DAY_S, policies=groups, values={"jwt:groups": groups}
+            issued_s=day * DAY_S,
+            until_s=(day + 1) * DAY_S,
+            policies=groups,
+            values={"jwt:groups": groups},
+            ties=ties_to(None),
         )
         return sessions.issue(key, session, "key", metadata).token
 

@@ -12,7 +12,7 @@ import pytest
 
 from bleepstore.backup.export.file_reader import ImportRefused
 from bleepstore.domain.errors import MetadataTooLarge
-from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines import dynamodb as engine, dynamodb_guards as guards
 from bleepstore.metadata.engines.dynamodb import DynamoKeyspace
 from bleepstore.metadata.engines.memory import MemoryStore
@@ -122,15 +122,6 @@ def test_changing_the_bucket_record_fails_the_commits_that_read_it(table: Table,
             tx.commit()
     left = table.keyspace.scan(S, b"A", b"z", 100)
     assert [key for key, _ in left] == ([BUCKET, *guards.GUARDS] if record else [])
-
-
-def test_a_commit_is_not_acknowledged_if_an_earlier_release_has_changed_the_record(table: Table) -> None:
-    """I9: the bucket may have been deleted."""
-    table.begun(BUCKET).commit()
-    late = table.begun(b"k")
-    table.write_as_earlier_release()
-    with pytest.raises(OutcomeUnknown):
-        late.commit()
 
 
 def test_an_earlier_releases_bucket_record_gets_guards_after_a_transaction_conflict(table: Table) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.keyspace import Batch, Entry
-from bleepstore.metadata.kv.outboxes import IDLE_MS, PATROL_BUCKETS, PATROL_EVERY_MS
+from bleepstore.metadata.kv.outboxes import IDLE_MS
 from bleepstore.metadata.kv.store import KeyValueStore
 from tests.contract.metadata.scene import Scene
 from tests.unit.metadata.kv.interleaving import Case, cuts
@@ -27,10 +27,6 @@ class Reader:
 
     def keys(self) -> list[str]:
         return [change.key for change in self.case.other.changes(0, 1_000) if change.key]
-
-    def without_patrol(self) -> None:
-        """Make sure that only the list of active buckets leads to a change."""
-        self.case.other._patrol = lambda now_ms: None  # type: ignore[method-assign]
 
     def wait(self, by_ms: int) -> list[str]:
         self.now_ms += by_ms
@@ -66,7 +62,6 @@ def test_a_write_that_races_with_the_deactivation_of_its_bucket_is_found(first: 
     def run(case: Case) -> None:
         scene, bucket = case.scene, case.scene.bucket()
         reader = Reader(case)
-        reader.without_patrol()
         if state == "active":
             scene.put(bucket, "before")
         elif state != "new":
@@ -106,7 +101,6 @@ def test_the_feed_has_exactly_what_was_committed_wherever_a_process_dies(victim:
     def run(case: Case) -> None:
         scene, bucket = case.scene, case.scene.bucket()
         reader = Reader(case)
-        reader.without_patrol()
         if victim == "reader":
             scene.put(bucket, "k")
         try:
@@ -128,11 +122,12 @@ def test_the_feed_has_exactly_what_was_committed_wherever_a_process_dies(victim:
 
 def test_the_changes_of_an_earlier_release_arrive_in_order() -> None:
     case = Case(0)
-    buckets = [case.scene.bucket() for _ in range(PATROL_BUCKETS + 2)]
+    buckets = [case.scene.bucket() for _ in range(2)]
     reader, old = Reader(case), earlier_release(case)
     old.put(buckets[-1], "last")
     assert reader.keys() == []
-    assert [reader.wait(PATROL_EVERY_MS) for _ in range(2)] == [[], ["last"]]
+    restarted = KeyValueStore(case.keyspace, inline_max_bytes=1_000)
+    assert [change.key for change in restarted.changes(0, 10)] == ["last"]
     old.put(buckets[0], "old")
     case.keyspace.commit(layout.bucket_scope(1), Batch(writes={layout.ANNOUNCED: None}))  # it knows no such row
     case.scene.put(buckets[0], "new")
@@ -144,13 +139,13 @@ def test_a_bucket_is_created_after_the_changes_of_its_namesake_and_before_its_ow
         case.scene.bucket(name="same")
         Reader(case)
         old = earlier_release(case)
-        case.scene.store._patrol = lambda now_ms: None  # type: ignore[attr-defined]
+        case.scene.store._has_checked_all = True  # type: ignore[attr-defined]
 
         def create() -> None:
             case.scene.put(case.scene.bucket(name="same"), "k")
 
         case.run(create, lambda: old.delete_bucket("same"))
-        case.other._patrolled_ms = None
+        case.other._has_checked_all = False
         kinds = [change.kind for change in case.other.changes(0, 10)]
         assert kinds in ([], ["delete_bucket"], ["delete_bucket", "create_bucket", "publish"])
         assert case.at > 1 or len(kinds) == 3

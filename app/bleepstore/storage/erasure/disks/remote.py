@@ -106,7 +106,7 @@ class RemoteDisk(Disk):
 
     def delete_some(self, refs: Sequence[BlobRef]) -> int:
         found, _ = self._call("delete", {"ref": refs[0], "code": None, "more": refs[1:]}, WORK_MAX_S)
-        return int(found.get("count", 1))  # an earlier release ignores "more"
+        return int(found.get("count", 1))  # the route omits the count if "more" is empty
 
     def fragments(self, set_number: int, after: str = "") -> Sequence[Listed]:
         found, _ = self._call("fragments", {"set": set_number, "after": after}, WORK_MAX_S)
