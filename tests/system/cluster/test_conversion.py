@@ -61,7 +61,7 @@ def test_a_killed_conversion_loses_nothing_and_never_lets_both_stores_start(
         embedded.kill9()
     # The server also refuses a node's directory beside its own. Hide that, so that only the marker can stop it.
     embedded.environ = {**embedded.environ, "BLEEPSTORE_CLUSTER_DATA_DIR": str(tmp_path / "elsewhere")}
-    for function in ("Conversion._take_over_files", "Conversion._finish"):
+    for function in ("Conversion._move_files", "Conversion._finish"):
         kill_at(function, first, "cluster", "init")
         assert "cluster init" in first.refusal()
         assert_refuses_to_start(embedded, "converted into a cluster")

@@ -125,7 +125,7 @@ def test_a_node_keeps_its_metadata_if_its_disk_is_refused(formed: Cluster, tmp_p
     assert third.state().incarnation == incarnation
 
 
-def test_a_refused_recovery_leaves_the_log_from_before_a_takeover_aside(formed: Cluster) -> None:
+def test_a_refused_recovery_leaves_the_log_from_before_a_continuation_aside(formed: Cluster) -> None:
     node = formed.nodes[0]
     formed.kill9()
     (node.directory / "raft/incomplete").touch()

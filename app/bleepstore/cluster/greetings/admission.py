@@ -132,8 +132,8 @@ def check_answers(peers: Sequence[Hello], answers: Answers) -> None:
         raise Waiting(f"no other node accepts this one. {rejection}")
 
 
-def check_takeover(own: Hello, layout: Layout, answers: Answers) -> None:
-    """Check that this node and the running nodes agree on the last takeover, so that diverged Raft logs never mix."""
+def check_continuation(own: Hello, layout: Layout, answers: Answers) -> None:
+    """Check that the running nodes agree with this one on the last continuation, so that diverged logs never mix."""
     for each in greetings(answers):
         if each.pool == layout.pool and each.layout_version > layout.version:
             raise Waiting(f"waiting for the newer layout that node {each.node} has")

@@ -27,7 +27,7 @@ BEGUN: Final = "encrypts-by-default"
 
 
 class KeyAnnouncement:
-    """The supervisor's side."""
+    """Compares the nodes' master keys in the supervisor, and records when all have this node's."""
 
     def __init__(self, config: Config) -> None:
         self._reloaded, self._begun = (Path(config.cluster.data_dir, name) for name in (FINGERPRINTS, BEGUN))
@@ -55,7 +55,7 @@ class KeyAnnouncement:
 
 
 class SharedKey:
-    """A worker's side."""
+    """Tells a worker whether all nodes have its master key."""
 
     def __init__(self, directory: str) -> None:
         self._begun = Path(directory, BEGUN)

@@ -18,6 +18,8 @@ NEWEST: Final = max(NEW)
 
 
 class RecordFormat:
+    """A new format of records, which a node may write only once all nodes know it."""
+
     def __init__(self, directory: str, number: int) -> None:
         self.number = number
         self._file = Path(directory, f"record-format-{number}")

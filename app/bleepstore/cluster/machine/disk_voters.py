@@ -15,7 +15,7 @@ from bleepstore import managed_rqlite
 from bleepstore.cluster.greetings import hello
 from bleepstore.cluster.machine import own_pool
 from bleepstore.cluster.node import state
-from bleepstore.cluster.node.idle import Activity, Rest, WritePace
+from bleepstore.cluster.node.idle import Activity, StepSkipper, WritePace
 from bleepstore.cluster.node.state import Refusal, Waiting
 from bleepstore.cluster.recovery import flag as recovery_flag
 from bleepstore.cluster.voters import rqlited, voter_reports
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
 MAJORITY: Final = VOTERS // 2 + 1
 DISK_MAX_S: Final = 15.0  # a disk that takes longer to sync a small file counts as lost
-SIGNS_MAX_S: Final = 0.3  # if reading the voters' signs takes longer, the step is not skipped
+FILE_VERSIONS_MAX_S: Final = 0.3  # if reading the voters' files takes longer, the step is not skipped
 RECOVERY_VERSIONS: Final = 1_000_000  # a recovered roster must be newer than any roster on the lost disks
 PROGRESS_EVERY_S: Final = 10.0
 
@@ -78,9 +78,9 @@ class Machine:
         self._has_counted_start = False
         self._lost: list[str] = []
         self._activity = activity = activity or Activity()
-        self._rest, self._probes = Rest(activity.monotonic), WritePace(activity.monotonic)
-        self._signs: list[object] = []
-        self._signs_job = Job(self._read_signs)
+        self._skipper, self._probes = StepSkipper(activity.monotonic), WritePace(activity.monotonic)
+        self._file_versions: list[object] = []
+        self._file_versions_job = Job(self._read_file_versions)
         self.server = PeerServer(config, lambda: Identity(config.cluster.node_id))
 
     @property
@@ -89,7 +89,7 @@ class Machine:
 
     def step(self) -> None:
         """Check the disks, and run or replace the voters. Raises: Waiting unless the S3 server may start."""
-        if self._rests():
+        if self._skips_step():
             return
         if not self._has_counted_start:
             own_pool.find_or_create(self._config, self._pool)
@@ -115,8 +115,8 @@ class Machine:
         if not roster.is_formed:
             raise Waiting("waiting for the voters on the disks to join")
         self._replace_one(roster, voter_disks, members)
-        if self._is_calm(roster, voter_disks):
-            self._rest.found_calm()
+        if self._is_idle(roster, voter_disks):
+            self._skipper.found_idle()
 
     def make_only_voter(self) -> str:
         """Make the one remaining voter form a cluster of its own at the next start, and return its directory.
@@ -156,7 +156,7 @@ class Machine:
             process.stop()
         self.server.stop()
 
-    def _rests(self) -> bool:
+    def _skips_step(self) -> bool:
         """Schedule the probes of the disks, and return whether this step can be skipped."""
         is_alert = self._activity.is_recent
         if self._probes.is_due(has_news=is_alert):
@@ -164,19 +164,23 @@ class Machine:
                 disk.wanted_probe = "stamp" if self._probes.is_owed or disk.wanted_probe == "stamp" else "block"
             self._probes.begin()
         is_alert = is_alert or any(each.wanted_probe and each.wanted_stamp for each in self._disks.values())
-        is_known = not is_alert and all(run_all([self._signs_job], SIGNS_MAX_S)) and None not in self._signs
-        return self._rest.skips(self._signs if is_known else None)
+        is_known = (
+            not is_alert
+            and all(run_all([self._file_versions_job], FILE_VERSIONS_MAX_S))
+            and None not in self._file_versions
+        )
+        return self._skipper.skips(self._file_versions if is_known else None)
 
-    def _read_signs(self) -> None:
-        self._signs = [each.signs() for each in [*self._processes.values()]]
+    def _read_file_versions(self) -> None:
+        self._file_versions = [each.file_versions() for each in [*self._processes.values()]]
 
-    def _is_calm(self, roster: Roster, voter_disks: Mapping[int, VoterDisk]) -> bool:
+    def _is_idle(self, roster: Roster, voter_disks: Mapping[int, VoterDisk]) -> bool:
         """Return whether all three voters are healthy, know each other and have the same newest commit."""
         processes, seats = self._processes.values(), {each.id for each in roster.seats}
         return (
             len(_joined(roster, voter_disks)) == VOTERS
             and all(each in self._active for each in voter_disks.values())
-            and all(each.is_calm and {*each.report.voters} == seats for each in processes)
+            and all(each.is_idle and {*each.report.voters} == seats for each in processes)
             and len({each.latest_operation for each in processes}) == 1
         )
 

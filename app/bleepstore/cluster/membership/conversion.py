@@ -108,7 +108,7 @@ class Conversion:
             self._check_deletes()
             pool_id = self._build_node()
             self._retire(pool_id)
-        self._take_over_files()
+        self._move_files()
         self._finish()
 
     def _check_settings(self) -> None:
@@ -232,7 +232,7 @@ class Conversion:
         retired = json.loads(state.read(path) or b"") | {"cluster": pool_id, "format": marker.FORMAT + 1}
         durable_files.replace(path, json.dumps(retired, indent=1).encode(), os.path.join(self._root, TMP, MARK_NAME))
 
-    def _take_over_files(self) -> None:
+    def _move_files(self) -> None:
         # The disks come from the layout, because the settings may have changed since an interrupted attempt.
         layout = managed_rqlite.load_layout(self._directory)
         if layout is None:

@@ -3,7 +3,7 @@
 The command makes these calls to the supervisors:
 
     node.log_end     {}                  -> the fields of LogEnd
-    node.take_over   {layout, is_alone}  -> {}
+    node.take_over   {layout, is_alone}  -> {}: the node becomes the source; see recovery/continuation.py
 """
 
 from __future__ import annotations

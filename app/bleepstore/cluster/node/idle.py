@@ -1,7 +1,8 @@
-"""Lets an idle supervisor *rest*: skip steps while there are no requests and nothing changes.
+"""Lets an idle supervisor skip its steps while there are no requests and nothing changes.
 
-At rest, it only compares *signs*: cheap values, such as the size and time of the Raft log, that change with every vote
-or commit. A step is *calm* if it finds nothing wrong and nothing unfinished. DESIGN.md lists the resulting delays.
+A step is *idle* if it finds nothing wrong and nothing unfinished. While the supervisor skips steps, it only compares
+cheap values that change with every vote or commit, such as the size and time of the Raft log. DESIGN.md lists the
+resulting delays.
 """
 
 from __future__ import annotations
@@ -11,10 +12,10 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-GREET_EVERY_S: Final = 2.5  # a node at rest greets the others in every third step
-RECENT_S: Final = 5.0  # a request counts as recent for long enough that a resting node hears of it
-REST_MAX_S: Final = 10.0
-CALM_STEPS: Final = 2  # the first step reads each voter's newest commit, and the second compares them
+GREET_EVERY_S: Final = 2.5  # an idle node greets the others in every third step
+RECENT_S: Final = 5.0  # a request counts as recent for long enough that an idle node hears of it
+SKIP_MAX_S: Final = 10.0
+IDLE_STEPS: Final = 2  # the first step reads each voter's newest commit, and the second compares them
 WRITE_EVERY_S: Final = 5.0
 IDLE_WRITE_EVERY_S: Final = 40.0  # with the write's timeout of 15 seconds, a hung disk is noticed within a minute
 
@@ -35,31 +36,31 @@ class Activity:
         return self.monotonic() - self._noted_s[0] < RECENT_S
 
 
-class Rest:
-    """Skips steps for up to REST_MAX_S, once CALM_STEPS in a row were calm and the signs have not changed."""
+class StepSkipper:
+    """Skips steps for up to SKIP_MAX_S, once IDLE_STEPS in a row were idle and their inputs have not changed."""
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
-        self._signs: object = None
-        self._calm_steps = self._calm_before = 0
+        self._inputs: object = None
+        self._idle_steps = self._idle_before = 0
         self._until_s = 0.0
 
     @property
-    def is_resting(self) -> bool:
-        return self._calm_steps >= CALM_STEPS and self._monotonic() < self._until_s
+    def is_skipping(self) -> bool:
+        return self._idle_steps >= IDLE_STEPS and self._monotonic() < self._until_s
 
-    def skips(self, signs: object) -> bool:
+    def skips(self, inputs: object) -> bool:
         """Return whether to skip this step. Call it at the start of each step, with None to force the step to run."""
-        if signs is None or signs != self._signs:
-            self._signs, self._calm_steps = signs, 0
-        if self.is_resting:
+        if inputs is None or inputs != self._inputs:
+            self._inputs, self._idle_steps = inputs, 0
+        if self.is_skipping:
             return True
-        self._calm_before, self._calm_steps = self._calm_steps, 0
+        self._idle_before, self._idle_steps = self._idle_steps, 0
         return False
 
-    def found_calm(self) -> None:
+    def found_idle(self) -> None:
         """Record that the current step has found nothing wrong and nothing unfinished."""
-        self._calm_steps, self._until_s = self._calm_before + 1, self._monotonic() + REST_MAX_S
+        self._idle_steps, self._until_s = self._idle_before + 1, self._monotonic() + SKIP_MAX_S
 
 
 class WritePace:

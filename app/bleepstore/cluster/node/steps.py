@@ -89,7 +89,7 @@ class ClusterNode:
         self.server.route("node.layout", self._layout_route, (Refusal,))
         self.server.route("node.prepare", self._prepare_route, (Refusal,))
         self.server.route("node.log_end", self._log_end_route, (Refusal,))
-        self.server.route("node.take_over", self._take_over_route, (Refusal,))
+        self.server.route("node.take_over", self._continuation_route, (Refusal,))
         self.server.route(links.ROUTE, links.LinkTests(config, lambda: self._layout))
         routes.add_routes(self.server, self._pool)
 
@@ -105,7 +105,7 @@ class ClusterNode:
         """
         if self._config.storage.backend == "tiered":
             self._cold_tier_job.request()
-        if self._rests():
+        if self._skips_step():
             return None
         self._greet_due_s = 0.0
         addresses, failures = self._addresses()
@@ -144,7 +144,7 @@ class ClusterNode:
         self._neighbours.greet(())  # closes the connections
         self.server.stop()
 
-    def _rests(self) -> bool:
+    def _skips_step(self) -> bool:
         """Return whether this step can be skipped.
 
         After a request, vote or commit, steps keep running long enough to record the other nodes' new counters.
@@ -154,8 +154,8 @@ class ClusterNode:
         has_news = voter is None or voter.has_written() or self._has_clients(greetings(self._answers))
         if has_news:
             self._alert_until_s = now_s + WRITE_EVERY_S + GREET_EVERY_S
-        may_rest = not self._ticks.is_due(has_news=has_news) and self._alert_until_s <= now_s < self._greet_due_s
-        return may_rest and voter is not None and voter.is_resting()
+        may_skip = not self._ticks.is_due(has_news=has_news) and self._alert_until_s <= now_s < self._greet_due_s
+        return may_skip and voter is not None and voter.is_skipping()
 
     def _read_cold_tier_error(self) -> None:
         from bleepstore.tiering.raft.read_check import last_error
@@ -210,10 +210,10 @@ class ClusterNode:
                 "cluster.data_dir and storage.erasure.disks"
             )
         if own.pool and self._layout is not None and layout.version <= self._layout.version:
-            self._follow_takeover(self._layout)  # the node may have crashed after it had stored the layout
+            self._follow_continuation(self._layout)  # the node may have crashed after it had stored the layout
             return
         state.save_layout(self._directory, layout)
-        self._follow_takeover(layout)
+        self._follow_continuation(layout)
         self._layout = layout
         self._pool.publish(layout)
         if not own.pool:
@@ -222,7 +222,7 @@ class ClusterNode:
         fields = {"cluster": layout.pool, "version": layout.version, "code": str(layout.code), "nodes": nodes}
         _log.info("cluster.layout", extra=fields)
 
-    def _follow_takeover(self, layout: Layout) -> None:
+    def _follow_continuation(self, layout: Layout) -> None:
         if incarnation := continuation.successor(self._file.state, layout):
             self._withdraw()
             continuation.follow(self._file, incarnation)
@@ -298,7 +298,7 @@ class ClusterNode:
         own, greeting = self._file.state, self._hello()
         admission.check_answers(peers, answers)
         try:
-            admission.check_takeover(greeting, layout, answers)
+            admission.check_continuation(greeting, layout, answers)
         except Refusal:
             self._is_replaceable = True
             raise
@@ -355,7 +355,7 @@ class ClusterNode:
             self._secret_version = layout.version
             derived_secret.store(self._config)
         if self._voter is not None:
-            self._voter.step(layout, peers, may_rest=not self._has_clients(peers))
+            self._voter.step(layout, peers, may_skip=not self._has_clients(peers))
         for known in self._formats:
             upgraded = {each.node for each in peers if each.record_format >= known.number}
             if all(each.id in upgraded or each.id == self._file.state.node for each in layout.nodes):
@@ -427,7 +427,8 @@ class ClusterNode:
             own = self._file.state
             return (log_end.read(self._config, own) if own.raft_address else log_end.LogEnd(0, 0, {}))._asdict()
 
-    def _take_over_route(self, fields: dict[str, Any]) -> dict[str, Any]:
+    def _continuation_route(self, fields: dict[str, Any]) -> dict[str, Any]:
+        """Make this node the source of a continuation, for `cluster move`."""
         layout = Layout.load(fields["layout"].encode())
         with self._lock:
             if self._layout is None or self._layout.version > layout.version or not self._is_listed(layout):

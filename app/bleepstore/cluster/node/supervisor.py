@@ -69,6 +69,8 @@ class Placeholder(Protocol):
 
 
 class Supervisor:
+    """Runs the steps of the `Services`, and starts or stops Gunicorn according to their outcome."""
+
     def __init__(
         self,
         services: Services,

@@ -34,6 +34,8 @@ def has_urls(config: Config) -> bool:
 
 
 class UrlNode:
+    """What a node that is started with URLs remembers of its cluster outside its drives."""
+
     def __init__(self, config: Config, pool: str) -> None:
         """`pool` is the cluster that the node's state names, or "". Raises: Refusal if the node remembers another."""
         self.outsiders: list[str] = []  # the peer addresses of the nodes in the URLs that are not members

@@ -37,7 +37,10 @@ _log = getLogger("bleepstore.cluster")
 
 
 class Volumes:
-    """Reads the evidence once. A node that began in an empty mount point must restart before it uses the real volume."""
+    """The evidence that a node's volumes are not mounted.
+
+    It is read once, so a node that began in an empty mount point must restart before it uses the real volume.
+    """
 
     def __init__(self, config: Config) -> None:
         self._config = config

@@ -1,4 +1,4 @@
-"""Continues a cluster from the metadata of one node, the *source*, for `cluster recover` and `cluster move`.
+"""A *continuation* restarts a cluster from the metadata of one node, the *source*: `cluster recover` and `cluster move`.
 
 rqlite's recovery commits a node's whole log, including entries that no majority had. Nodes that each recovered their
 own log could therefore disagree for ever, so only the source does. Its new layout gives every other member a *related*
@@ -28,18 +28,18 @@ from bleepstore.util import durable_files
 PLAN_FILE: Final = "takeover"
 FORMER_DIRECTORY: Final = "raft.former"
 VERSION_STEP: Final = 1_000_000  # the new layout needs a higher version than any that an absent node has
-KEPT_DIGITS: Final = 16  # a takeover keeps an incarnation's last digits; the Raft id uses its first ones
+KEPT_DIGITS: Final = 16  # a continuation keeps an incarnation's last digits; the Raft id uses its first ones
 
 _log = getLogger("bleepstore.cluster")
 
 
 def are_related(one: str, other: str) -> bool:
-    """Return whether two incarnations belong to one data directory, before and after a takeover."""
+    """Return whether two incarnations belong to one data directory, before and after a continuation."""
     return one != other and one[-KEPT_DIGITS:] == other[-KEPT_DIGITS:]
 
 
 def begin(file: StateFile, layout: Layout) -> None:
-    """Store the plan of a takeover with this node as the source, for the nodes in `layout`. rqlited must be stopped.
+    """Store the plan to continue from this node, with the nodes in `layout`. rqlited must be stopped.
 
     Raises: Refusal, OSError.
     """
@@ -57,7 +57,7 @@ def begin(file: StateFile, layout: Layout) -> None:
 
 
 def complete(file: StateFile) -> Layout | None:
-    """Carry out the takeover that `begin` has stored, if any, and return its layout. Raises: Refusal, OSError."""
+    """Carry out the continuation that `begin` has stored, if any, and return its layout. Raises: Refusal, OSError."""
     own, path = file.state, os.path.join(file.directory, PLAN_FILE)
     if (plan := state.read(path)) is None:
         return None
@@ -82,7 +82,7 @@ def complete(file: StateFile) -> Layout | None:
 
 
 def successor(own: NodeState, layout: Layout) -> str | None:
-    """Return the new incarnation that a takeover has assigned to this node, or None if there is none to adopt."""
+    """Return the new incarnation that a continuation has assigned to this node, or None if there is none to adopt."""
     return next((each.incarnation for each in layout.nodes if are_related(each.incarnation, own.incarnation)), None)
 
 
@@ -102,7 +102,7 @@ def follow(file: StateFile, incarnation: str) -> None:
 
 
 def retire_former(file: StateFile) -> None:
-    """Rename the Raft directory from before a takeover, if any, so that it is kept but never used. Raises: OSError."""
+    """Rename the former Raft directory, if any, so that it is kept but never used. Raises: OSError."""
     raft, former = _directories(file)
     if os.path.exists(former):
         _rename(former, kept := f"{raft}.old-{secrets.token_hex(4)}")
@@ -110,7 +110,7 @@ def retire_former(file: StateFile) -> None:
 
 
 def own_metadata(file: StateFile) -> tuple[NodeState, str]:
-    """Return the state and directory of this node's metadata: the former ones if it has not joined since a takeover.
+    """Return the state and directory of this node's metadata: the former ones until it has rejoined after `follow`.
 
     Raises: Refusal, OSError.
     """

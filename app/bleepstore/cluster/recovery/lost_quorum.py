@@ -10,7 +10,7 @@ from bleepstore.cluster.greetings.hello import REFUSED
 from bleepstore.cluster.membership import moving
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import Refusal, StateFile, raft_id
-from bleepstore.cluster.recovery import continuation as takeover, flag as recovery_flag
+from bleepstore.cluster.recovery import continuation, flag as recovery_flag
 from bleepstore.cluster.recovery.lost_writes import Survivor
 from bleepstore.cluster.voters import rqlited, voter_space
 from bleepstore.cluster.voters.voter import check_stamp
@@ -36,7 +36,7 @@ def make_only_voter(config: Config) -> tuple[Survivor, list[str]]:
             "node, which then says what it needs. Otherwise stop all nodes first"
         )
     file = StateFile(directory, own)
-    own, raft = takeover.own_metadata(file)
+    own, raft = continuation.own_metadata(file)
     if not own.raft_address:
         raise no_metadata
     if own.is_outdated:
@@ -46,9 +46,9 @@ def make_only_voter(config: Config) -> tuple[Survivor, list[str]]:
     rqlited.require_complete(raft)
 
     voter_space.make_room(config)
-    takeover.restore_former(file)
+    continuation.restore_former(file)
     recovery_flag.put(raft := os.path.join(directory, state.RAFT_DIRECTORY))
     file.update(is_formed=True)  # the node serves without waiting for a second voter
-    takeover.begin(file, moving.readdressed(layout, {own.node: config.cluster.advertise_addr}))
-    takeover.complete(file)
+    continuation.begin(file, moving.readdressed(layout, {own.node: config.cluster.advertise_addr}))
+    continuation.complete(file)
     return Survivor(raft, raft_id(own)), [node.id for node in layout.nodes if node.id != own.node]

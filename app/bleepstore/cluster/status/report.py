@@ -56,6 +56,8 @@ _NODE_DOWN: Final = "Its node is down."
 
 @dataclass(frozen=True, slots=True)
 class ClusterStatus:
+    """The state of the nodes and the disks at one moment, and the failures that they can still survive."""
+
     nodes: Nodes
     pool: PoolStatus
     metadata_disk: str = ""  # the disk of the pool that holds the only copy of the metadata, if one does

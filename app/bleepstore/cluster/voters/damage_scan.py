@@ -56,6 +56,8 @@ Batch = tuple[set[str], int | None]  # the findings, and where the next batch be
 
 
 class Scan:
+    """One search for damage in a voter's directory."""
+
     def __init__(self, directory: str, pause_factor: float) -> None:
         self._directory = directory
         self._pause_factor = pause_factor

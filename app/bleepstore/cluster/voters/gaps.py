@@ -20,6 +20,8 @@ _NUMBER: Final = "SELECT number FROM operations WHERE op_id = ?"
 
 
 class Operation(NamedTuple):
+    """The id and the number of a commit in a voter's database."""
+
     id: str = ""
     number: int = 0
 

@@ -59,12 +59,12 @@ class CheckedProcess(Process):
         return reason if time.monotonic() < until_s else ""
 
     @property
-    def is_calm(self) -> bool:
+    def is_idle(self) -> bool:
         """Whether the voter was healthy and knew a leader in the last step, and no damage check is due or running."""
         return bool(self.report.leader) and not (self.report.problem or self._check.is_at_work)
 
-    def signs(self) -> object:
-        """Return a value that changes with each vote and commit, or None if the voter must not rest. Thread-safe."""
+    def file_versions(self) -> object:
+        """Return a value that changes with each vote and commit, or None if no step may be skipped. Thread-safe."""
         if (
             (process := self._process) is None
             or process.poll() is not None

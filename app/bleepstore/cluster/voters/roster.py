@@ -37,6 +37,8 @@ class Seat:
 
 @dataclass(frozen=True, slots=True)
 class Roster:
+    """The list of a single machine's three voters. Every disk has a copy, and the highest version applies."""
+
     pool: str
     version: int
     port: int  # the first of the ports on loopback

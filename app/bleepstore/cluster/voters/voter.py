@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.cluster.membership.zones import voters_of
 from bleepstore.cluster.node import state
-from bleepstore.cluster.node.idle import Rest
+from bleepstore.cluster.node.idle import StepSkipper
 from bleepstore.cluster.node.state import NodeState, Refusal, StateFile, Waiting, raft_id
 from bleepstore.cluster.voters import rqlite_files, rqlited, voter_reports, voter_space
 from bleepstore.cluster.voters.gaps import Operation
@@ -61,8 +61,8 @@ class Voter:
         self._process = CheckedProcess(config, program, self._directory, cluster.bind_addr, self._address)
         self._joiner = Joiner(config, self._process)
         self._leader = ""
-        self._rest = Rest(monotonic)
-        self._signs: object = None
+        self._skipper = StepSkipper(monotonic)
+        self._file_versions: object = None
         self._log_version: object = None
 
     @property
@@ -77,25 +77,25 @@ class Voter:
     def report(self) -> Report:
         return self._process.report
 
-    def is_resting(self) -> bool:
+    def is_skipping(self) -> bool:
         """Return whether the next step would be skipped, unless another node's state has changed."""
-        return self._rest.is_resting and self._process.signs() == self._signs
+        return self._skipper.is_skipping and self._process.file_versions() == self._file_versions
 
     def has_written(self) -> bool:
         """Return whether the Raft log, which also holds the votes, has changed since the last call."""
         before, self._log_version = self._log_version, rqlite_files.versions(self._directory, rqlite_files.LOG)
         return before != self._log_version
 
-    def step(self, layout: Layout, peers: Sequence[Hello], *, may_rest: bool) -> None:
+    def step(self, layout: Layout, peers: Sequence[Hello], *, may_skip: bool) -> None:
         """Start rqlited if necessary. Raises: Waiting until it has joined and knows a leader; Refusal, OSError.
 
         `peers` are the other nodes of the layout that respond.
         """
         others = [Report.load(each.voter) for each in peers]
         operations = [Operation(each.operation, each.operation_number) for each in peers]
-        self._signs = signs = self._process.signs() if may_rest else None
+        self._file_versions = versions = self._process.file_versions() if may_skip else None
         heard = [each.run for each in peers], operations, [each._replace(free_bytes=0) for each in others]
-        if self._rest.skips(signs and (signs, layout.version, heard)):
+        if self._skipper.skips(versions and (versions, layout.version, heard)):
             return
         self._tend(peers, others)
         voters = voters_of(layout.nodes)
@@ -118,8 +118,8 @@ class Voter:
         if own is not None and own.is_voter == should_vote:
             self._joiner.finish()
             is_settled = voter_reports.is_settled([self.report, *others]) and not any(each.problem for each in others)
-            if self._process.is_calm and is_settled and {*operations} <= {self.latest_operation}:
-                self._rest.found_calm()
+            if self._process.is_idle and is_settled and {*operations} <= {self.latest_operation}:
+                self._skipper.found_idle()
             return
         guide = self._address if own else next((each.address for each in peers if each.has_leader), "")
         if not guide or (is_forming and own is None):

@@ -1,4 +1,4 @@
-"""What a supervisor does at rest, and what ends the rest. The tests take its steps, and move its clock."""
+"""Which steps an idle supervisor skips, and what ends that. The tests take its steps, and move its clock."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bleepstore import managed_rqlite
 from bleepstore.cluster.greetings import neighbours
 from bleepstore.cluster.machine import disk_voters as machine
 from bleepstore.cluster.node import state
-from bleepstore.cluster.node.idle import CALM_STEPS, IDLE_WRITE_EVERY_S, REST_MAX_S, WRITE_EVERY_S, Activity
+from bleepstore.cluster.node.idle import IDLE_STEPS, IDLE_WRITE_EVERY_S, SKIP_MAX_S, WRITE_EVERY_S, Activity
 from bleepstore.cluster.node.state import Refusal, Waiting
 from bleepstore.cluster.node.steps import ClusterNode
 from bleepstore.cluster.voters import repair, rqlite_api, voter
@@ -66,17 +66,17 @@ class Rig:
                 self.activities[number].note()
             self.step()
 
-    def until_rest(self, calls: list[str]) -> None:
+    def until_idle(self, calls: list[str]) -> None:
         """Step until a step calls no rqlited, just after the idle probes. Nothing is then due for a while."""
 
-        def rests() -> bool:
+        def is_idle() -> bool:
             before = len(calls)
             return self.step() and len(calls) == before
 
         wait_until(self.step, "the voters to join")
         for seconds in (WRITE_EVERY_S, WRITE_EVERY_S, IDLE_WRITE_EVERY_S, IDLE_WRITE_EVERY_S):
             self.now_s += seconds
-            wait_until(lambda: rests() and rests(), "the supervisors to rest")
+            wait_until(lambda: is_idle() and is_idle(), "the supervisors to skip their steps")
 
     def writes(self, seconds: float, *, clients_of: Sequence[int] = ()) -> dict[str, set[int]]:
         """Let time pass, and return in how many steps each of the supervisors' files is written, by its name."""
@@ -114,7 +114,7 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
     monkeypatch.setattr(repair.CheckedProcess, "guard", counted)
     monkeypatch.setattr(repair, "AMPLE_BYTES", 0)  # the test's disk may be small
-    for module, name in ((machine, "SIGNS_MAX_S"), (neighbours, "ROUND_MAX_S"), (rqlite_api, "REPLY_MAX_S")):
+    for module, name in ((machine, "FILE_VERSIONS_MAX_S"), (neighbours, "ROUND_MAX_S"), (rqlite_api, "REPLY_MAX_S")):
         monkeypatch.setattr(module, name, PATIENCE_S)
     for module in (machine, voter):
         monkeypatch.setattr(module, "DISK_MAX_S", NEVER_S)
@@ -131,7 +131,7 @@ def rig(request: pytest.FixtureRequest, tmp_path: Path, calls: list[str]) -> Ite
         else:
             (tmp_path / "data/cluster").mkdir(parents=True)
             rig.add(machine.Machine, Machine(tmp_path / "data").config())
-        rig.until_rest(calls)
+        rig.until_idle(calls)
         calls.clear()
         yield rig
     finally:
@@ -150,7 +150,7 @@ def test_a_hung_disk_is_noticed_within_a_minute():
 def test_only_requests_keep_the_checks_and_probes_frequent(rig, calls):
     assert rig.writes(2 * IDLE_WRITE_EVERY_S) == {"probe": {2}}
     assert (
-        2 * IDLE_WRITE_EVERY_S / REST_MAX_S <= len(calls) / 3 <= 2 * (IDLE_WRITE_EVERY_S / REST_MAX_S + CALM_STEPS + 1)
+        2 * IDLE_WRITE_EVERY_S / SKIP_MAX_S <= len(calls) / 3 <= 2 * (IDLE_WRITE_EVERY_S / SKIP_MAX_S + IDLE_STEPS + 1)
     )
 
     # The requests come to one node, but may wait for the disk of any.
@@ -167,7 +167,7 @@ def test_a_commit_or_a_suspicion_is_checked_at_the_next_step(rig, calls):
     rig.commit()
     rig.step()
     assert len({*calls}) == 3
-    rig.until_rest(calls)
+    rig.until_idle(calls)
     voter_flags.put(directory := rig.configs[0].cluster.data_dir, voter_flags.SUSPECT, value=True)
     rig.step()
     assert not voter_flags.is_set(directory, voter_flags.SUSPECT)
@@ -200,7 +200,7 @@ def test_a_node_that_stops_is_noticed(rig, caplog, clients_of, seconds):
 
 
 @pytest.mark.parametrize("rig", ["nodes"], indirect=True)
-def test_a_copy_from_before_a_commit_is_recognised_as_soon_as_without_rest(rig):
+def test_a_copy_from_before_a_commit_is_recognised_as_soon_as_without_skipped_steps(rig):
     """N3"""
     config = rig.configs[-1]
     rig.pass_s(WRITE_EVERY_S)
