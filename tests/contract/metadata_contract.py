@@ -10,7 +10,7 @@ To test an engine, subclass a contract class and provide a `store` fixture:
             yield store
             store.close()
 
-README.md in this directory describes the requirements for an engine and the common mistakes.
+docs/connect/metadata-engine.md describes the requirements for an engine and the common mistakes.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Contract tests for remote backends under network and service failures, which a proxy injects.
 
-To test a third-party backend, write a subclass. STORAGE.md in this directory has a full example.
+To test a third-party backend, write a subclass. docs/connect/storage-backend.md has a full example.
 
     class TestMineThroughFaults(RemoteContract):
         def service_url(self) -> str: ...

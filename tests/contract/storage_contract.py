@@ -1,6 +1,6 @@
 """Contract tests for the storage backend interface in app/bleepstore/storage/base.py.
 
-To test a third-party backend, write a subclass. STORAGE.md in this directory has a full example.
+To test a third-party backend, write a subclass. docs/connect/storage-backend.md has a full example.
 
     class TestMine(LastingStorageContract):
         def make(self, place: Path) -> ObjectStorage: ...

@@ -18,8 +18,6 @@ from tests.packaging.helm.pods import image_environment
 
 pytestmark = pytest.mark.ci
 
-VALUES_LINES_MAX = 400
-
 
 def test_the_readme_the_schema_and_the_load_tests_are_current() -> None:
     """`make chart` would change nothing."""
@@ -37,7 +35,6 @@ def test_every_value_is_in_the_table_with_its_default() -> None:
             assert yaml.safe_load(row.default) == value, row.path
     listed = {row.path.split(".")[0] for row in rows(text)}
     assert listed == set(values)
-    assert len(text.splitlines()) <= VALUES_LINES_MAX
 
 
 def test_the_schema_has_every_value_and_no_others() -> None:

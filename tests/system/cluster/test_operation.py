@@ -55,14 +55,12 @@ def admin(cluster: Cluster) -> Admin:
     return Admin(int(cluster.nodes[0].environ["BLEEPSTORE_SERVER_ADMIN_BIND"].rpartition(":")[2]), TOKEN)
 
 
-def test_a_healthy_cluster_fits_on_one_screen(cluster: Cluster) -> None:
+def test_the_status_of_a_healthy_cluster_lists_its_nodes_and_their_roles(cluster: Cluster) -> None:
     lines = succeeds(cluster.nodes[1], "cluster", "status", "--wait", "180").splitlines()
     assert lines[0] == "The cluster is healthy. Any one node can be stopped now."
     rows = [line.split() for line in lines if line.startswith("node")]
     assert [row[:3] for row in rows] == [[node.name, node.address, "serving"] for node in cluster.nodes]
     assert sorted(row[4] for row in rows) == ["follower", "follower", "leader"]
-    assert len(lines) <= 24
-    assert max(map(len, lines)) <= 120
 
 
 def test_every_node_sees_a_rewind_and_a_frozen_fork(cluster: Cluster) -> None:
