@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import errno
 import io
 import os
@@ -10,19 +9,11 @@ import stat
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
+from json import detect_encoding
 from typing import Any, Final
 
 TEXT_MAX_BYTES: Final = 64 << 20
 SECRET_MAX_BYTES: Final = 64 << 10
-
-# Longer byte order marks come first, because the UTF-32 mark begins with the UTF-16 mark.
-_BOMS = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 
 
 class TypedNumber(int):
@@ -84,7 +75,7 @@ def read_bytes(path: str, max_bytes: int = TEXT_MAX_BYTES) -> bytes:
 
 def decoded(data: bytes) -> str:
     """Decode a file's content and drop its byte order mark. Raises: ValueError, with the line number of the error."""
-    encoding = _encoding(data)
+    encoding = detect_encoding(data)
     try:
         return data.decode(encoding)
     except UnicodeDecodeError as error:
@@ -103,7 +94,7 @@ def text_stream(file: Any) -> io.TextIOWrapper:
     Invalid UTF-8 bytes become surrogates, as in file names. Closing the stream closes `file`.
     """
     buffered = file if hasattr(file, "peek") else io.BufferedReader(file)
-    return io.TextIOWrapper(buffered, _encoding(buffered.peek(4)), "surrogateescape", newline="\n")
+    return io.TextIOWrapper(buffered, detect_encoding(buffered.peek(4)), "surrogateescape", newline="\n")
 
 
 @contextmanager
@@ -113,13 +104,13 @@ def plain_path(path: str) -> Iterator[str]:
     A pipe, or a file in another encoding, is copied to a private file, in memory if possible. Raises: OSError.
     """
     data = read_bytes(path)
-    if os.path.isfile(path) and _encoding(data) == "utf-8":
+    if os.path.isfile(path) and detect_encoding(data) == "utf-8":
         yield path
         return
     from bleepstore.util.syscalls import reopenable_file
 
     with reopenable_file("text") as (copy, copy_path):
-        copy.write(data.decode(_encoding(data), "replace").encode())
+        copy.write(data.decode(detect_encoding(data), "replace").encode())
         copy.flush()
         yield copy_path
 
@@ -146,12 +137,3 @@ def _read_once(path: str, *_identity: int) -> bytes:
     part of the cache key.
     """
     return _read(path, TEXT_MAX_BYTES)
-
-
-def _encoding(start: bytes) -> str:
-    encoding = next((name for bom, name in _BOMS if start.startswith(bom)), "utf-8")
-    # Detect UTF-16 without a byte order mark. Every supported file format begins with an ASCII character, which has a
-    # zero byte in UTF-16.
-    if encoding == "utf-8" and b"\0" in start[:2]:
-        return "utf-16-be" if start.startswith(b"\0") else "utf-16-le"
-    return encoding
