@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-import base64
-import re
 import socket
 import ssl
-from typing import Any, Final
+from typing import Any
 
 from bleepstore.config import ConfigError
 from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.util.http_client import open_socket
 from bleepstore.util.text_files import plain_path
 from bleepstore.util.tls_client import tls_context
-
-_PEM: Final = re.compile(rb"-----BEGIN CERTIFICATE-----(.*?)-----END", re.DOTALL)
 
 
 def trusting(cert_file: str, own: ClientCertificate = NO_CERTIFICATE) -> ssl.SSLContext:
@@ -46,13 +42,14 @@ class _PinningContext(ssl.SSLContext):
         self._by_name.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         self.load_verify_locations(path)
         self.verify_flags, self.check_hostname = self._by_name.verify_flags, False
-        with open(path, "rb") as file:
-            self._pinned = {base64.b64decode(each) for each in _PEM.findall(file.read())}
+        with open(path, encoding="latin-1") as file:
+            self._pinned = "".join(file.read().split())
 
     def wrap_socket(self, sock: socket.socket, *args: Any, **options: Any) -> ssl.SSLSocket:
         address, timeout_s = sock.getpeername()[:2], sock.gettimeout()
         secured = super().wrap_socket(sock, *args, **options)
-        if secured.getpeercert(binary_form=True) in self._pinned:
+        shown = ssl.DER_cert_to_PEM_cert(secured.getpeercert(binary_form=True) or b"")
+        if "".join(shown.split()) in self._pinned:
             return secured
         # Python can check a name only during a handshake, so connect again. No request has been sent yet.
         secured.close()

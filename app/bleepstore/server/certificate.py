@@ -13,9 +13,9 @@ from functools import partial
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.config.kinds import ConfigError
+from bleepstore.config.kinds import ConfigError, errors_in
 from bleepstore.server.listeners import METRICS
-from bleepstore.util.text_files import plain_path, read_bytes
+from bleepstore.util.text_files import read_bytes
 
 if TYPE_CHECKING:
     from ssl import SSLContext, SSLObject, SSLSocket
@@ -118,10 +118,7 @@ class Certificate:
     def _load(self, *, is_open: bool) -> SSLContext:
         import ssl
 
-        cert_file, key_file = self.files[:2]
-
-        def no_password() -> bytes:
-            raise ConfigError(f"server.tls.key_file: {key_file} has a password; remove it with `openssl pkey`")
+        from bleepstore.util import pem
 
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.options |= ssl.OP_NO_RENEGOTIATION  # so that a read never has to wait for a write, or the reverse
@@ -130,26 +127,9 @@ class Certificate:
         context.num_tickets = 1
         if self._further:
             context.sni_callback = partial(self._choose, is_open)
-        try:
-            with plain_path(cert_file) as cert, plain_path(key_file) as key:
-                context.load_cert_chain(cert, key, no_password)
-        except OSError as error:  # includes SSLError
-            cause = self._cause(error)
-            raise ConfigError(f"server.tls: {cert_file} and {key_file} do not work together: {cause}") from None
+        with errors_in("server.tls", ConfigError):
+            pem.load_pair(context, *self.files[:2])
         return context
-
-    def _cause(self, error: OSError) -> str:
-        """Explain a failed load. OpenSSL reports most faults of either file as "PEM lib"."""
-        from ssl import PROTOCOL_TLS_SERVER, SSLContext
-
-        if getattr(error, "reason", None) in ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
-            return "the key belongs to another certificate"
-        try:
-            with plain_path(self.files[0]) as cert:
-                SSLContext(PROTOCOL_TLS_SERVER).load_verify_locations(cert)
-        except OSError:
-            return "the first holds no complete certificate chain in PEM format"
-        return "the second holds no complete private key in PEM format" if "PEM lib" in str(error) else str(error)
 
 
 def check_certificate(config: Config) -> Certificate | None:
@@ -181,7 +161,7 @@ def client_cas(content: bytes, path: str = "the file") -> str:
         text = pem.certificates(content)
     except ValueError as error:
         raise ConfigError(f"{subject} {error}") from None
-    if "X509 CRL" in dict(pem.blocks(content)):
+    if "-----BEGIN X509 CRL" in pem.text_of(content):
         raise ConfigError(f"{subject} holds a revocation list, which the server would not check; remove it")
     if len(text) > CLIENT_CAS_MAX_BYTES:
         raise ConfigError(f"{subject} holds over {CLIENT_CAS_MAX_BYTES >> 10} KiB of CAs; list only your clients' CAs")

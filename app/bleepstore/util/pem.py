@@ -1,69 +1,60 @@
-"""Reads certificates and keys as people and tools save them, and returns the strict PEM that TLS libraries need."""
+"""Loads certificates and keys with `ssl`, and explains why a file is unusable."""
 
 from __future__ import annotations
 
-import base64
 import re
+import ssl
 from typing import Final
 
-CERTIFICATE: Final = "CERTIFICATE"
+from bleepstore.util.text_files import plain_path
 
-_DER_STARTS: Final = (b"\x30\x80", b"\x30\x81", b"\x30\x82")  # a sequence, and the number of bytes that give its length
-_NOT_PEM: Final = "is not PEM; convert it with `openssl pkcs12` (.p12, .pfx), `openssl pkcs7` (.p7b) or `openssl x509`"
-_COMMENT: Final = re.compile(r"#[^\r\n]*")
-_BLOCK: Final = re.compile(r"([A-Z0-9 ]+)-----(.*?)-----END \1-----", re.DOTALL)
-_LINE_CHARS: Final = 64
+_CERTIFICATE: Final = re.compile("-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?")
+_CONVERT: Final = "convert other formats with `openssl x509 -inform DER`, `openssl pkcs12` or `openssl pkcs7`"
 
 
-def blocks(data: bytes) -> list[tuple[str, str]]:
-    """Return the label and the PEM text of each block. A binary (DER) file counts as one certificate.
-
-    Raises: ValueError, whose message continues a sentence that begins with the file's name.
-    """
-    if data.startswith(_DER_STARTS):
-        start = 2 + (data[1] & 0x7F)
-        if start + int.from_bytes(data[2:start]) != len(data):  # OpenSSL would ignore the rest
-            raise ValueError(_NOT_PEM)
-        return [_block(CERTIFICATE, data)]
-    # PEM is ASCII. Dropping all else reads every encoding, even in a file that was joined from several.
-    text = _COMMENT.sub("", data.replace(b"\0", b"").decode("ascii", "ignore"))
-    found = []
-    for number, part in enumerate(text.split("-----BEGIN ")[1:], 1):
-        if not (match := _BLOCK.match(part)):
-            raise ValueError(f"is incomplete: PEM block {number} has no END line")
-        if match[1].startswith("ENCRYPTED") or "Proc-Type:" in match[2]:
-            raise ValueError("holds a key with a password; remove the password with `openssl pkey`")
-        try:
-            found.append(_block(match[1], base64.b64decode("".join(match[2].split()), validate=True)))
-        except ValueError:
-            raise ValueError(f"is damaged: PEM block {number} is not Base64") from None
-    return found
+def text_of(data: bytes) -> str:
+    """Return a PEM file without comments and indentation. PEM is ASCII, so dropping all else reads every encoding."""
+    lines = data.replace(b"\0", b"").decode("ascii", "ignore").splitlines()
+    return "".join(f"{line.partition('#')[0].strip()}\n" for line in lines)
 
 
 def certificates(data: bytes) -> str:
-    """Return the certificates in a file as PEM. Raises: ValueError, as `blocks` does, also if there is none."""
-    import ssl
+    """Return the certificates in a file, without the keys that it may also hold.
 
-    found = blocks(data)
-    text = "".join(block for label, block in found if label == CERTIFICATE)
-    if not text:
-        raise ValueError("holds no certificate in PEM format" + (f", but a {found[0][0]} block" if found else ""))
+    Raises: ValueError, whose message continues a sentence that begins with the file's name.
+    """
+    found = _CERTIFICATE.findall(text_of(data))
+    if not found:
+        raise ValueError(f"holds no certificate in PEM format; {_CONVERT}")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    for number, each in enumerate(found, 1):
+        try:
+            context.load_verify_locations(cadata=each)
+        except ssl.SSLError:
+            raise ValueError(f"holds a damaged certificate: number {number} is incomplete or not valid PEM") from None
+    return "".join(f"{each}\n" for each in found)
+
+
+def load_pair(context: ssl.SSLContext, cert_file: str, key_file: str) -> None:
+    """Make a context present a certificate chain and its key. Raises: ValueError, which names the files."""
+
+    def no_password() -> bytes:
+        raise ValueError(f"{key_file} holds a key with a password; remove the password with `openssl pkey`")
+
     try:
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
-    except ssl.SSLError:
-        raise ValueError(_NOT_PEM if data.startswith(_DER_STARTS) else "holds a damaged certificate") from None
-    return text
+        with plain_path(cert_file) as cert, plain_path(key_file) as key:
+            context.load_cert_chain(cert, key, no_password)
+    except OSError as error:  # includes SSLError
+        raise ValueError(f"{cert_file} and {key_file} do not work together: {_cause(error, cert_file)}") from None
 
 
-def private_key(data: bytes) -> str:
-    """Return the private key in a file as PEM. Raises: ValueError, as `blocks` does, also if there is none."""
-    for label, block in blocks(data):
-        if label.endswith("PRIVATE KEY"):
-            return block
-    raise ValueError("holds no private key in PEM format")
-
-
-def _block(label: str, der: bytes) -> tuple[str, str]:
-    body = base64.b64encode(der).decode()
-    lines = (body[start : start + _LINE_CHARS] for start in range(0, len(body), _LINE_CHARS))
-    return label, "\n".join((f"-----BEGIN {label}-----", *lines, f"-----END {label}-----\n"))
+def _cause(error: OSError, cert_file: str) -> str:
+    """Explain a failed load. OpenSSL reports most faults of either file as "PEM lib"."""
+    if getattr(error, "reason", None) in ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
+        return "the key belongs to another certificate"
+    try:
+        with plain_path(cert_file) as cert:
+            ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_verify_locations(cert)
+    except OSError:
+        return f"the first holds no complete certificate chain in PEM format; {_CONVERT}"
+    return "the second holds no complete private key in PEM format" if "PEM lib" in str(error) else str(error)

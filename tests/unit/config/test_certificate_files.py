@@ -27,13 +27,11 @@ def test_cas_are_read_in_any_usual_form(tmp_path: Path) -> None:
     for content in (
         both.replace("\n", "\r\n").encode("utf-16"),
         both.replace("\n", "\r").encode(),
-        both.replace("\n", " ").encode(),
         indent(both, "  ").encode(),
         one.strip().encode("utf-8-sig") + two.encode("utf-16"),
         f"subject=CN = Müller\n{one}{key}\n# the next one\n{two}".encode("cp1252"),
     ):
         assert client_cas(content) == both
-    assert client_cas(ssl.PEM_cert_to_DER_cert(one)) == one
     assert client_cas((indent(one, "# ") + two).encode()) == two
 
 
@@ -42,13 +40,14 @@ def test_an_unusable_ca_file_is_explained(tmp_path: Path) -> None:
     ca = text.encode()
     for content, cause in (
         (b"", "holds no certificate"),
-        (key.encode(), "but a PRIVATE KEY block"),
-        (ca + ca[:200], "block 2 has no END line"),
-        (ca.replace(b"MII", b"M*I"), "not Base64"),
+        (key.encode(), "holds no certificate"),
+        (ca + ca[:200], "number 2 is incomplete"),
+        (ca + ca.replace(b"\n", b" "), "number 2 is incomplete or not valid PEM"),
+        (ca.replace(b"MII", b"M*I"), "number 1 is incomplete or not valid PEM"),
         (ca.replace(b"MII", b"AAA"), "damaged certificate"),
         (ca + ca.replace(b"CERTIFICATE", b"X509 CRL"), "revocation list"),
         (pkcs7.serialize_certificates([x509.load_pem_x509_certificate(ca)], Encoding.DER), "openssl pkcs7"),
-        (ssl.PEM_cert_to_DER_cert(text) * 2, "is not PEM"),
+        (ssl.PEM_cert_to_DER_cert(text), "openssl x509 -inform DER"),
         (ca * 300, "over 128 KiB"),
     ):
         with pytest.raises(ConfigError, match=f"server.tls.client_ca_file: .*{cause}"):
@@ -63,22 +62,26 @@ def test_an_unusable_client_certificate_is_explained(tmp_path: Path) -> None:
         Encoding.PEM, PrivateFormat.PKCS8, serialization.BestAvailableEncryption(b"password")
     )
     for name, text in {"cert": cert, "key": key, "other": other, "locked": locked.decode()}.items():
-        (tmp_path / name).write_text(text, "utf-16")
+        (tmp_path / name).write_text(text, "utf-16", newline="\r\n")
+    (tmp_path / "der").write_bytes(ssl.PEM_cert_to_DER_cert(cert))
 
     def settings(**names: str) -> dict[str, str]:
         return {f"client.{kind}_file": str(tmp_path / name) for kind, name in names.items()}
 
     for given, cause in (
         (settings(key="key"), "cert_file: is needed as well"),
-        (settings(cert="cert"), "key_file: .* holds no private key"),
-        (settings(cert="key", key="cert"), "cert_file: .* but a PRIVATE KEY"),
-        (settings(cert="cert", key="other"), "the key does not belong"),
+        (settings(cert="cert"), "the second holds no complete private key"),
+        (settings(cert="key", key="cert"), "the first holds no complete certificate"),
+        (settings(cert="der", key="key"), "openssl x509 -inform DER"),
+        (settings(cert="cert", key="other"), "the key belongs to another certificate"),
         (settings(cert="cert", key="locked"), "with a password"),
         (settings(cert="cert", key="missing"), "key_file: cannot read"),
     ):
         with pytest.raises(ConfigError, match=cause):
             load_config(given, {})
     usable = load_config(settings(cert="cert", key="key"), {}).client
-    assert usable.read() == cert + key
     with pytest.raises(ConfigError, match="plain PEM files in UTF-8"):
         usable.paths()
+    before = usable.read()
+    (tmp_path / "key").write_text(other)
+    assert usable.read() != before

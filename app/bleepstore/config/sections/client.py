@@ -6,7 +6,7 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.config.kinds import ConfigError, setting
+from bleepstore.config.kinds import ConfigError, errors_in, setting
 from bleepstore.config.paths.relative import FilePath
 from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.text_files import read_bytes
@@ -29,36 +29,23 @@ class ClientCertificate:
     key_file: str = setting("", FilePath(), "PEM file with that certificate's private key; empty: it is in cert_file")
 
     def read(self) -> str:
-        """Return the certificate chain and the key as PEM, or "" if none is configured."""
-        if not self.cert_file:
-            return ""
-        from bleepstore.util import pem
-
+        """Return the content of both files, which changes with a renewal, or "" if none is configured."""
         text = ""
-        for name, parse in (("cert_file", pem.certificates), ("key_file", pem.private_key)):
-            path = getattr(self, name) or self.cert_file
+        for name, path in (("cert_file", self.cert_file), ("key_file", self.key_file)):
             try:
-                text += parse(read_bytes(path, FILE_MAX_BYTES))
+                text += read_bytes(path, FILE_MAX_BYTES).decode("latin-1") if path else ""
             except OSError as error:
                 raise ConfigError(f"client.{name}: cannot read {path}: {error.strerror}") from None
-            except ValueError as error:
-                raise ConfigError(f"client.{name}: {path} {error}") from None
         return text
 
     def add_to(self, context: SSLContext) -> SSLContext:
         """Make a context present the certificate, if there is one, and return it."""
-        if text := self.read():
-            from bleepstore.util.syscalls import reopenable_file
+        if self.cert_file:
+            from bleepstore.util import pem
 
-            try:
-                with reopenable_file("client-certificate") as (file, path):
-                    file.write(text.encode())
-                    file.flush()
-                    context.load_cert_chain(path)
-            except OSError as error:
-                is_mismatch = "MISMATCH" in str(error) or "NO_CERTIFICATE_ASSIGNED" in str(error)
-                cause = "the key does not belong to its first certificate" if is_mismatch else error
-                raise ConfigError(f"client.cert_file: cannot use {self.cert_file}: {cause}") from None
+            self.read()  # its errors name the setting
+            with errors_in("client.cert_file", ConfigError):
+                pem.load_pair(context, self.cert_file, self.key_file or self.cert_file)
         return context
 
     def check(self) -> None:

@@ -38,7 +38,7 @@ def names_shown(port: int, name: str | None, client: Path | None = None) -> list
         sock.sendall(b"GET /healthz HTTP/1.1\r\nHost: here\r\n\r\n")
         if not sock.recv(1):
             raise ConnectionResetError
-        return names_in(sock.getpeercert(binary_form=True) or b"")
+        return names_in(ssl.DER_cert_to_PEM_cert(sock.getpeercert(binary_form=True) or b"").encode())
 
 
 def test_unusable_files_are_named_and_do_not_stop_the_start(tmp_path: Path) -> None:
