@@ -23,7 +23,6 @@ EXEMPT = (
 READERS_OF_PROC = {
     "core/clock/store_clock.py",
     "core/leases.py",
-    "observe/metrics/process_collector.py",
     "observe/metrics/worker_files.py",
     "util/cgroups.py",
     "util/child_python.py",

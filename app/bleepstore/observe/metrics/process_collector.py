@@ -1,9 +1,9 @@
-"""Worker process metrics, read from /proc at each scrape: memory, file descriptors and CPU time."""
+"""Worker process metrics, which prometheus_client reads from /proc: memory, file descriptors and CPU time."""
 
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from bleepstore.observe.metrics.store_collector import Samples, gauge
 from bleepstore.observe.metrics.worker_files import IMPORTED_BY_PID, MASTER_STARTED_S, live_workers
@@ -11,12 +11,6 @@ from bleepstore.util import syscalls
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
-
-PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
-TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
-# Field indexes in /proc/PID/stat, counted after the command name, which may contain any character. Source:
-# proc_pid_stat(5).
-_USER, _SYSTEM, _START_TIME, _RESIDENT = 11, 12, 19, 21
 
 
 class Process(NamedTuple):
@@ -29,32 +23,22 @@ def read_process(pid: int) -> Process | None:
     """Return a process's resource usage, or None if it has exited or cannot be read. Without /proc, all of it is 0."""
     if not syscalls.HAS_PROC:
         return Process(0, 0, 0.0)
-    try:
-        fields = _stat(pid)
-        open_fds = len(os.listdir(f"/proc/{pid}/fd"))
-    except OSError:
+    if not (found := _samples(pid)):
         return None
-    cpu_seconds = (int(fields[_USER]) + int(fields[_SYSTEM])) / TICKS_PER_S
-    return Process(int(fields[_RESIDENT]) * PAGE_BYTES, open_fds, cpu_seconds)
-
-
-def start_time_s(pid: int) -> float:
-    """Return the start time of the master process `pid`, in seconds since the epoch. Raises: OSError."""
-    if not syscalls.HAS_PROC:
-        return MASTER_STARTED_S
-    with open("/proc/stat", encoding="ascii") as file:
-        booted_s = next(int(line.split()[1]) for line in file if line.startswith("btime "))
-    return booted_s + int(_stat(pid)[_START_TIME]) / TICKS_PER_S
+    return Process(int(found["resident_memory_bytes"]), int(found.get("open_fds", 0)), found["cpu_seconds_total"])
 
 
 def server_start_s() -> float:
-    """Return the start time of this worker's master, which is its parent or else itself. Raises: OSError."""
-    return start_time_s(IMPORTED_BY_PID if os.getpid() == IMPORTED_BY_PID else os.getppid())
+    """Return the start time of this worker's master, which is its parent or else itself."""
+    pid = IMPORTED_BY_PID if os.getpid() == IMPORTED_BY_PID else os.getppid()
+    return _samples(pid).get("start_time_seconds", MASTER_STARTED_S)
 
 
-def _stat(pid: int) -> list[str]:
-    with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as file:
-        return file.read().rpartition(")")[2].split()
+def _samples(pid: int) -> dict[str, float]:
+    from prometheus_client import ProcessCollector
+
+    metrics = ProcessCollector(pid=lambda: pid, registry=None).collect()
+    return {each.name.removeprefix("process_"): each.value for metric in metrics for each in metric.samples}
 
 
 def process_metrics() -> list[Metric]:
