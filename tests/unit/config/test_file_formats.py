@@ -36,7 +36,7 @@ def written(path: Path, text: str) -> str:
     return str(path)
 
 
-@pytest.mark.parametrize(("name", "end"), [("b.toml", "\n"), ("b.conf", "\r")])
+@pytest.mark.parametrize(("name", "end"), [("b.toml", "\n"), ("B.TOML", "\r")])
 def test_equivalent_toml_and_yaml_give_the_same_configuration(tmp_path: Path, name: str, end: str) -> None:
     environ = {"SECRET": "of-ann"}
     config = load_config({}, environ, written(tmp_path / name, TOML.replace("\n", end)))
@@ -58,6 +58,13 @@ def test_equivalent_toml_and_yaml_give_the_same_configuration(tmp_path: Path, na
 def test_invalid_toml_is_rejected(tmp_path: Path, text: str, said: str) -> None:
     with pytest.raises(ConfigError, match=said):
         load_config({}, {}, written(tmp_path / "b.toml", text))
+
+
+@pytest.mark.parametrize("text", [TOML, '[auth]\nsecret_key = "hunter2"', 'auth.secret_key = "hunter2"'])
+def test_toml_under_another_name_is_refused_with_the_cure(tmp_path: Path, text: str) -> None:
+    with pytest.raises(ConfigError, match="a TOML file needs a name that ends in .toml") as refused:
+        load_config({}, {}, written(tmp_path / "b.conf", text))
+    assert "hunter2" not in str(refused.value).replace(str(tmp_path), "")
 
 
 def test_only_the_parser_that_is_needed_is_imported(tmp_path: Path) -> None:

@@ -41,6 +41,13 @@ def configured_secret(path: str) -> str:
     return load_config({}, {}, path).auth.secret_key
 
 
+def secret_in_toml(path: str) -> str:
+    link = Path(f"{hash(path)}.toml")  # in the working directory, because a pipe has no name of its own
+    link.unlink(missing_ok=True)
+    link.symlink_to(path)
+    return configured_secret(str(link))
+
+
 def secret_of_a_user(path: str) -> str:
     users = json.dumps([{"name": "ann", "access_key": "ann", "secret_key_file": path}])
     return load_config({"auth.users": users}, {}).auth.users[0].secret_key
@@ -60,7 +67,7 @@ def rule_ids(path: str) -> list[str]:
 
 INPUTS: dict[str, tuple[str, Callable[[str], object], object]] = {
     "yaml": (f"# Größe\nauth:\n  secret_key: '{SECRET}'\n", configured_secret, SECRET),
-    "toml": (f"# Größe\n[auth]\nsecret_key = '{SECRET}'\n", configured_secret, SECRET),
+    "toml": (f"# Größe\n[auth]\nsecret_key = '{SECRET}'\n", secret_in_toml, SECRET),
     "json": (json.dumps({"auth": {"secret_key": SECRET}}, indent=1), configured_secret, SECRET),
     "secret of a user": (f"{SECRET}\n", secret_of_a_user, SECRET),
     "master keys": (f"# by Ann, 2026\nnew:{ONE}  # since May, 2026\nold:{TWO}\n", key_names, ["new", "old"]),
@@ -173,8 +180,8 @@ def test_a_master_key_after_a_comma_in_a_comment_is_still_loaded() -> None:
         ("auth: {secret_key: abc,hunter2}", configured_secret, "line 1, column 24"),
         ("auth:\n  secret_key: hunter2\n  secret_key: x", configured_secret, "line 3, column 3"),
         ("auth:\n  secret_key=hunter2: x", configured_secret, "auth.secret_key=… is not a setting"),
-        ("[auth]\nsecret_key = hunter2\n", configured_secret, "line 2, column 14"),
-        ("[auth]\nsecret_key = 'hunter2", configured_secret, "line 2, column 22"),
+        ("[auth]\nsecret_key = hunter2\n", secret_in_toml, "line 2, column 14"),
+        ("[auth]\nsecret_key = 'hunter2", secret_in_toml, "line 2, column 22"),
         ("""auth: {users: '[{"secret_key": hunter2}]'}""", configured_secret, "line 1, column 17"),
         (f"\n# keys\na:{ONE}, b:hunter2\n", key_names, "line 3, column 49"),
         ("\nann:x\nhunter2\n", listed_users, "line 3, column 8"),
@@ -183,8 +190,9 @@ def test_a_master_key_after_a_comma_in_a_comment_is_still_loaded() -> None:
     ],
 )  # fmt: skip
 def test_a_syntax_error_reports_its_position_without_revealing_secrets(
-    tmp_path: Path, text: str, read: Callable[[str], object], place: str
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, text: str, read: Callable[[str], object], place: str
 ) -> None:
+    monkeypatch.chdir(tmp_path)
     with saved_as("plain", text, tmp_path / "input") as path, pytest.raises(ConfigError) as refused:
         read(path)
     assert place in str(refused.value)

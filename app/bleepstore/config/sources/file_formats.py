@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import re
-
 from bleepstore.config.kinds import ConfigError
 from bleepstore.util.text_files import decoded, position, read_bytes, with_newlines
 
-_TOML_START = re.compile(r"\s*+(?:#.*+\s*+)*+(?:\[\[?[\w. ]+\]|[\w.]+ *=)")  # a table or an assignment, after comments
-
 
 def read_document(path: str) -> object:
-    """Parse a configuration file or pipe as YAML or TOML. Raises: ConfigError."""
+    """Parse a configuration file or pipe as YAML, or as TOML if its name says so. Raises: ConfigError."""
     from bleepstore.config.sources.yaml_file import parse_yaml
 
     try:
@@ -20,16 +16,11 @@ def read_document(path: str) -> object:
         raise ConfigError(f"{path}: cannot be read: {error.strerror}") from None
     except ValueError as error:
         raise ConfigError(f"{path}: {error}") from None
-    return _parse_toml(path, text) if is_toml(path, text) else parse_yaml(path, text)
+    return _parse_toml(path, text) if is_toml(path) else parse_yaml(path, text)
 
 
-def is_toml(path: str, text: str) -> bool:
-    """If the file name's extension does not identify the format, the first line that is not a comment decides.
-
-    This is unambiguous, because a YAML mapping never starts like a TOML document.
-    """
-    name = path.lower()
-    return name.endswith(".toml") or (not name.endswith((".yaml", ".yml", ".json")) and bool(_TOML_START.match(text)))
+def is_toml(path: str) -> bool:
+    return path.lower().endswith(".toml")
 
 
 def _parse_toml(path: str, text: str) -> object:

@@ -14,12 +14,16 @@ DEPTH_MAX: Final = 100  # nested lists and mappings; PyYAML's C parser crashes t
 VALUES_MAX: Final = 1_000_000  # lists, mappings, keys and scalars
 NUMBER_MAX_CHARS: Final = 4_300  # Python's limit for decimal numbers; converting 1:2:3:… takes quadratic time too
 
+_IF_TOML: Final = "a TOML file needs a name that ends in .toml"
 _QUOTED = re.compile(r""" ?['"].*['"]""", re.DOTALL)
 
 
 def parse_yaml(path: str, text: str) -> object:
     """Parse the text of the YAML file at `path`. Raises: ConfigError, which never quotes a value."""
-    return _read(path, text, lambda loader: _load(path, text, loader))
+    document = _read(path, text, lambda loader: _load(path, text, loader))
+    if isinstance(document, str):
+        raise ConfigError(f"{path}: expected sections at the top; {_IF_TOML}")
+    return document
 
 
 def yaml_nodes(path: str, text: str) -> Any:
@@ -41,7 +45,7 @@ def _read(path: str, text: str, build: Callable[[Any], object]) -> object:
             # The C parser is ten times as fast, which matters with thousands of users.
             return read_with(getattr(yaml, "CSafeLoader", yaml.SafeLoader))
         except (yaml.YAMLError, ValueError):
-            return read_with(yaml.SafeLoader)  # accepts some input that the C parser rejects, such as "{port:}"
+            return read_with(yaml.SafeLoader)  # the C parser rejects the surrogate pairs in which JSON writes emoji
     except (ValueError, OverflowError):  # PyYAML's scanner does not check the range of "\UFFFFFFFF"
         raise ConfigError(f"{path}: is not valid YAML: an escape sequence or a directive is out of range") from None
     except RecursionError:
@@ -49,6 +53,7 @@ def _read(path: str, text: str, build: Callable[[Any], object]) -> object:
     except yaml.YAMLError as error:
         is_tab = hasattr(error, "problem_mark") and text.startswith("\t", error.problem_mark.index)
         advice = "use spaces instead of tabs" if is_tab else "put strings with special characters in quotes"
+        advice += "" if path.endswith((".yaml", ".yml", ".json")) else f"; {_IF_TOML}"
         raise ConfigError(f"{path}: is not valid YAML: {_problem(error, text)}; {advice}") from None
 
 

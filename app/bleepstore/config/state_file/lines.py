@@ -21,7 +21,7 @@ def line_of(path: str, at: Location) -> int:
     """Return the line of the innermost part of `at` that the file has, or 0."""
     with suppress(ValueError):
         text = read_text(path)
-        return _in_toml(text, at) if is_toml(path, text) else _in_yaml(path, text, at)
+        return _in_toml(text, at) if is_toml(path) else _in_yaml(path, text, at)
     return 0
 
 
