@@ -66,7 +66,7 @@ def load_with_sources(
     search_dirs = SearchDirs.of(file, directory, current)
     written = gather(all_settings(), overrides or {}, environ, file, defaults or {})
     expanded = expand(written, environ, search_dirs, directory)
-    given = with_file_paths(all_settings(), expanded.given, search_dirs)
+    given = with_file_paths(all_settings(), expanded, search_dirs)
     config = fill(Config(), resolve(all_settings(), given))
     if config.auth.users_file:
         config = _with_listed_users(config, given, environ)
@@ -99,8 +99,7 @@ def load_with_sources(
         from bleepstore.config.minio.restrictions import in_variables
 
         config = replace(config, unsupported_variables=tuple(in_variables(config.ignored_variables, environ)))
-    auth = replace(config.auth, literal_identity_keys=expanded.identity_keys)
-    return replace(config, auth=auth, sources=sources, literal_paths=expanded.kept_paths), sources
+    return replace(config, sources=sources), sources
 
 
 def is_in_origin(directory: str, overrides: Mapping[str, str], path: str | None) -> bool:
@@ -118,7 +117,7 @@ def is_in_origin(directory: str, overrides: Mapping[str, str], path: str | None)
     from bleepstore.util.mounts import contains
 
     written = {name: entry for name, entry in written.items() if name == origins.SETTING}
-    given = expand(written, minio.with_env_file(os.environ), None, "").given
+    given = expand(written, minio.with_env_file(os.environ), None, "")
     configured = fill(Config(), resolve(all_settings(), given)).storage.origins
     found = merged(configured, given, overrides, SearchDirs.of(file, data_dir(overrides, os.environ)))
     return any(each.path and contains(each.path, directory) for each in found)

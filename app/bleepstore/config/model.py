@@ -318,8 +318,6 @@ class Config:
     # Not a setting. Relative data paths that were resolved against a directory other than the configuration file's. The
     # server logs a warning about them at startup.
     elsewhere: tuple[DataPath, ...] = field(default=(), compare=False)
-    # Not a setting. Data paths in which ${NAME} was not expanded, because they exist under their literal names.
-    literal_paths: tuple[str, ...] = field(default=(), compare=False)
     # Not a setting. The source of each setting that was given, keyed by path. The administration API reports it.
     sources: Mapping[str, str] = field(default_factory=dict, compare=False)
     # Not a setting. The MinIO variables that are set but have no effect. The server logs their names at startup.

@@ -36,8 +36,6 @@ def warn_after_reload(config: Config) -> None:
 
 def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
     """Yield a log event and its fields for each setting that may not do what the operator intended."""
-    for path in config.literal_paths:
-        yield "config.path_not_expanded", {"path": path, "reason": "it exists with exactly this name"}
     if names_in(config.auth.secret_key):
         reason = "root's secret key contains ${…} as text; variables are replaced in the configuration file only"
         yield "config.secret_not_expanded", {"reason": reason}

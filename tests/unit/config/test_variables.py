@@ -6,10 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore import build_store
 from bleepstore.cli.config_show import rendered
 from bleepstore.config import Config, ConfigError, load_config
-from bleepstore.core.identities import sealing_key
 
 
 @pytest.fixture(autouse=True)
@@ -84,25 +82,15 @@ def test_config_show_output_round_trips_and_hides_secrets(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("environ", [{}, {"STAGE": "prod"}])
-def test_data_in_a_directory_with_the_literal_name_is_still_used(tmp_path: Path, environ: dict[str, str]) -> None:
-    (tmp_path / "data/${STAGE}/objects").mkdir(parents=True)
-    config = loaded(tmp_path, 'storage: {local: {root_dir: "data/${STAGE}/objects"}}', **environ)
-    assert config.storage.local.root_dir == f"{tmp_path}/data/${{STAGE}}/objects"
-    assert config.literal_paths == ("data/${STAGE}/objects",)
-
-
-@pytest.mark.parametrize("setting", ["secret_key", "identity_key", "former_identity_key"])
-def test_an_identity_key_encrypted_with_the_unexpanded_value_is_migrated_with_a_warning(
-    tmp_path: Path, setting: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+def test_a_data_path_that_exists_unexpanded_is_refused_until_it_is_escaped(
+    tmp_path: Path, environ: dict[str, str]
 ) -> None:
-    monkeypatch.setattr(sealing_key, "ROUNDS", 1)
-    config = loaded(tmp_path, f"metadata: {{engine: memory}}\nauth:\n  {setting}: ${{SECRET}}", SECRET="real")
-    store = build_store(config)
-    sealed = sealing_key.IdentityKey(store.metadata, "${SECRET}").seal("of a user", "")
-    assert store.identities().key.unseal(sealed, "") == "of a user"
-    assert caplog.messages == ["identity_key.was_literal"]
-    with pytest.raises(sealing_key.IdentityKeyUnknown):
-        sealing_key.IdentityKey(store.metadata, "${SECRET}").open()
+    (tmp_path / "data/${STAGE}/objects").mkdir(parents=True)
+    for text in ("storage: {local: %s}", "storage: {backends: {cold: {backend: local, local: %s}}}"):
+        with pytest.raises(ConfigError, match=r"to keep using it, write data/\$\$\{STAGE\}/objects"):
+            loaded(tmp_path, text % '{root_dir: "data/${STAGE}/objects"}', **environ)
+    config = loaded(tmp_path, 'storage: {local: {root_dir: "data/$${STAGE}/objects"}}', **environ)
+    assert config.storage.local.root_dir == f"{tmp_path}/data/${{STAGE}}/objects"
 
 
 def test_an_empty_variable_is_rejected_as_the_metrics_token(tmp_path: Path) -> None:

@@ -82,7 +82,6 @@ class Auth:
         "previous identity_key or secret_key; set it for the first start after changing that key", passphrase
     )
     former_identity_key_file: str = setting("", FilePath(), "file to read former_identity_key from")
-    # Not a setting. The identity and secret keys as written in the configuration file, before ${NAME} was expanded.
     literal_identity_keys: tuple[str, ...] = field(default=(), compare=False, repr=False)
     spare_identity_key_file: str = setting(
         "",

@@ -27,16 +27,6 @@ class Variables:
         """Expand one string. Raises: ValueError for an unset variable or unsupported syntax."""
         return _REFERENCE.sub(self._replacement, text)
 
-    def expand(self, value: object, key: str = "", keeps: Callable[[str, str], bool] = lambda *_: False) -> object:
-        """Return `value` with ${NAME} expanded in all of its strings, including nested ones. Raises: ValueError.
-
-        Mapping keys are never expanded. The parameter `key` is the mapping key under which `value` itself appears.
-
-        The callback `keeps` receives a string's mapping key and the string, and returns true to leave the string
-        unexpanded. For example, {"region": "${R}"} leads to the call `keeps("region", "${R}")`.
-        """
-        return _mapped(value, key, lambda key, text: text if keeps(key, text) else self.expand_text(text))
-
     def _replacement(self, found: re.Match[str]) -> str:
         name, end = found.groups()
         if name is None:
@@ -52,7 +42,7 @@ class Variables:
 def names_in(value: object) -> set[str]:
     """Return the names of the variables that the strings in a value refer to."""
     names: set[str] = set()
-    _mapped(value, "", lambda _, text: names.update(name for name, _ in _REFERENCE.findall(text) if name))
+    mapped(value, "", lambda _, text: names.update(name for name, _ in _REFERENCE.findall(text) if name))
     return names
 
 
@@ -61,7 +51,7 @@ def escaped(text: str) -> str:
     return text.replace("${", "$${")
 
 
-def _mapped(value: object, key: str, change: Callable[[str, str], object], depth: int = 0) -> object:
+def mapped(value: object, key: str, change: Callable[[str, str], object], depth: int = 0) -> object:
     """Return a copy of a configuration value, with the function `change` applied to each string that needs expansion.
 
     Nested lists and mappings are searched too. `change` receives the mapping key under which the string appears and the
@@ -70,7 +60,7 @@ def _mapped(value: object, key: str, change: Callable[[str, str], object], depth
     if isinstance(value, str) and _REFERENCE.search(value):
         return change(key, value)
     if isinstance(value, list) and depth < _DEPTH_MAX:
-        return [_mapped(each, key, change, depth + 1) for each in value]
+        return [mapped(each, key, change, depth + 1) for each in value]
     if isinstance(value, dict) and depth < _DEPTH_MAX:
-        return {name: _mapped(each, str(name), change, depth + 1) for name, each in value.items()}
+        return {name: mapped(each, str(name), change, depth + 1) for name, each in value.items()}
     return value

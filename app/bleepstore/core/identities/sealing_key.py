@@ -23,7 +23,6 @@ import secrets
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from hashlib import pbkdf2_hmac, sha256
-from logging import getLogger
 from threading import Lock
 from typing import Final, NamedTuple
 
@@ -41,17 +40,10 @@ ROUNDS: Final = 200_000  # PBKDF2 iterations; they take about 0.1 s per process 
 RETIRED_MAX: Final = 3  # applies only while no secrets are stored
 SPARES_MAX: Final = 128  # the oldest is dropped; a server that still has it adds it again when it starts
 
-_WAS_LITERAL: Final = (
-    "the users' secret keys were encrypted with the literal ${NAME} from the configuration file, and are now encrypted "
-    "with the variable's value. If that literal was root's secret key, others may have guessed it: check the users and "
-    "their access keys, and run `bleepstore admin users revoke-sessions root`, because root's sessions are still valid"
-)
 _WAS_RESET: Final = (
     "This configuration opens an earlier identity key, which has been replaced, as `bleepstore reset-identity-key` does. "
     "If the reset was a mistake, run that command with this configuration."
 )
-
-_log = getLogger("bleepstore.identities")
 
 
 class IdentityKeyUnknown(S3Error):
@@ -60,9 +52,10 @@ class IdentityKeyUnknown(S3Error):
     code, status = "InternalError", 500
     default = (
         "The users' secret keys were encrypted with a different auth.identity_key (or auth.secret_key, if no identity "
-        "key was set). Set auth.former_identity_key to the old value and restart. If other servers already use a new "
-        "value, configure that value on this server too. If the old value is lost, run `bleepstore reset-identity-key`, "
-        "which keeps all objects, but gives up the stored secret keys until that value is found."
+        "key was set). Set auth.former_identity_key to the old value and restart. Releases before 0.4 took ${NAME} "
+        "literally; write that value as $${NAME}. If other servers already use a new value, configure that value on "
+        "this server too. If the old value is lost, run `bleepstore reset-identity-key`, which keeps all objects, but "
+        "gives up the stored secret keys until that value is found."
     )
 
 
@@ -88,8 +81,6 @@ class IdentityKey:
 
      * `configured`: the current passphrase.
      * `former`: the previous passphrase.
-     * `literal`: passphrases as written in the configuration file, with their ${NAME} variables unexpanded. Earlier
-       releases used them in that form.
      * `spare`: a random passphrase that stays the same when the configured one changes. Errors name its `spare_file`.
 
     If only an older passphrase works, the key is encrypted again with the current one.
@@ -108,7 +99,6 @@ class IdentityKey:
         self._metadata = metadata
         self._configured = configured
         self._former = former
-        self._literal = literal
         self._spare = spare
         self._spare_file = spare_file
         self._note: str | None = None  # the system property as last read
@@ -118,7 +108,7 @@ class IdentityKey:
 
     def over(self, copy: MetadataStore) -> IdentityKey:
         """Return the key for a copy of the metadata. It knows the keys that this one has already decrypted."""
-        key = IdentityKey(copy, self._configured, self._former, self._literal, self._spare)
+        key = IdentityKey(copy, self._configured, self._former, spare=self._spare)
         key._known = self._known
         return key
 
@@ -313,12 +303,8 @@ class IdentityKey:
         key = self._known.get(entry.id) or _unwrapped(entry, self._configured)
         if key is not None:
             return entry, key
-        for text in filter(None, (self._former, *self._literal)):
-            key = _unwrapped(entry, text)
-            if key is not None:
-                if text != self._former:
-                    _log.warning("identity_key.was_literal", extra={"advice": _WAS_LITERAL})
-                return self._rewrapped(entry, key), key
+        if self._former and (key := _unwrapped(entry, self._former)) is not None:
+            return self._rewrapped(entry, key), key
         return entry, None
 
     def _new_entry(self, key: bytes = b"") -> _Entry:

@@ -11,7 +11,7 @@ import boto3
 import pytest
 
 from tests.support.launchers import Configured, answer_to
-from tests.support.servers import ACCESS_KEY, SECRET_KEY, boto_client
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, ServerDied, boto_client
 
 pytestmark = pytest.mark.full
 
@@ -29,7 +29,7 @@ def own(tmp_path: Path) -> Iterator[Configured]:
     server.kill9()
 
 
-def test_expanding_a_formerly_literal_secret_keeps_users_and_invalidates_the_literal(own: Configured) -> None:
+def test_a_formerly_literal_secret_must_be_given_once_as_the_former_key(own: Configured) -> None:
     own.file.write_text("auth:\n  secret_key: $${S3_SECRET}")
     own.start()
     assert "config.secret_not_expanded" in own.log()
@@ -39,9 +39,10 @@ def test_expanding_a_formerly_literal_secret_keeps_users_and_invalidates_the_lit
     key = iam.create_access_key(UserName="ann")["AccessKey"]
     own.kill9()
     own.file.write_text("auth:\n  secret_key: ${S3_SECRET}")
+    with pytest.raises(ServerDied, match=r"former_identity_key .* write that value as \$\$\{NAME\}"):
+        own.start()
+    own.file.write_text("auth:\n  secret_key: ${S3_SECRET}\n  former_identity_key: $${S3_SECRET}")
     own.start()
-    assert "identity_key.was_literal" in own.log()
-    assert "revoke-sessions root" in own.log()
     assert answer_to(boto_client(own.endpoint, key["AccessKeyId"], key["SecretAccessKey"])) == ""
     assert answer_to(boto_client(own.endpoint, ACCESS_KEY, SECRET_KEY)) == ""
     assert answer_to(boto_client(own.endpoint, ACCESS_KEY, "${S3_SECRET}")) == "SignatureDoesNotMatch"
