@@ -108,7 +108,7 @@ def test_search_puts_the_page_about_the_words_first(page: Any, address: str, que
 
 
 def test_search_finds_a_version_number(page: Any, address: str) -> None:
-    page.goto(f"{address}search.html?q=0.11.2")
+    page.goto(f"{address}search.html?q=0.28.1")
     assert "docs/operate/upgrading.html" in _results(page)
 
 
