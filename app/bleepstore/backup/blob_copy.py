@@ -9,8 +9,9 @@ from typing import Final, TypeVar
 
 from bleepstore.backup.format import RequiredBlob, ref_of
 from bleepstore.backup.repository import Repository, RepositoryError
+from bleepstore.core.integrity.expected import ExpectedContent, Verifier
 from bleepstore.core.objects import read
-from bleepstore.domain.digests import CHECKSUM_ALGORITHMS, Digests
+from bleepstore.domain.digests import CHECKSUM_ALGORITHMS
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.runtime.back_off import retry
 from bleepstore.storage.base import ObjectStorage
@@ -119,17 +120,12 @@ def verified(chunks: Iterable[bytes], size_bytes: int, digest: str) -> Iterator[
 
     The error reaches the consumer before the iteration ends, so the consumer never commits a bad copy.
     """
-    algorithm, _, expected = digest.rpartition(":")
-    computed = Digests((algorithm,) if algorithm else ())
-    update = computed.update_others if algorithm else computed.update
+    verifier = Verifier(ExpectedContent.from_digest(size_bytes, digest))
     for chunk in chunks:
-        update(chunk)
+        verifier.update(chunk)
         yield chunk
-    if computed.size_bytes != size_bytes:
-        raise Damaged(f"it has {computed.size_bytes} bytes, not {size_bytes}")
-    found = computed.checksum(algorithm) if algorithm else computed.md5_hex()
-    if expected and found != expected:
-        raise Damaged(f"its {algorithm or 'MD5'} is {found}, not {expected}")
+    if problems := verifier.problems():
+        raise Damaged(problems[0].detail)
 
 
 def _with_retries(attempt: Callable[[], T]) -> T:

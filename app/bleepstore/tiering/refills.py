@@ -13,7 +13,7 @@ from bleepstore.core.integrity.expected import ExpectedContent
 from bleepstore.core.integrity.readers import verifying
 from bleepstore.core.objects.read import chunks
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, SlowDown
-from bleepstore.domain.types import Body, Checksum
+from bleepstore.domain.types import Body
 from bleepstore.storage.local import files
 from bleepstore.tiering.cold import ColdTier, rereading
 from bleepstore.tiering.hot import HotTier
@@ -39,9 +39,7 @@ class Refills:
         body = self._cold.storage.read(blob.ref, start, length)
         if length != blob.size_bytes:
             return body
-        algorithm, _, value = blob.digest.rpartition(":")
-        checksum = Checksum(algorithm, value) if algorithm else None
-        return verifying(body, ExpectedContent(blob.size_bytes, value, checksum))
+        return verifying(body, ExpectedContent.from_digest(blob.size_bytes, blob.digest))
 
     def refill(self, blob: Blob) -> bool:
         """Copy a requested blob back to the hot tier, if it fits. Return whether it can be read there now."""

@@ -23,6 +23,12 @@ class ExpectedContent(NamedTuple):
     etag: str
     checksum: Checksum | None = None
 
+    @classmethod
+    def from_digest(cls, size_bytes: int, digest: str) -> ExpectedContent:
+        """Read a digest as backups and the cold tier store it: an MD5 in hexadecimal, "ALGORITHM:BASE64", or ""."""
+        algorithm, _, value = digest.rpartition(":")
+        return cls(size_bytes, "", Checksum(algorithm, value)) if algorithm else cls(size_bytes, value)
+
     @property
     def digest(self) -> Checksum | None:
         """The one digest that a read verifies. The checksum is preferred, because it is usually faster than MD5."""
@@ -62,28 +68,52 @@ def is_intact(data: digests.Chunk | None, row: Version | Part | Annotation) -> b
     return checksum is None or digests.checksum_of(checksum.algorithm, data) == checksum.value
 
 
-class Verifier:
-    """Hashes a blob's chunks, and compares the result with the blob's row. It also feeds `blocks`."""
+class Problem(NamedTuple):
+    kind: str
+    detail: str = ""
 
-    def __init__(self, expected: ExpectedContent, blocks: BlockHasher | None = None) -> None:
+
+class Verifier:
+    """Hashes a blob's chunks, and compares the result with the blob's row. It also feeds `blocks`.
+
+    If the row has a checksum, the MD5 is computed only with `checks_both`.
+    """
+
+    def __init__(
+        self, expected: ExpectedContent, blocks: BlockHasher | None = None, *, checks_both: bool = False
+    ) -> None:
         self.size_bytes = 0
-        self._expected_bytes = expected.size_bytes
-        self._digest = digest = expected.digest
-        self._computed = None if digest is None else digests.new_digest(digest.algorithm)
-        self._blocks = blocks
-        if blocks is not None and digest is not None and digest.algorithm == "CRC32":
-            self._computed, self._blocks = blocks, None  # one pass gives both
+        self._expected_bytes, etag, checksum = expected
+        self._checksum = checksum = checksum if checksum and is_comparable(checksum) else None
+        self._etag = etag if (checks_both or checksum is None) and is_md5_etag(etag) else ""
+        self._computed = {"MD5": digests.new_digest("MD5")} if self._etag else {}
+        if blocks is not None:
+            self._computed["CRC32"] = blocks  # one pass gives both
+        if checksum is not None and checksum.algorithm not in self._computed:
+            self._computed[checksum.algorithm] = digests.new_digest(checksum.algorithm)
 
     def update(self, chunk: digests.Chunk) -> None:
         self.size_bytes += len(chunk)
-        if self._computed is not None:
-            self._computed.update(chunk)
-        if self._blocks is not None:
-            self._blocks.update(chunk)
+        for each in self._computed.values():
+            each.update(chunk)
+
+    def problems(self) -> list[Problem]:
+        """Return the mismatches, for the operator. Call this after the last chunk."""
+        if self.size_bytes != self._expected_bytes:
+            return [Problem("length", f"it has {self.size_bytes} bytes, not {self._expected_bytes}")]
+        problems = []
+        if self._etag and (found := self._computed["MD5"].digest().hex()) != self._etag:
+            problems.append(Problem("digest", f"its MD5 is {found}, not {self._etag}"))
+        if checksum := self._checksum:
+            found = base64.b64encode(self._computed[checksum.algorithm].digest()).decode()
+            if found != checksum.value:
+                problems.append(Problem("checksum", f"its {checksum.algorithm} is {found}, not {checksum.value}"))
+        return problems
 
     def finish(self) -> None:
-        """Raises: DamagedData."""
+        """Raises: DamagedData, with a message for the client."""
         if self.size_bytes != self._expected_bytes:
             raise DamagedData(f"The stored data has {self.size_bytes} bytes instead of {self._expected_bytes}.")
-        if self._digest and self._computed and base64.b64encode(self._computed.digest()).decode() != self._digest.value:
-            raise DamagedData(f"The stored data does not match its {self._digest.algorithm}.")
+        if self.problems():
+            algorithm = self._checksum.algorithm if self._checksum else "MD5"
+            raise DamagedData(f"The stored data does not match its {algorithm}.")

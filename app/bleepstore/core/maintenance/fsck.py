@@ -19,10 +19,9 @@ from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.delete_guard import backends_of
 from bleepstore.core.gc.orphans import bare_ref, refs_under_other_names, take_batch
-from bleepstore.core.integrity.expected import ExpectedContent, expected_of
+from bleepstore.core.integrity.expected import ExpectedContent, Problem, expected_of
 from bleepstore.core.iterate import parts_of
 from bleepstore.core.maintenance import fsck_blobs
-from bleepstore.core.maintenance.fsck_blobs import Problem
 from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
@@ -172,7 +171,7 @@ class _Run:
         if where.inline is None:
             return [Problem("missing", "the inline bytes are not there")]
         self._report.bytes_read += len(where.inline)
-        return fsck_blobs.compare(where.inline, expected)
+        return fsck_blobs.compare(where.inline, expected)[0]
 
     def _problems_of_manifest(self, row: Version, manifest: Manifest) -> list[Problem]:
         problems: list[Problem] = []

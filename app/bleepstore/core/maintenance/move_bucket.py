@@ -23,7 +23,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from bleepstore.core.gc.orphans import record_backend_names
-from bleepstore.core.maintenance.fsck_blobs import Problem
+from bleepstore.core.integrity.expected import Problem
 from bleepstore.core.maintenance.move_copy import WrongBytes, copy_blob
 from bleepstore.core.maintenance.move_rows import Row, Rows, cache_put
 from bleepstore.core.maintenance.own_parts import with_own_parts

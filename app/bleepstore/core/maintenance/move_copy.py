@@ -7,9 +7,7 @@ from collections.abc import Sequence
 from contextlib import closing
 
 from bleepstore.core.integrity import coverage
-from bleepstore.core.integrity.expected import ExpectedContent
-from bleepstore.core.maintenance import fsck_blobs
-from bleepstore.core.maintenance.fsck_blobs import Problem
+from bleepstore.core.integrity.expected import ExpectedContent, Problem, Verifier
 from bleepstore.core.objects import read
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import BlobMissing, InternalError
@@ -43,15 +41,13 @@ def copy_blob(store: Store, blob: BlobRef, expected: ExpectedContent, target: Ob
 
     Raises: WrongBytes, and any error from the backends.
     """
-    computed = fsck_blobs.digests_for(expected)
     blocks = coverage.hasher_for(store, target, expected.size_bytes)
+    verifier = Verifier(expected, blocks, checks_both=True)
     with closing(_open(store.storage.holder(blob), blob)) as chunks, target.create(expected.size_bytes) as writer:
         while chunk := _next(chunks, blob):
-            computed.update(chunk)
-            if blocks is not None:
-                blocks.update(chunk)
+            verifier.update(chunk)
             writer.write(chunk)
-        if problems := fsck_blobs.differences(computed, expected):
+        if problems := verifier.problems():
             raise WrongBytes(problems)
         # Garbage collection leaves a tombstone for each blob that it deletes, and `move_blob` fails if the copy has
         # one. Tombstones expire, but one for this copy cannot expire before this deadline.
