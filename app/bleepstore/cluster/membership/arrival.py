@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 from bleepstore.cluster.greetings import hello
 from bleepstore.cluster.node.state import Refusal, Waiting
+from bleepstore.runtime.back_off import every, retry
 from bleepstore.storage.erasure.layout import Node
 from bleepstore.storage.peers.errors import PeerUnavailable
 
@@ -25,15 +26,11 @@ T = TypeVar("T")
 
 def patiently(attempt: Callable[[], T], report: Callable[[str], object]) -> T:
     """Repeat `attempt` while it raises Waiting or PeerUnavailable. Raises: Refusal after ANSWER_WAIT_S."""
-    until_s = time.monotonic() + ANSWER_WAIT_S
-    while True:
-        try:
-            return attempt()
-        except (Waiting, PeerUnavailable) as error:
-            if time.monotonic() > until_s:
-                raise Refusal(str(error)) from None
-            report(f"waiting: {error}")
-        time.sleep(POLL_S)
+    errors, pauses_s = (Waiting, PeerUnavailable), every(POLL_S, for_s=ANSWER_WAIT_S)
+    try:
+        return retry(attempt, errors, pauses_s, only_if=lambda error: report(f"waiting: {error}") or True)
+    except errors as error:
+        raise Refusal(str(error)) from None
 
 
 def wait_until_serving(config: Config, node: Node, report: Callable[[str], object]) -> None:

@@ -44,6 +44,7 @@ from bleepstore.metadata.kv.key_encoding import from_text, to_text
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import in_threads
+from bleepstore.runtime.back_off import every, retry
 
 if TYPE_CHECKING:
     from azure.identity import DefaultAzureCredential
@@ -249,12 +250,9 @@ class CosmosKeyspace(Keyspace):
 
         Raises: OutcomeUnknown if the service gives no result within UNKNOWN_MAX_S seconds.
         """
-        until_s = time.monotonic() + UNKNOWN_MAX_S
-        while time.monotonic() < until_s:
-            try:
-                return self._call(scope, commit_token, True, [], [])
-            except AzureError:
-                time.sleep(0.2)
+        with suppress(AzureError):
+            pauses_s = every(0.2, for_s=UNKNOWN_MAX_S)
+            return retry(lambda: self._call(scope, commit_token, True, [], []), AzureError, pauses_s)
         raise OutcomeUnknown from error
 
     def _read(self, call: Callable[[ContainerProxy], T]) -> T:

@@ -17,7 +17,6 @@ from __future__ import annotations
 
 import base64
 import secrets
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -39,6 +38,7 @@ from bleepstore.metadata.kv.key_encoding import from_text, to_text
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import THREADS_MAX, in_threads
+from bleepstore.runtime.back_off import every, retry
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -194,22 +194,22 @@ class FirestoreKeyspace(Keyspace):
         Raises: Conflict if the commit was not applied and never will be, OutcomeUnknown if the outcome cannot be
         determined in time.
         """
-        until_s = time.monotonic() + UNKNOWN_MAX_S
-        while time.monotonic() < until_s:
+
+        def outcome() -> str:
             try:
-                try:
-                    self._call("commit", {"writes": [_commit_token_write(commit_token, "never")]})
-                except FirestoreError as failure:
-                    if failure.status != "ALREADY_EXISTS":
-                        raise
-                (response,) = self._call("batchGet", {"documents": [commit_token]})
-            except _FAILURES:
-                time.sleep(0.2)
-                continue
-            if response["found"]["fields"]["outcome"]["stringValue"] == "done":
-                return
+                self._call("commit", {"writes": [_commit_token_write(commit_token, "never")]})
+            except FirestoreError as failure:
+                if failure.status != "ALREADY_EXISTS":
+                    raise
+            (response,) = self._call("batchGet", {"documents": [commit_token]})
+            return str(response["found"]["fields"]["outcome"]["stringValue"])
+
+        try:
+            found = retry(outcome, _FAILURES, every(0.2, for_s=UNKNOWN_MAX_S))
+        except _FAILURES:
+            raise OutcomeUnknown from error
+        if found != "done":
             raise Conflict from None
-        raise OutcomeUnknown from error
 
     # -- requests ------------------------------------------------------------------------------------------------
 

@@ -27,7 +27,7 @@ import re
 import secrets
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final, Self
 
 import psycopg
@@ -52,6 +52,7 @@ from bleepstore.metadata.kv.keyspace import BATCH_MAX, Batch, Conflict, Entry, K
 from bleepstore.metadata.kv.rows import dump
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import in_threads
+from bleepstore.runtime.back_off import every, retry
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -279,17 +280,15 @@ class PostgresKeyspace(Keyspace):
 
         Raises: OutcomeUnknown.
         """
-        until_s = time.monotonic() + UNKNOWN_MAX_S
-        while time.monotonic() < until_s:
-            try:
-                with self._pool.writing() as connection:
-                    number = connection.rows(self._give_up, lost.counted, NEVER, lost.writer)
-            except (psycopg.Error, SlowDown):
-                time.sleep(0.1)
-                continue
+
+        def give_up() -> list[Any]:
+            with self._pool.writing() as connection:
+                return connection.rows(self._give_up, lost.counted, NEVER, lost.writer)
+
+        with suppress(psycopg.Error, SlowDown):
+            number = retry(give_up, (psycopg.Error, SlowDown), every(0.1, for_s=UNKNOWN_MAX_S))
             if number in ([(NEVER,)], [(lost.counted + 1,)]):
                 return number != [(NEVER,)]
-            break
         self._failed(error)
         raise OutcomeUnknown from error
 

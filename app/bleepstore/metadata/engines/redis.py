@@ -19,6 +19,7 @@ from __future__ import annotations
 import secrets
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
 import redis
@@ -34,6 +35,7 @@ from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace, ad
 from bleepstore.metadata.kv.rows import dump
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import in_threads
+from bleepstore.runtime.back_off import every, retry
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -241,21 +243,22 @@ class RedisKeyspace(Keyspace):
 
         Raises: OutcomeUnknown.
         """
-        until_s = time.monotonic() + UNKNOWN_MAX_S
-        while time.monotonic() < until_s:
+
+        def give_up() -> object:
             try:
                 self._client.set(commit_token, b"never", nx=True, ex=NEVER_S)
-                outcome = self._client.get(commit_token)
+                return self._client.get(commit_token)
             except redis.RedisError as failure:
                 self._leave_replica(failure)
-                time.sleep(0.1)
-                continue
+                raise
+
+        with suppress(redis.RedisError):
+            outcome = retry(give_up, redis.RedisError, every(0.1, for_s=UNKNOWN_MAX_S))
             if outcome == b"done":
                 return True
             # After COMMIT_TOKEN_TTL_S, "never" proves nothing, because an earlier "done" may have expired.
             if outcome == b"never" and time.monotonic() - sent_s < COMMIT_TOKEN_TTL_S:
                 return False
-            break
         self._failed(error)
         raise OutcomeUnknown from error
 
