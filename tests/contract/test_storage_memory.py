@@ -229,6 +229,8 @@ KILLED_WHILE_SAVING = """
 import itertools, os, signal, sys
 from bleepstore.storage.memory import snapshot as memory_snapshot
 from bleepstore.storage.memory.backend import MemoryStorage
+from bleepstore.util import durable_files
+
 path, step, fatal_call = sys.argv[1:]
 storage = MemoryStorage(snapshot_path=path, snapshot_interval_s=3600)
 storage.open()
@@ -240,7 +242,7 @@ for _ in range(2):
     with storage.create() as writer:
         writer.write(bytes(1 << 20))
         writer.commit()
-owner = os if hasattr(os, step) else memory_snapshot
+owner = next(each for each in (os, durable_files, memory_snapshot) if hasattr(each, step))
 do, calls = getattr(owner, step), itertools.count(1)
 setattr(owner, step, lambda *args: os.kill(os.getpid(), signal.SIGKILL) if next(calls) == int(fatal_call) else do(*args))
 storage.save()

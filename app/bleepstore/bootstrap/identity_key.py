@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
-from bleepstore.util.file_modes import open_file
+from bleepstore.util import durable_files
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -34,7 +34,7 @@ def prepare_identity_key(config: Config, store: Store, warn: Callable[[str], obj
         return
     try:
         if not os.path.lexists(path):
-            _create_spare(path)
+            durable_files.replace(os.path.abspath(path), secrets.token_hex(SPARE_MIN_BYTES).encode())
         if not (spare := read_spare(path)):
             raise ValueError(f"{path} is unreadable, or has fewer than {SPARE_MIN_BYTES} characters")
         # Each node has its own spare, which could not open a key that another node creates later.
@@ -59,13 +59,3 @@ def _first_lost_key(store: Store) -> str:
     identities = store.identities()
     keys = () if all(identities.key.open_retired()) else identities.all(AccessKey)
     return next((key.name for key in keys if not identities.key.can_unseal(key.sealed, key.name)), "")
-
-
-def _create_spare(path: str) -> None:
-    from bleepstore.util.durable_files import sync_directory
-
-    temporary = f"{path}.new"
-    with open(open_file(temporary, os.O_WRONLY | os.O_TRUNC | os.O_SYNC), "wb") as file:
-        file.write(secrets.token_hex(SPARE_MIN_BYTES).encode())
-    os.rename(temporary, path)
-    sync_directory(os.path.dirname(os.path.abspath(path)))

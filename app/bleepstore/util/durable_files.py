@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import BinaryIO
 
 from bleepstore.util import file_modes, syscalls
 
@@ -20,8 +22,15 @@ def create(path: str, mode: int | None = None) -> int:
     return fd
 
 
-def replace(path: str, content: bytes, temporary: str = "") -> None:
-    """Replace a file's content durably and atomically, by writing the file `temporary` and renaming it to `path`.
+def replace(path: str, content: bytes, temporary: str = "", mode: int | None = None) -> None:
+    """Replace a file's content durably and atomically, as `replacing` does."""
+    with replacing(path, temporary, mode) as file:
+        file.write(content)
+
+
+@contextmanager
+def replacing(path: str, temporary: str = "", mode: int | None = None) -> Iterator[BinaryIO]:
+    """Yield the new file `temporary`, and then durably rename it to `path`. After an error, delete it instead.
 
     `temporary` is `PATH.new` by default, and must be on the same file system. What an interrupted call has left there
     is removed, so only one writer at a time may use that name.
@@ -29,11 +38,17 @@ def replace(path: str, content: bytes, temporary: str = "") -> None:
     temporary = temporary or f"{path}.new"
     with suppress(FileNotFoundError):
         os.unlink(temporary)
-    with open(create(temporary), "wb") as file:
-        file.write(content)
-        file.flush()
-        syscalls.fsync(file.fileno())
-    os.rename(temporary, path)
+    fd = create(temporary, mode)
+    try:
+        with open(fd, "wb") as file:
+            yield file
+            file.flush()
+            syscalls.fsync(fd)
+        os.rename(temporary, path)
+    except BaseException:
+        with suppress(OSError):
+            os.unlink(temporary)  # free the space, since the disk may be full
+        raise
     sync_directory(os.path.dirname(path))
 
 

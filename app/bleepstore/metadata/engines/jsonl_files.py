@@ -37,7 +37,7 @@ from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.group_commit import Commit
 from bleepstore.util import file_modes, syscalls
-from bleepstore.util.durable_files import sync_directory
+from bleepstore.util.durable_files import replacing, sync_directory
 
 _PREFIX: Final = "commits-"
 _SUFFIX: Final = ".jsonl"
@@ -171,20 +171,10 @@ class CommitFiles:
         """
         name = _name(number - 1)  # files are read in numerical order, and this one must precede the current file
         path = self._path(name)
-        try:
-            descriptor = file_modes.open_file(path + _UNFINISHED, os.O_WRONLY | os.O_TRUNC)
-            with open(descriptor, "wb") as file:
-                file.write(_COMPACTED + b"\n")
-                file.writelines(map(dump, groups))
-                file.flush()
-                syscalls.fsync(descriptor)
-                size_bytes = os.fstat(descriptor).st_size
-            os.rename(path + _UNFINISHED, path)
-        except OSError:
-            with suppress(OSError):
-                os.unlink(path + _UNFINISHED)  # free the space, since the disk may be full
-            raise
-        sync_directory(self.root)
+        with replacing(path, path + _UNFINISHED) as file:
+            file.write(_COMPACTED + b"\n")
+            file.writelines(map(dump, groups))
+            size_bytes = file.tell()
         for other in self._names():
             if other < name:
                 os.unlink(self._path(other))

@@ -17,7 +17,7 @@ from bleepstore.metadata.sqlite import checksums, snapshot
 from bleepstore.metadata.sqlite.connections import open_reader, retry_while_busy
 from bleepstore.metadata.sqlite.space import DiskSpace
 from bleepstore.metadata.sqlite.wal_check import open_without_log
-from bleepstore.util import durable_files, file_modes, safety_copies, syscalls
+from bleepstore.util import durable_files, file_modes, safety_copies
 from bleepstore.util.sizes import decimal_size
 from bleepstore.util.sqlite_files import file_size
 
@@ -84,7 +84,7 @@ def _make(database: str, space: DiskSpace, progress: Callable[[float], object]) 
     room_bytes = _require_room(database, space)
     with snapshot.copy(database, unfinished, space.bounds.wal_limit_bytes, _Syncer(unfinished, progress)) as copy:
         copy.verify()
-        _sync(unfinished)
+        durable_files.sync(unfinished)
         os.rename(unfinished, path := safety_copies.next_path(database))
         durable_files.sync_directory(os.path.dirname(path))
     for count, each in enumerate(reversed(_spare(database)), start=1):
@@ -127,14 +127,9 @@ class _Syncer:
         if not (size_bytes := file_size(self._path)) and not os.path.exists(self._path):
             raise ServiceUnavailable("The safety copy was given up, because a write needed its space.")
         if size_bytes - self._synced_bytes >= SYNC_EVERY_BYTES:
-            _sync(self._path)
+            durable_files.sync(self._path)
             self._synced_bytes = size_bytes
         self._progress(share)
-
-
-def _sync(path: str) -> None:
-    with open(path, "rb") as file:
-        syscalls.fsync(file.fileno())
 
 
 def _present_state(database: str) -> _State:

@@ -34,7 +34,7 @@ from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.open_files import OWN_SUFFIXES
 from bleepstore.metadata.sqlite.wal_check import open_without_log
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
-from bleepstore.util import file_modes, safety_copies, syscalls
+from bleepstore.util import durable_files, file_modes, safety_copies
 from bleepstore.util.sqlite_files import file_size, mark_damaged
 
 STEP_PAGES: Final = 1_024
@@ -299,9 +299,9 @@ def restore(
             replay(unfinished)
         migrate(unfinished)
         _prepare_restored(unfinished, edit_notes)
-        _sync(unfinished)
+        durable_files.sync(unfinished)
         os.rename(unfinished, path)
-        _sync(os.path.dirname(path) or ".")
+        durable_files.sync_directory(os.path.dirname(path) or ".")
     except (apsw.Error, OSError) as error:
         raise ServiceUnavailable(f"The metadata could not be restored to {path}: {error}") from error
     finally:
@@ -329,14 +329,6 @@ def _auxiliary_files(path: str) -> list[str]:
     """Return the paths of the auxiliary files that exist next to a database while it is in use."""
     ends = ("-wal", "-shm", "-journal", *OWN_SUFFIXES, ".ballast", ".spare", ".damage")
     return [f"{path}{end}" for end in ends]
-
-
-def _sync(path: str) -> None:
-    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        syscalls.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def _remove(path: str) -> None:

@@ -19,7 +19,6 @@ ignored if there is no snapshot.
 
 from __future__ import annotations
 
-import contextlib
 import os
 import re
 import secrets
@@ -34,8 +33,8 @@ from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import MARK_MAX_BYTES, MARK_NAME, PlaceGone
 from bleepstore.storage.local.files import as_s3_errors, exists, files, unlink
-from bleepstore.util import file_modes, syscalls
-from bleepstore.util.durable_files import create, sync_directory
+from bleepstore.util import file_modes
+from bleepstore.util.durable_files import replacing
 
 MAGIC: Final = b"bleepstore memory 1\n"
 READ_BYTES: Final = 1 << 20
@@ -147,17 +146,8 @@ class Snapshot:
         with as_s3_errors():
             if self._opened is None:
                 file_modes.make_directories(self._directory)
-            try:
-                with open(create(temporary), "wb") as file:
-                    write(file)
-                    file.flush()
-                    syscalls.fsync(file.fileno())
-                os.rename(temporary, path)
-            except BaseException:
-                with contextlib.suppress(OSError):
-                    os.unlink(temporary)
-                raise
-            sync_directory(self._directory)
+            with replacing(path, temporary) as file:
+                write(file)
 
     def _identity(self) -> tuple[int, int] | None:
         try:

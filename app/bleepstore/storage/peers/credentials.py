@@ -13,15 +13,15 @@ import hmac
 import json
 import os
 import re
+import secrets
 import ssl
 import subprocess
 import sys
-import tempfile
 from typing import Final, NamedTuple
 
 from bleepstore.config.model import Config
 from bleepstore.storage.local import files
-from bleepstore.util import file_modes, syscalls
+from bleepstore.util import durable_files, file_modes
 
 SERVER_NAME: Final = "bleepstore-node"  # the name in every node's certificate
 DERIVE_MAX_S: Final = 60
@@ -116,15 +116,5 @@ def _derive_certificates(secret: str) -> list[str]:
 
 
 def write_private(path: str, content: str) -> None:
-    """Create or replace a file atomically, with mode 0600."""
-    directory, name = os.path.split(path)
-    fd, temporary = tempfile.mkstemp(prefix=f"{name}.", dir=directory)
-    try:
-        with open(fd, "w", encoding="ascii") as file:
-            file_modes.inherit_owner(fd, directory)
-            file.write(content)
-            file.flush()
-            syscalls.fsync(fd)
-        os.rename(temporary, path)
-    finally:
-        files.unlink(temporary)
+    """Create or replace a file durably, with mode 0600. Several processes may do so at once."""
+    durable_files.replace(path, content.encode("ascii"), f"{path}.{secrets.token_hex(8)}", 0o600)
