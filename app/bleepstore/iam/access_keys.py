@@ -6,9 +6,9 @@ from bleepstore.core.identities import users
 from bleepstore.domain.identities import ARN_PREFIX, AccessKey, User
 from bleepstore.domain.identity_errors import NoSuchEntity, UnmodifiableEntity, ValidationError
 from bleepstore.domain.names import shown
+from bleepstore.domain.xml_text import element
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
-from bleepstore.s3.xml.text import element
 
 _STATES = {"Active": True, "Inactive": False}
 

@@ -10,9 +10,9 @@ from bleepstore.core.identities.condition_keys import BOUNDARY_KEY, POLICY_KEY
 from bleepstore.domain.identities import Group, PolicyTarget, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity
 from bleepstore.domain.names import shown
+from bleepstore.domain.xml_text import element
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
-from bleepstore.s3.xml.text import element
 
 View = Callable[[Call], str | None]
 

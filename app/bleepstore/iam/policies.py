@@ -14,10 +14,10 @@ from bleepstore.core.identities.transaction import check_name
 from bleepstore.domain.identities import Group, ManagedPolicy, PolicyTarget, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity, ValidationError
 from bleepstore.domain.names import shown
+from bleepstore.domain.xml_text import element, optional
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.runtime import paced
-from bleepstore.s3.xml.text import element, optional
 
 _VERSION = re.compile("v([0-9]{1,9})")
 _USAGES = ("", "PermissionsPolicy", "PermissionsBoundary")

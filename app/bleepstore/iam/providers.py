@@ -11,10 +11,10 @@ from bleepstore.core.identities import roles
 from bleepstore.domain.identities import Provider
 from bleepstore.domain.identity_errors import InvalidInput, LimitExceeded, ValidationError
 from bleepstore.domain.names import shown
+from bleepstore.domain.xml_text import element, escape
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.runtime import paced
-from bleepstore.s3.xml.text import element, escape
 
 URL_MAX_CHARS: Final = 255
 CLIENTS_MAX: Final = 100

@@ -12,8 +12,8 @@ from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Group, IdentityRecord, ManagedPolicy, PolicyTarget, PolicyVersion, Role, User
 from bleepstore.domain.types import Tags
+from bleepstore.domain.xml_text import boolean, element, optional
 from bleepstore.iam.call import Call
-from bleepstore.s3.xml.text import boolean, element, optional
 
 ITEMS_DEFAULT: Final = 100
 ITEMS_MAX: Final = 1_000

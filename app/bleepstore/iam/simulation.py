@@ -18,10 +18,10 @@ from bleepstore.domain.names import shown
 from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.policy.model import Policy, Verdict
 from bleepstore.domain.principals import Principal
+from bleepstore.domain.xml_text import element
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.runtime import Yielder, paced
-from bleepstore.s3.xml.text import element
 
 _SOURCE = re.compile(rf"{ARN_PREFIX}(user|group|role)/(?:[!-~]*/)?([^/]+)")
 _ACTION = re.compile("[A-Za-z0-9-]+:[A-Za-z0-9]+")

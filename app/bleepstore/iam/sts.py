@@ -14,6 +14,7 @@ from bleepstore.domain.errors import AccessDenied, S3Error
 from bleepstore.domain.identities import SESSION_ARN_PREFIX, Role
 from bleepstore.domain.identity_errors import InvalidIdentityToken, ValidationError
 from bleepstore.domain.names import ACCOUNT_ID, account_id_of
+from bleepstore.domain.xml_text import element
 from bleepstore.iam.call import Call
 from bleepstore.iam.sts_sessions import (
     DAY_S,
@@ -31,7 +32,6 @@ from bleepstore.iam.sts_sessions import (
     tags_of_token,
 )
 from bleepstore.iam.sts_trust import log_denial, may_assume, may_federate, warn_of_useless_session
-from bleepstore.s3.xml.text import element
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:

@@ -22,8 +22,8 @@ from bleepstore.domain.identities import Role
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.principals import Origin, PolicyLimits
 from bleepstore.domain.types import Tags
+from bleepstore.domain.xml_text import element
 from bleepstore.iam.call import Call
-from bleepstore.s3.xml.text import element
 
 HOUR_S: Final = 3_600
 DAY_S: Final = 24 * HOUR_S

@@ -21,6 +21,7 @@ from typing import Final
 from bleepstore.domain.errors import S3Error, S3NotImplemented
 from bleepstore.domain.identity_errors import SessionMayNotCallIam
 from bleepstore.domain.names import shown
+from bleepstore.domain.xml_text import element
 from bleepstore.iam.actions import ACTIONS
 from bleepstore.iam.call import Call, InvalidAction, MissingAuthenticationToken, read_parameters
 from bleepstore.s3.parsing.body import read_all
@@ -28,7 +29,6 @@ from bleepstore.s3.request import S3Request, S3Response, Target
 from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.s3.routing.rule import Level, Needs, Rule
 from bleepstore.s3.routing.target import parse_query
-from bleepstore.s3.xml.text import element
 
 BODY_MAX_BYTES: Final = 256 << 10
 NAMESPACES: Final = {

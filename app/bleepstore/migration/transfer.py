@@ -20,15 +20,14 @@ from bleepstore import runtime
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES
 from bleepstore.domain import digests
 from bleepstore.domain.dates import exact_time
-from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import HOST_ID
 from bleepstore.domain.replication_state import MIGRATED_HEADER
 from bleepstore.migration.journal import Journal
 from bleepstore.migration.service import Service, patiently
 from bleepstore.migration.versions import ACCEPT_GZIP, METADATA, Listed, read_properties, read_stored
 from bleepstore.replication.headers import ENCRYPTION, Headers
-from bleepstore.replication.remote import PARTS_AT_ONCE, REPLICA, REPLICATING, completion
-from bleepstore.s3_client.client import Download, Pairs, Response, Stream
+from bleepstore.replication.remote import REPLICA, REPLICATING
+from bleepstore.s3_client.client import PARTS_AT_ONCE, Download, Pairs, Response, Stream
 from bleepstore.s3_client.errors import Rejected
 from bleepstore.s3_client.listing import ENCODED
 
@@ -105,16 +104,16 @@ class Transfer:
         if self._is_from_bleepstore and len(sizes) == 1 and self._may_come_from_origin():
             self.reads_twice = True
         if not self._checksums or len(sizes) != self._count:
-            return upload(first, last, None)
+            return upload(first, last)
         name, value = self._checksums[0]
         if self._is_from_bleepstore and self._checksum_type == digests.FULL_OBJECT and "crc" not in name:
             self.differences.add("Lacks its checksum, which an object with parts cannot have")
-            return upload(first, last, None)
+            return upload(first, last)
 
         def with_checksum(kind: str) -> str:
             described = [("x-amz-checksum-algorithm", _CHECKSUMS[name]), ("x-amz-checksum-type", kind)]
             expected = value.partition("-")[0] + (f"-{len(sizes)}" if kind == digests.COMPOSITE else "")
-            return upload([*first, *described], [*last, (name, expected)], _CHECKSUMS[name])
+            return upload([*first, *described], [*last, (name, expected)])
 
         *likely, other = self._checksum_types(name, value)
         for kind in likely:
@@ -139,39 +138,32 @@ class Transfer:
         return [digests.COMPOSITE, digests.FULL_OBJECT]
 
     def _upload(
-        self,
-        query: Pairs,
-        sizes: list[int],
-        before_commit: Callable[[], None],
-        first: Headers,
-        last: Headers,
-        algorithm: str | None,
+        self, query: Pairs, sizes: list[int], before_commit: Callable[[], None], first: Headers, last: Headers
     ) -> str:
-        key = self._version.key
-        request = self._here.client.request
-        upload_id = request("POST", key, [("uploads", ""), *query], first).text("UploadId")
-        self._journal.put(_uploads_area(self._here), key, upload_id, True)
-        upload, starts = [("uploadId", upload_id)], [0, *accumulate(sizes)]
+        key, area, starts = self._version.key, _uploads_area(self._here), [0, *accumulate(sizes)]
 
-        def send(index: int) -> Response:
-            part = [*upload, ("partNumber", str(index + 1))]
+        def send(index: int, part: Pairs) -> Response:
             digest = patiently(partial(self._digest, starts[index], sizes[index])) if self.reads_twice else b""
             stored = patiently(partial(self._put, part, REPLICATING, starts[index], sizes[index], digest))
             self._advance(sizes[index])
             return stored
 
-        try:
-            parts = runtime.gather([partial(send, index) for index in range(len(sizes))], PARTS_AT_ONCE)
+        def check(parts: list[Response]) -> None:
             self._verify([each.headers["etag"].strip('"') for each in parts])
             before_commit()
-            body = completion(dict(enumerate(parts, 1)), algorithm)
-            etag = request("POST", key, upload, [*REPLICATING, *last], body).text("ETag")
-        except S3Error:
-            with suppress(S3Error):
-                _abort(self._here, self._journal, key, upload_id)
-            raise
-        self._journal.forget(_uploads_area(self._here), key, upload_id)
-        return etag.strip('"')
+
+        stored = self._here.client.upload_parts(
+            key,
+            query,
+            {index + 1: partial(send, index) for index in range(len(sizes))},
+            first=first,
+            last=[*REPLICATING, *last],
+            abort_headers=REPLICATING,
+            before_commit=check,
+            on_begin=lambda upload_id: self._journal.put(area, key, upload_id, True),
+            on_end=partial(self._journal.forget, area, key),
+        )
+        return stored.text("ETag").strip('"')
 
     def _part_sizes(self) -> list[int]:
         version = self._version
@@ -229,7 +221,8 @@ def abort_interrupted(here: Service, journal: Journal) -> None:
     """Abort the uploads that a killed run has left open."""
     for key in journal.names(_uploads_area(here)):
         for upload_id in journal.parts(_uploads_area(here), key):
-            _abort(here, journal, key, upload_id)
+            here.client.abort_upload(key, upload_id, REPLICATING)
+            journal.forget(_uploads_area(here), key, upload_id)
 
 
 def abort_all(here: Service) -> None:
@@ -237,12 +230,6 @@ def abort_all(here: Service) -> None:
     page = here.get(query=[("uploads", ""), ENCODED])
     for key, upload_id in zip(page.texts("Key"), page.texts("UploadId"), strict=True):
         here.client.request("DELETE", unquote_plus(key), [("uploadId", upload_id)], REPLICATING)
-
-
-def _abort(here: Service, journal: Journal, key: str, upload_id: str) -> None:
-    with suppress(Rejected):  # it was completed
-        here.client.request("DELETE", key, [("uploadId", upload_id)], REPLICATING)
-    journal.forget(_uploads_area(here), key, upload_id)
 
 
 def _uploads_area(here: Service) -> str:

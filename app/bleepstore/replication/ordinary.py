@@ -7,7 +7,6 @@ from collections.abc import Collection
 from fnmatch import fnmatchcase
 from functools import partial
 from hashlib import md5
-from html import escape
 from typing import Final
 
 from bleepstore.domain.config.replication import Rule
@@ -16,9 +15,10 @@ from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.names import is_seed_id
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import NULL_VERSION, Version
+from bleepstore.domain.xml_text import element, nested, tag_elements
 from bleepstore.replication import comparison, headers, pieces
 from bleepstore.replication.destination import Found, Unfit, lock_for
-from bleepstore.replication.remote import NO_ACLS, VERSION_ID, RemoteBucket, element
+from bleepstore.replication.remote import NO_ACLS, VERSION_ID, RemoteBucket
 from bleepstore.s3_client.client import Pairs
 from bleepstore.s3_client.errors import Rejected
 
@@ -53,15 +53,14 @@ class OrdinaryBucket(RemoteBucket):
             raise Rejected("the replica is at the target's former address")
         put = partial(self._put_document, version.key, copy_id)
         if "tags" in subjects:
-            tags = (element("Tag", element("Key", escape(k)), element("Value", escape(v))) for k, v in version.tags)
-            put("tagging", element("Tagging", element("TagSet", *tags)))
+            put("tagging", f"<Tagging><TagSet>{tag_elements(version.tags)}</TagSet></Tagging>")
         lock = self._active(lock_for(version, subjects))
         if lock.legal_hold is not None:
-            put("legal-hold", element("LegalHold", element("Status", "ON" if lock.legal_hold else "OFF")))
+            put("legal-hold", nested("LegalHold", element("Status", "ON" if lock.legal_hold else "OFF")))
         if lock.mode is not None and lock.until_ms is not None:
             until = element("RetainUntilDate", iso_date(lock.until_ms))
             try:
-                put("retention", element("Retention", element("Mode", lock.mode), until))
+                put("retention", nested("Retention", element("Mode", lock.mode), until))
             except Rejected:  # which is in order if the replica's own retention is stronger
                 found = self.describe(version, copy_id)
                 if found is None or comparison.lacks_retention(version, found, self._store.now_ms()):

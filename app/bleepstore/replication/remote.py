@@ -7,17 +7,15 @@ from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from html import escape
 from typing import TYPE_CHECKING, Final
 
-from bleepstore import runtime
 from bleepstore.auth.canonical import encode_path
 from bleepstore.core.store import Store
 from bleepstore.domain import digests, object_lock
 from bleepstore.domain.config.replication import Rule
 from bleepstore.domain.dates import exact_time, parse_date
 from bleepstore.domain.encryption import SSE_C
-from bleepstore.domain.errors import NoSuchUpload, S3Error
+from bleepstore.domain.errors import NoSuchUpload
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import NULL_VERSION, Bucket, Tags, Version
 from bleepstore.metadata import properties
@@ -34,7 +32,6 @@ if TYPE_CHECKING:
 else:
     origin_check = LazyModule("bleepstore.replication.origin_check")
 
-PARTS_AT_ONCE: Final = 4
 ORIGINS_CHECKED_EVERY_S: Final = 30.0  # and after each of the operator's commands for an origin
 VERSION_ID: Final = "x-amz-version-id"
 PROBE_KEY: Final = "bleepstore-replication-probe"
@@ -140,20 +137,8 @@ class RemoteBucket(Destination):
         """Store an object. The headers `first` go with the first request, and `last` with the one that commits."""
         if not parts[0].number:
             return self._put_piece(key, parts[0], query, first + [each for each in last if each not in first])
-        upload = [("uploadId", self._client.request("POST", key, [("uploads", ""), *query], first).text("UploadId"))]
-
-        def send(part: Piece) -> tuple[int, Response]:
-            numbered = [*upload, ("partNumber", str(part.number))]
-            return part.number, self._put_piece(key, part, numbered, self._upload_headers)
-
-        try:
-            stored = runtime.gather([partial(send, part) for part in parts], PARTS_AT_ONCE)
-            body = completion(dict(stored), dict(first).get("x-amz-checksum-algorithm"))
-            return self._client.request("POST", key, upload, last, body)
-        except S3Error:
-            with suppress(S3Error):
-                self._client.request("DELETE", key, upload, self._upload_headers)
-            raise
+        sends = {part.number: partial(self._put_piece, key, part, given=self._upload_headers) for part in parts}
+        return self._client.upload_parts(key, query, sends, first=first, last=last, abort_headers=self._upload_headers)
 
     def _put_piece(self, key: str, piece: Piece, query: Pairs, given: Pairs) -> Response:
         body, digest = pieces.body_of(self._store, piece)
@@ -226,21 +211,6 @@ def send_marker(client: Client, key: str, version_id: str, modified_ms: int, con
     """Store the replica of a delete marker."""
     marker = [("x-minio-source-mtime", exact_time(modified_ms)), ("x-minio-source-deletemarker", "true")]
     client.request("DELETE", key, [("versionId", version_id)], [*REPLICA, *marker, *conditions])
-
-
-def completion(parts: dict[int, Response], algorithm: str | None) -> bytes:
-    """Return the body of CompleteMultipartUpload, given the response to each part by its number."""
-    listed = []
-    for number, stored in parts.items():
-        fields = {"PartNumber": str(number), "ETag": stored.headers.get("etag", "")}
-        if algorithm and (checksum := stored.headers.get(digests.header_name(algorithm))):
-            fields[digests.element_name(algorithm)] = checksum
-        listed.append(element("Part", *(element(name, escape(text)) for name, text in fields.items())))
-    return element("CompleteMultipartUpload", *listed).encode()
-
-
-def element(name: str, *content: str) -> str:
-    return f"<{name}>{''.join(content)}</{name}>"
 
 
 def _versioning(client: Client) -> Response:

@@ -18,13 +18,13 @@ from bleepstore.domain.errors import AccessDenied, InvalidArgument
 from bleepstore.domain.header_text import text_of
 from bleepstore.domain.names import capitalised
 from bleepstore.domain.types import Listed, Page, Version
+from bleepstore.domain.xml_text import element
 from bleepstore.runtime import paced
 from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.parsing.encryption import encryption_headers
 from bleepstore.s3.parsing.headers import DEFAULT_STORAGE_CLASS
 from bleepstore.s3.parsing.lock_headers import HOLD, MODE, UNTIL
 from bleepstore.s3.request import S3Request
-from bleepstore.s3.xml.text import element
 
 Entry = TypeVar("Entry", bound=Listed)
 

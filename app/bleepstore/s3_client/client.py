@@ -10,7 +10,7 @@ import re
 import socket
 import ssl
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from copy import copy
 from functools import lru_cache, partial
@@ -23,6 +23,9 @@ from bleepstore.auth.credentials import Scope, write_timestamp
 from bleepstore.auth.signing import authorization
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
+from bleepstore.domain import digests
+from bleepstore.domain.errors import S3Error
+from bleepstore.domain.xml_text import element, nested, optional
 from bleepstore.s3_client.errors import Rejected, Unavailable
 from bleepstore.util import xml_reader
 from bleepstore.util.http_client import Connection, Head, dial, needs_writing
@@ -33,6 +36,7 @@ SILENCE_MAX_S: Final = 120.0  # a service may need this long to complete a multi
 CONTINUE_MAX_S: Final = 1.0  # some proxies never send "100 Continue", and wait for the body (RFC 9110, 10.1.1)
 IDLE_MAX_S: Final = 15.0  # a firewall may silently forget an older connection
 CONNECTING_MAX: Final = 4  # threads that resolve the name and shake hands
+PARTS_AT_ONCE: Final = 4
 RESPONSE_MAX_BYTES: Final = 1 << 20
 REASON_MAX_CHARS: Final = 300
 # These statuses say nothing about the object. Status 500 may, so the sender limits the attempts after it.
@@ -200,6 +204,47 @@ class Client:
             raise _error_in(download.whole())
         return download
 
+    def upload_parts(
+        self,
+        key: str,
+        query: Pairs,
+        parts: Mapping[int, Callable[[Pairs], Response]],
+        *,
+        first: Pairs,
+        last: Pairs,
+        abort_headers: Pairs,
+        before_commit: Callable[[list[Response]], object] = lambda _: None,
+        on_begin: Callable[[str], object] = lambda _: None,
+        on_end: Callable[[str], object] = lambda _: None,
+    ) -> Response:
+        """Store an object with a multipart upload. After an S3Error, try to abort the upload, and raise that error.
+
+        `parts` has a function for each part number, which sends the part with the given query. The headers `first` go
+        with the first request, and `last` with the one that commits. `on_begin` gets the upload's id, and so does
+        `on_end` once the upload is known to be completed or aborted.
+        """
+        upload_id = self.request("POST", key, [("uploads", ""), *query], first).text("UploadId")
+        on_begin(upload_id)
+        upload = [("uploadId", upload_id)]
+        try:
+            sends = [partial(send, [*upload, ("partNumber", str(number))]) for number, send in parts.items()]
+            stored = runtime.gather(sends, PARTS_AT_ONCE)
+            before_commit(stored)
+            algorithm = dict(first).get("x-amz-checksum-algorithm", "")
+            listed = (_listed_part(*each, algorithm) for each in zip(parts, stored, strict=True))
+            response = self.request("POST", key, upload, last, nested("CompleteMultipartUpload", *listed).encode())
+        except S3Error:
+            with suppress(S3Error):
+                self.abort_upload(key, upload_id, abort_headers)
+                on_end(upload_id)
+            raise
+        on_end(upload_id)
+        return response
+
+    def abort_upload(self, key: str, upload_id: str, headers: Pairs) -> None:
+        with suppress(Rejected):  # it was completed
+            self.request("DELETE", key, [("uploadId", upload_id)], headers)
+
     def close(self) -> None:
         while self._idle:
             self._idle.pop()[0].close()
@@ -280,6 +325,13 @@ class _Contexts:
         except ConfigError as error:  # the files may be half renewed
             raise Unavailable(str(error)) from None
         return self._tls
+
+
+def _listed_part(number: int, stored: Response, algorithm: str) -> str:
+    checksum = optional(
+        digests.element_name(algorithm), algorithm and stored.headers.get(digests.header_name(algorithm))
+    )
+    return nested("Part", element("PartNumber", str(number)), element("ETag", stored.headers.get("etag", "")), checksum)
 
 
 def _error_in(response: Response) -> Unavailable | Rejected:

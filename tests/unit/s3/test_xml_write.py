@@ -26,8 +26,9 @@ from bleepstore.domain.types import (
     Versioning,
     VersionQuery,
 )
+from bleepstore.domain.xml_text import escape
 from bleepstore.s3 import xml
-from bleepstore.s3.xml.text import TOGETHER_MAX_BYTES, escape, key_text, key_texts, url_encoded
+from bleepstore.s3.xml.listings import TOGETHER_MAX_BYTES, key_text, key_texts, url_encoded
 from tests.support.cases import for_each
 from tests.unit.s3.listed_versions import CRC, ETAG, NOON_MS, PEOPLE, version
 

@@ -10,7 +10,7 @@ from bleepstore.domain.dates import parse_date
 from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.domain.names import shown
 from bleepstore.domain.types import Tags
-from bleepstore.s3.xml.text import escape
+from bleepstore.domain.xml_text import escape
 from bleepstore.s3.xml.tree import Element
 
 _BUCKET_ARN = re.compile(r"arn:[^:]+:s3:::([a-z0-9.-]{3,63})")

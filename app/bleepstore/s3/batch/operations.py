@@ -17,6 +17,7 @@ from bleepstore.domain.dates import http_date
 from bleepstore.domain.errors import MalformedXML
 from bleepstore.domain.names import shown
 from bleepstore.domain.tags import validate_tags
+from bleepstore.domain.xml_text import document, element
 from bleepstore.s3 import xml
 from bleepstore.s3.batch import elements
 from bleepstore.s3.batch.elements import choice, flag, members, need, only, optional
@@ -24,7 +25,6 @@ from bleepstore.s3.parsing.headers import acl_from_headers, checksum_algorithm, 
 from bleepstore.s3.parsing.lock_headers import lock_in_headers
 from bleepstore.s3.request import Headers
 from bleepstore.s3.xml import object_lock
-from bleepstore.s3.xml.text import document, element
 from bleepstore.s3.xml.tree import Element
 
 Header = tuple[str, str]

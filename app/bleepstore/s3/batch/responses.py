@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from bleepstore.domain.batch import Counts, Job
 from bleepstore.domain.dates import iso_date
+from bleepstore.domain.xml_text import HEAD, boolean, element, optional
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.xml.control import NAMESPACE
-from bleepstore.s3.xml.text import HEAD, boolean, element, optional
 
 
 def result(request: S3Request, *fragments: str) -> S3Response:

@@ -25,6 +25,7 @@ from bleepstore.domain.errors import AccessDenied, InvalidTag, NoSuchBucket, S3N
 from bleepstore.domain.names import ACCOUNT_ID, shown
 from bleepstore.domain.tags import validate_tags
 from bleepstore.domain.types import Tags
+from bleepstore.domain.xml_text import element, optional, tag_elements
 from bleepstore.jobs.batch import progress, records, roles
 from bleepstore.s3.batch import definitions, elements, permissions, responses
 from bleepstore.s3.batch.permissions import EVERYTHING, Keys
@@ -33,7 +34,6 @@ from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Rule
 from bleepstore.s3.routing.target import CONTROL_PREFIX, query_items
-from bleepstore.s3.xml.text import element, optional, tag_elements
 from bleepstore.s3.xml.tree import Element, parse
 
 REQUEST_MAX_BYTES: Final = 32 << 10

@@ -6,9 +6,9 @@ from bleepstore.domain import acl
 from bleepstore.domain.acl import GRANTS_MAX, Grant, GranteeType, Permission
 from bleepstore.domain.config.access_logs import Configuration, KeyFormat
 from bleepstore.domain.errors import InvalidArgument, MalformedXML, UnresolvableGrantByEmailAddress
+from bleepstore.domain.xml_text import Directory, document, element
 from bleepstore.s3.xml.documents import grant_element
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import Directory, document, element
 from bleepstore.s3.xml.tree import Element, parse
 
 _PERMISSIONS = {each.value: each for each in (Permission.FULL_CONTROL, Permission.READ, Permission.WRITE)}

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.types import Version
-from bleepstore.s3.xml.text import document, element, etag_element, optional
+from bleepstore.domain.xml_text import document, element, etag_element, optional
 
 
 def put_object_annotation_output(version: Version, name: str) -> bytes:

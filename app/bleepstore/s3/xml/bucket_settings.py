@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Container
 
 from bleepstore.domain.errors import MalformedXML
+from bleepstore.domain.xml_text import document, element, optional
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import document, element, optional
 from bleepstore.s3.xml.tree import parse
 
 

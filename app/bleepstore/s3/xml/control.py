@@ -5,8 +5,8 @@ from __future__ import annotations
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.domain.tags import BUCKET_TAGS_MAX
 from bleepstore.domain.types import Tags
+from bleepstore.domain.xml_text import HEAD, element, escape, tag_elements
 from bleepstore.s3.xml.read import read_tags
-from bleepstore.s3.xml.text import HEAD, element, escape, tag_elements
 from bleepstore.s3.xml.tree import parse
 
 NAMESPACE = "http://awss3control.amazonaws.com/doc/2018-08-20/"

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 
 from bleepstore.domain.config.cors import Rule
 from bleepstore.domain.errors import MalformedXML
+from bleepstore.domain.xml_text import document, element, given, nested, optional
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import document, element, given, nested, optional
 from bleepstore.s3.xml.tree import Element, parse
 
 _RULE_ELEMENTS = frozenset({"ID", "AllowedHeader", "AllowedMethod", "AllowedOrigin", "ExposeHeader", "MaxAgeSeconds"})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bleepstore.domain.acl import Acl, Grant, GranteeType
 from bleepstore.domain.types import Tags, Versioning
-from bleepstore.s3.xml.text import Directory, document, element, optional, person, tag_elements
+from bleepstore.domain.xml_text import Directory, document, element, optional, person, tag_elements
 
 _SCHEMA_INSTANCE = "http://www.w3.org/2001/XMLSchema-instance"
 

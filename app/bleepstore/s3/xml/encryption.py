@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from bleepstore.domain.encryption import SSE_C, SSE_KMS, SSE_S3, Configuration
 from bleepstore.domain.errors import InvalidArgument, MalformedXML, S3NotImplemented
+from bleepstore.domain.xml_text import boolean, document, element, optional
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import boolean, document, element, optional
 from bleepstore.s3.xml.tree import Element, parse
 
 

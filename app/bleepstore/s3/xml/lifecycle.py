@@ -8,8 +8,8 @@ import secrets
 from bleepstore.domain.config.lifecycle import ALL_CLASSES, Configuration, Filter, Rule, Transition, naming_rule
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.errors import MalformedXML, S3NotImplemented
+from bleepstore.domain.xml_text import boolean, document, element, given, nested, tag_elements
 from bleepstore.s3.xml import lifecycle_json
-from bleepstore.s3.xml.text import boolean, document, element, given, nested, tag_elements
 from bleepstore.s3.xml.tree import Element, parse
 
 LIFECYCLE_MAX_BYTES = 2 << 20  # enough for 1,000 rules with long prefixes and ten tags each

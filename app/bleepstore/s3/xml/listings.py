@@ -6,9 +6,11 @@ key markers are then URL-encoded. Tokens and ids never are.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Sequence
 from functools import cache, lru_cache
 from itertools import islice, repeat
+from urllib.parse import quote
 
 from bleepstore.domain.dates import iso_date, iso_dates
 from bleepstore.domain.types import (
@@ -23,8 +25,7 @@ from bleepstore.domain.types import (
     Version,
     VersionQuery,
 )
-from bleepstore.runtime import paced
-from bleepstore.s3.xml.text import (
+from bleepstore.domain.xml_text import (
     Directory,
     boolean,
     checksum_elements,
@@ -32,13 +33,20 @@ from bleepstore.s3.xml.text import (
     element,
     escape,
     etag_element,
-    key_text,
-    key_texts,
     optional,
     person,
 )
+from bleepstore.runtime import paced
 
 BUCKETS_PER_BATCH = 1000
+
+_URL_SAFE = re.compile(r"[A-Za-z0-9._~/-]*")
+
+# The bytes that need no URL encoding, for checking many names at once.
+_URL_SAFE_BYTES = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._~/-"
+# The maximum total size of names escaped in one batch. Longer lists are split, so that other requests can run.
+TOGETHER_MAX_BYTES = 128 << 10
+_PLAIN_BYTES = bytes(byte for byte in range(0x20, 0x7F) if escape(chr(byte)) == chr(byte))
 
 
 def list_all_my_buckets_result(
@@ -330,3 +338,34 @@ def _people(name: str, directory: Directory) -> Callable[[str], str]:
     The function caches its result for each user id.
     """
     return cache(lambda user_id: person(name, user_id, directory))
+
+
+def url_encoded(text: str) -> str:
+    """Encode a name for encoding-type=url: a space becomes "%20", "+" becomes "%2B", and "/" is unchanged."""
+    return text if _URL_SAFE.fullmatch(text) else quote(text, safe="/")
+
+
+def key_text(text: str, encode: bool) -> str:
+    return url_encoded(text) if encode else escape(text)
+
+
+def key_texts(texts: Sequence[str], encode: bool) -> Sequence[str]:
+    """Escape many object keys for XML, or URL-encode them if `encode` is true.
+
+    This is much faster than calling `key_text` for each key, because all the keys are scanned in one pass.
+    """
+    # Join the names with NUL. If the result has more NULs than separators, one of the names contains a NUL.
+    joined = "\0".join(texts).encode()
+    odd = joined.translate(None, _URL_SAFE_BYTES if encode else _PLAIN_BYTES)
+    ends = len(texts) - 1
+    if len(odd) == ends and odd.count(b"\0") == ends:
+        return texts
+    if len(joined) > TOGETHER_MAX_BYTES and ends:
+        step = len(texts) * TOGETHER_MAX_BYTES // len(joined) or 1
+        return [text for at in paced(range(0, len(texts), step)) for text in key_texts(texts[at : at + step], encode)]
+    if not encode or odd.count(b"\0") != ends:
+        return [key_text(text, encode) for text in texts]
+    # Replace "%" first, because the other escape sequences contain it.
+    for byte in sorted({*odd} - {0}, key=lambda byte: byte != 0x25):
+        joined = joined.replace(bytes((byte,)), b"%%%02X" % byte)
+    return joined.decode().split("\0")

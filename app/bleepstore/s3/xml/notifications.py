@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from bleepstore.domain.config.notifications import FUNCTION, QUEUE, TOPIC, Rule, check_rules, new_rule, without_repeats
 from bleepstore.domain.errors import MalformedXML, S3NotImplemented
+from bleepstore.domain.xml_text import document, element, nested
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import document, element, nested
 from bleepstore.s3.xml.tree import Element, parse
 
 ELEMENTS_MAX = 10_000  # enough for the most rules, each with every event

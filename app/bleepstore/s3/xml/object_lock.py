@@ -5,8 +5,8 @@ from __future__ import annotations
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import MalformedXML, S3NotImplemented
 from bleepstore.domain.object_lock import MODES, Configuration, Retention
+from bleepstore.domain.xml_text import document, element
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import document, element
 from bleepstore.s3.xml.tree import Element, parse
 
 NUMBER_DIGITS_MAX = 9

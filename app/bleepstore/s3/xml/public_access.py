@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from bleepstore.domain.config.public_access import SWITCHES, PublicAccessBlock
 from bleepstore.domain.errors import InvalidRequest
+from bleepstore.domain.xml_text import boolean, document
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.read import read_boolean
-from bleepstore.s3.xml.text import boolean, document
 from bleepstore.s3.xml.tree import parse
 
 

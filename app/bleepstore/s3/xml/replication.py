@@ -8,7 +8,7 @@ import secrets
 from bleepstore.domain.config.replication import Configuration, Destination, Rule
 from bleepstore.domain.errors import MalformedXML
 from bleepstore.domain.tags import validate_tags
-from bleepstore.s3.xml.text import document, element, given, nested, optional, tag_elements
+from bleepstore.domain.xml_text import document, element, given, nested, optional, tag_elements
 from bleepstore.s3.xml.tree import Element, parse
 
 REPLICATION_MAX_BYTES = 2 << 20

@@ -20,8 +20,8 @@ from bleepstore.domain.encryption import SSE_KMS, SSE_S3
 from bleepstore.domain.errors import InvalidArgument, MalformedXML, S3NotImplemented
 from bleepstore.domain.names import KEY_MAX_BYTES
 from bleepstore.domain.tags import validate_tags
+from bleepstore.domain.xml_text import boolean, document, element, given, nested, optional, tag_elements
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import boolean, document, element, given, nested, optional, tag_elements
 from bleepstore.s3.xml.tree import Element, parse
 
 _ID: Final = re.compile(r"[A-Za-z0-9._-]{1,64}")

@@ -8,8 +8,17 @@ from dataclasses import dataclass
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import Checksum, Part, Upload, Version
+from bleepstore.domain.xml_text import (
+    HEAD,
+    boolean,
+    checksum_elements,
+    document,
+    element,
+    escape,
+    etag_element,
+    optional,
+)
 from bleepstore.runtime import paced
-from bleepstore.s3.xml.text import HEAD, boolean, checksum_elements, document, element, escape, etag_element, optional
 
 
 @dataclass(frozen=True, slots=True)

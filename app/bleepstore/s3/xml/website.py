@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from bleepstore.domain.config.website import Configuration, Redirect, Rule
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest, MalformedXML
+from bleepstore.domain.xml_text import document, element, given, nested, optional
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
-from bleepstore.s3.xml.text import document, element, given, nested, optional
 from bleepstore.s3.xml.tree import Element, parse
 
 

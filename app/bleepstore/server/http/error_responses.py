@@ -7,6 +7,7 @@ from http import HTTPStatus
 from bleepstore.domain.dates import http_date
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import HOST_ID, new_request_id
+from bleepstore.domain.xml_text import HEAD, element
 from bleepstore.runtime import now_ms
 
 SERVER_NAME = "BleepStore"
@@ -22,9 +23,8 @@ def render_error(error: S3Error, *, resource: str = "/", with_body: bool = True)
     """
     request_id = new_request_id()
     document = (
-        '<?xml version="1.0" encoding="UTF-8"?>\n'
-        f"<Error><Code>{error.code}</Code><Message>{_escaped(error.message)}</Message>"
-        f"<Resource>{_escaped(resource[:_RESOURCE_MAX_CHARS])}</Resource>"
+        f"{HEAD}<Error><Code>{error.code}</Code>{element('Message', error.message)}"
+        f"{element('Resource', resource[:_RESOURCE_MAX_CHARS])}"
         f"<RequestId>{request_id}</RequestId><HostId>{HOST_ID}</HostId></Error>"
     ).encode()
     own = "".join([f"{name}: {value}\r\n" for name, value in error.headers])
@@ -39,11 +39,3 @@ def render_error(error: S3Error, *, resource: str = "/", with_body: bool = True)
         f"x-amz-id-2: {HOST_ID}\r\n\r\n"
     ).encode("ascii")
     return head + document if with_body else head
-
-
-def _escaped(text: str) -> str:
-    """Escape text for the content of an XML element.
-
-    The standard library's escape function is avoided because its module imports an HTTP client.
-    """
-    return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")

@@ -8,13 +8,13 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
-from xml.sax.saxutils import escape
 
 from bleepstore.config import ConfigError
 from bleepstore.config.minio.take_over_record import activity_ns
 from bleepstore.config.state_file.schema import Entry
 from bleepstore.config.values.keys import MasterKey
 from bleepstore.domain.dates import exact_time
+from bleepstore.domain.xml_text import escape
 from bleepstore.migration.minio.volume import buckets, identities, server_settings
 from bleepstore.migration.minio.volume.catalog import Catalog
 from bleepstore.migration.minio.volume.drives import Drives
