@@ -18,7 +18,7 @@ from bleepstore.migration.versions import CUSTOMER_KEY, Listed, Properties, enco
 from bleepstore.replication import headers
 from bleepstore.s3_client.client import Pairs
 from bleepstore.s3_client.errors import Rejected
-from bleepstore.s3_client.listing import ENCODED, NO_CONTINUATION, Item, ListingPage
+from bleepstore.s3_client.listing import ENCODED, Item, ListingPage, all_pages
 from bleepstore.util.xml_reader import parse
 
 POLL_S: Final = 0.01
@@ -68,21 +68,15 @@ def listed(bucket: Service, *query: tuple[str, str]) -> Iterator[Listed]:
 
 def pages(bucket: Service, *query: tuple[str, str]) -> Iterator[Page]:
     """Yield all pages of a listing. Raises: Unavailable, Rejected, and NoVersions before the first page."""
-    query, seen = (*query, ENCODED), set[int]()
+    query = (*query, ENCODED)
+    found = all_pages(lambda markers: _page(bucket, [*query, *markers]) if markers else _first_page(bucket, query))
+    fetch: Callable[[], ListingPage | None] = partial(next, found, None)
+    following = fetch
     with _reading(bucket):
-        page: Element | None = _first_page(bucket, query)
-        while page is not None:
-            found = ListingPage(page)
-            is_last, markers = found.is_last, found.markers
-            fetch = partial(_page, bucket, [*query, *markers])
+        while (page := following()) is not None:
             # The service lists while this page is read. A caller with a prefix rarely needs another page.
-            following = fetch if is_last or "prefix" in dict(query) else _begun(fetch)
-            yield Page([_version(each) for each in found.items()], found.folders(), is_last)
-            if is_last:
-                return
-            page = None if hash(markers) in seen else following()
-            seen.add(hash(markers))
-        raise ValueError(NO_CONTINUATION)
+            following = fetch if page.is_last or "prefix" in dict(query) else _begun(fetch)
+            yield Page([_version(each) for each in page.items()], page.folders(), page.is_last)
 
 
 @contextmanager
@@ -120,9 +114,9 @@ def _page(bucket: Service, query: Pairs) -> Element:
     return parse(bucket.get(query=query).body)
 
 
-def _begun(fetch: Callable[[], Element | None]) -> Callable[[], Element | None]:
+def _begun(fetch: Callable[[], ListingPage | None]) -> Callable[[], ListingPage | None]:
     """Start a call in the background, and return a function that waits for its outcome."""
-    outcome: Future[Element | None] = Future()
+    outcome: Future[ListingPage | None] = Future()
 
     def run() -> None:
         try:
@@ -130,7 +124,7 @@ def _begun(fetch: Callable[[], Element | None]) -> Callable[[], Element | None]:
         except Exception as error:
             outcome.set_exception(error)
 
-    def wait() -> Element | None:
+    def wait() -> ListingPage | None:
         while not outcome.done():
             runtime.sleep(POLL_S)
         return outcome.result()

@@ -1,14 +1,16 @@
-"""Reads one page of ListObjectsV2 or ListObjectVersions."""
+"""Reads the pages of ListObjectsV2 or ListObjectVersions."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import datetime
 from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import unquote_plus
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
+
+    from bleepstore.s3_client.client import Pairs
 
 OBJECTS: Final = ("list-type", "2")
 ENCODED: Final = ("encoding-type", "url")  # XML cannot hold every key
@@ -57,3 +59,16 @@ class ListingPage:
 
     def _decode(self, text: str) -> str:
         return unquote_plus(text, errors=self._errors) if self._is_encoded else text
+
+
+def all_pages(fetch: Callable[[Pairs], _Element]) -> Iterator[ListingPage]:
+    """Yield each page that `fetch` returns for the markers of the one before. Raises: ValueError if markers repeat."""
+    markers: Pairs = ()
+    seen = set[int]()
+    while hash(markers) not in seen:
+        seen.add(hash(markers))
+        yield (page := ListingPage(fetch(markers)))
+        if page.is_last:
+            return
+        markers = page.markers
+    raise ValueError(NO_CONTINUATION)
