@@ -10,7 +10,7 @@ import argparse
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from bleepstore.cli.commands import _parser
+from bleepstore.cli.commands import build_parser
 from bleepstore.cli.help import SUBJECTS
 from bleepstore.config import all_settings
 from docs.site.markup import anchor, document, sentence, table, wrapped
@@ -67,7 +67,6 @@ class Command:
     name: str
     summary: str
     parser: argparse.ArgumentParser
-    aliases: tuple[str, ...]
     children: tuple[Command, ...]
 
     def walk(self) -> Iterator[Command]:
@@ -81,7 +80,7 @@ class Command:
 
 def pages() -> dict[str, str]:
     """Return the text of each page, by file name."""
-    top = {each.name: each for each in _subcommands(_parser(), "")}
+    top = {each.name: each for each in _subcommands(build_parser(), "")}
     admin = top.pop(ADMIN)
     # `serve` has no flags but the shared ones, and is the command that shows all of them in its help.
     shared = _arguments(top["serve"].parser)
@@ -106,9 +105,7 @@ def _subcommands(parser: argparse.ArgumentParser, prefix: str) -> Iterator[Comma
         if isinstance(action, argparse._SubParsersAction):
             for entry in action._get_subactions():
                 child, name = action.choices[entry.dest], prefix + entry.dest
-                aliases = [prefix + word for word, each in action.choices.items() if each is child]
-                aliases.remove(name)
-                yield Command(name, entry.help or "", child, tuple(aliases), tuple(_subcommands(child, f"{name} ")))
+                yield Command(name, entry.help or "", child, tuple(_subcommands(child, f"{name} ")))
 
 
 def _arguments(parser: argparse.ArgumentParser, without: Sequence[argparse.Action] = ()) -> list[argparse.Action]:
@@ -144,7 +141,6 @@ def _sections(commands: Iterable[Command], shared: Sequence[argparse.Action], le
 
 def _description(command: Command) -> str:
     parts = [sentence(command.parser.description or command.summary, SETTINGS_PAGE)]
-    parts += [f"You can also write `{alias}`." for alias in command.aliases]
     if guide := GUIDES.get(command.name):
         parts.append(f"See [the guide](../../{guide}).")
     return " ".join(parts)

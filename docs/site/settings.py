@@ -8,7 +8,7 @@ from typing import Any
 
 import yaml
 
-from bleepstore.cli.commands import SHORT_FLAGS
+from bleepstore.cli.settings import SHORT_FLAGS
 from bleepstore.config import Config, all_settings
 from bleepstore.config.kinds import (
     AutoOr,

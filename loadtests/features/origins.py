@@ -24,8 +24,9 @@ from pathlib import Path
 from statistics import median
 from typing import Any, NamedTuple
 
-from bleepstore.cli.admin.client import AdminClient
+from bleepstore.admin_client.connection import AdminConnection
 from bleepstore.config import load_config
+from bleepstore.util.tls_client import tls_context
 from loadtests.support import measure, peers, sdk, setups, wrk
 from loadtests.support.checks import ask, check_deny
 from loadtests.support.interrupts import end_in_order
@@ -45,7 +46,7 @@ POLL_S = 0.2
 
 class Operator(NamedTuple):
     server: peers.Server
-    admin: AdminClient
+    admin: AdminConnection
 
     def attach(self) -> Cost:
         return self.run("", origin="files", scan_every_s=0)
@@ -198,7 +199,7 @@ def _serving(folder: Path) -> Iterator[Operator]:
         assert server.root is not None
         keys = {"BLEEPSTORE_AUTH_ACCESS_KEY": peers.ACCESS_KEY, "BLEEPSTORE_AUTH_SECRET_KEY": server.root.secret_key}
         url, trusted = f"https://{environ['BLEEPSTORE_SERVER_ADMIN_BIND']}", str(setups.certificate(Path(own))[0])
-        with closing(AdminClient(load_config({}, environ=keys), url, trusted)) as admin:
+        with closing(AdminConnection(load_config({}, environ=keys), url, tls_context(trusted))) as admin:
             yield Operator(server, admin)
 
 

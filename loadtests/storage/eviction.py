@@ -14,7 +14,7 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from bleepstore.cli.store import opened
+from bleepstore.bootstrap.command_store import opened
 from bleepstore.config import load_config
 from bleepstore.tiering.evictor import Evictor
 from bleepstore.tiering.shipper import Shipper

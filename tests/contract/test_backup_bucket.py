@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bleepstore.backup import format as backup_format
-from bleepstore.cli.backup import repo_s3
+from bleepstore.backup.repositories import s3 as repo_s3
 from bleepstore.domain.types import BlobRef
 from tests.support.servers import RunningServer
 

@@ -1,4 +1,4 @@
-"""The background task that runs scheduled backups or safety copies. Each run is a process (cli/backup/child.py)."""
+"""The background task that runs scheduled backups or safety copies. Each run is a process (bootstrap/backup_child.py)."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.util import logins
 from bleepstore.util.child_python import start_module
 
-CHILD: Final = "bleepstore.cli.backup.child"
+CHILD: Final = "bleepstore.bootstrap.backup_child"
 CHECK_EVERY_S: Final = 60.0
 WATCH_EVERY_S: Final = 5.0
 SILENCE_MAX_S: Final = 3_600.0  # a child that works reports its progress every few seconds

@@ -1,9 +1,8 @@
-"""The `bleepstore` command. The module `commands` defines the parser and imports each subcommand only when it runs.
+"""The `bleepstore` command. This package only parses, calls and prints, and only entry points import it.
 
-This package may import `core` and the layers below it. It may also import `bootstrap` to build a store, and `server` to
-start a server.
+`entry` runs a command, `commands` lists them all, and each has a module of its name with its flags.
 """
 
-from bleepstore.cli.commands import main
+from bleepstore.cli.entry import main
 
 __all__ = ["main"]

@@ -5,29 +5,34 @@ The store keeps its own clock in the metadata, to decide when locks end and obje
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from bleepstore.cli.failures import print_error
-from bleepstore.cli.invocation import OK
-from bleepstore.cli.store import opened
+from bleepstore.bootstrap.command_store import opened
+from bleepstore.bootstrap.failures import print_error
+from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.cli.tables import short_date
 from bleepstore.core.clock.store_clock import DIFFERENCE_MAX_MS, StoreClock
 from bleepstore.domain.errors import S3Error
 
-if TYPE_CHECKING:
-    from bleepstore.config import Config
+
+def add_command(commands: Commands, text: str) -> None:
+    parser = commands.add("clock", run, text)
+    parser.add_argument(
+        "--accept",
+        action="store_true",
+        help="first set the store's date to this machine's clock; make sure that it is correct, because objects "
+        "that have expired by then are deleted",
+    )
 
 
-def show(config: Config, *, accepts: bool) -> int:
+def run(invocation: Invocation) -> int:
     """Print the time on the store's clock, which is kept in the metadata, and on each machine's wall clock.
 
-    If `accepts` is true, first set the store's clock to this machine's time. Return the exit status: 1 if any wall
+    With --accept, first set the store's clock to this machine's time. Return the exit status: 1 if any wall
     clock differs from the store's clock by more than DIFFERENCE_MAX_MS, otherwise 0.
     """
-    with opened(config) as store:
+    with opened(invocation.config) as store:
         clock = StoreClock(store)
         try:
-            state = clock.accept() if accepts else clock.peek()
+            state = clock.accept() if invocation.options.accept else clock.peek()
         except S3Error as error:
             return print_error(error)
     print(f"{short_date(state.date_ms)}  the store")

@@ -14,13 +14,14 @@ from functools import partial
 from typing import Any, Final
 
 from bleepstore import managed_rqlite, registry
+from bleepstore.bootstrap.command_store import opened
+from bleepstore.bootstrap.failures import print_error, reason_in
 from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.cli import tables
 from bleepstore.cli.disk import FOLLOW as FOLLOW_DISKS, opened_pool, summary
-from bleepstore.cli.failures import print_error, reason_in
-from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
+from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.cli.progress import LINE_EVERY_S
-from bleepstore.cli.store import opened
+from bleepstore.cli.spellings import add_dry_run, whole_seconds
 from bleepstore.cluster.machine.disk_voters import Machine
 from bleepstore.cluster.membership import rebalance, zones
 from bleepstore.cluster.membership.arrival import patiently, wait_until_serving
@@ -39,7 +40,7 @@ from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing.layout_changes import synchronise
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
-from bleepstore.server.locks import DataLock, DataLocked
+from bleepstore.runtime.data_lock import DataLock, DataLocked
 from bleepstore.server.recovery import run_recovery
 from bleepstore.server.supervised import LOCK_NAME as SUPERVISOR_LOCK
 from bleepstore.storage.base import MAIN
@@ -60,8 +61,79 @@ CHECK_RECOVERY: Final = (
 )
 
 
-def run(invocation: Invocation) -> int:
-    """Run the subcommand that `options.action` names."""
+def add_command(commands: Commands, text: str) -> None:
+    group = commands.group("cluster", text)
+    parser = group.add(
+        "status",
+        partial(_run, _status),
+        "Show the nodes and the progress of healing. The exit code is 0 if any one node can be stopped now.",
+    )
+    parser.add_argument("--json", action="store_true", help="print the status as JSON")
+    parser.add_argument(
+        "--wait",
+        type=whole_seconds,
+        default=0,
+        metavar="DURATION",
+        help="first wait until a node can be stopped, for up to this long, in seconds or as in 30m",
+    )
+    group.add(
+        "init",
+        partial(_run, _init),
+        "Turn a stopped store with SQLite and the local backend into the first node of a cluster.",
+    )
+    parser = group.add(
+        "join", partial(_run, _join), "Add a new node, which must be running with an empty data directory.", "HOST:PORT"
+    )
+    parser.add_argument("node_address", metavar="HOST:PORT", help="the new node's cluster.advertise_addr")
+    parser = group.add(
+        "leave", partial(_run, _leave), "Move a node's blobs to the other nodes, and then remove it.", "NODE"
+    )
+    parser.add_argument("node", metavar="NODE", help="the node's id")
+    parser.add_argument(
+        "--reduce-redundancy",
+        action="store_true",
+        dest="reduces_redundancy",
+        help="accept that the remaining nodes survive fewer failures",
+    )
+    parser = group.add(
+        "replace",
+        partial(_run, _replace),
+        "Rebuild a node that has lost its data, or was restored from a snapshot.",
+        "NODE",
+    )
+    parser.add_argument("node", metavar="NODE", help="the id of the node, which must be running again under this id")
+    parser.add_argument(
+        "--address", default="", dest="node_address", metavar="HOST:PORT", help="the node's address, if it has changed"
+    )
+    parser = group.add(
+        "rebalance",
+        partial(_run, _rebalance),
+        "Spread the blobs and voters again, after zones or sizes of disks have changed.",
+    )
+    add_dry_run(parser, "only show what would change, and how much would move")
+    group.add(
+        "move",
+        partial(_run, _move),
+        "Resume a cluster after half of its nodes or more have restarted with new addresses.",
+    )
+    parser = group.add(
+        "snapshot", partial(_run, _snapshot), "Make every node compact its Raft log. This is not a backup."
+    )
+    parser.add_argument("--json", action="store_true", help="print the result as JSON")
+    parser = group.add(
+        "recover",
+        partial(_run, _recover),
+        "Make the surviving node or disk the only voter, after most voters are lost.",
+    )
+    parser.add_argument(
+        "--accept-data-loss",
+        action="store_true",
+        dest="accepts_loss",
+        help="confirm that the other voters are lost for good, and with them the writes that only they had",
+    )
+
+
+def _run(command: Callable[[Config, Namespace], int], invocation: Invocation) -> int:
     config, action = invocation.config, invocation.options.action
     if config.has_unused_cluster:
         raise ConfigError(f"cluster: {UNUSED}")
@@ -73,7 +145,7 @@ def run(invocation: Invocation) -> int:
         )
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     try:
-        return _COMMANDS[action](config, invocation.options)
+        return command(config, invocation.options)
     except MetadataUnavailable as error:
         return print_error(Refusal(reason_in(config, error)))
     except (Refusal, RemoteError, S3Error, DataLocked, OSError) as error:
@@ -237,19 +309,6 @@ def _recover_machine(config: Config, options: Namespace) -> int:
 def _print_evidence(config: Config, survivor: lost_writes.Survivor) -> None:
     _Reporter()("looking for evidence of lost writes")
     print("What is known about lost writes:", *lost_writes.evidence(config, survivor), sep="\n  ")
-
-
-_COMMANDS: Final[dict[str, Callable[[Config, Namespace], int]]] = {
-    "status": _status,
-    "init": _init,
-    "join": _join,
-    "replace": _replace,
-    "leave": _leave,
-    "rebalance": _rebalance,
-    "move": _move,
-    "snapshot": _snapshot,
-    "recover": _recover,
-}
 
 
 def rendered(status: ClusterStatus) -> str:

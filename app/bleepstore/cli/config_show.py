@@ -1,14 +1,14 @@
-"""`bleepstore config show`: the configuration as YAML, with the source of each value and without secrets."""
+"""Renders a configuration as YAML, with the source of each value and without secrets."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from bleepstore.cli.terminal import printable_json
 from bleepstore.config import Config
 from bleepstore.config.display import Shown, shown
 from bleepstore.config.paths.description import describe_locations, origins
 from bleepstore.config.sources.variables import escaped
+from bleepstore.observe.terminal import printable_json
 
 _COLUMN = 48  # where comments begin
 

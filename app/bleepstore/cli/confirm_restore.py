@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 from argparse import Namespace
 from contextlib import ExitStack
 
-from bleepstore.bootstrap.lost_database import require_database
-from bleepstore.bootstrap.store_factory import build_store, check_tiered
-from bleepstore.cli.exclusive import exclusive_use, require_servers_settings
-from bleepstore.cli.failures import print_error, reason_in
-from bleepstore.cli.invocation import OK, Invocation
+from bleepstore.bootstrap.command_store import exclusive_use, require_servers_settings, unopened
+from bleepstore.bootstrap.failures import print_error, reason_in
+from bleepstore.bootstrap.store_factory import check_tiered
+from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.config import ConfigError
 from bleepstore.config.paths.description import describe_locations
 from bleepstore.core import restore_hold
 from bleepstore.domain.errors import S3Error
-from bleepstore.server.locks import DataLocked
+from bleepstore.runtime.data_lock import DataLocked
+
+
+def add_command(commands: Commands, text: str) -> None:
+    commands.add("confirm-restore", run, text).set_defaults(is_anonymous=True)
 
 
 def run(invocation: Invocation) -> int:
@@ -25,10 +27,7 @@ def run(invocation: Invocation) -> int:
     if config.metadata.engine == "memory":
         raise ConfigError("metadata.engine: memory cannot hold a restored store; use the server's configuration")
     require_servers_settings(config)
-    require_database(config)
-    if config.metadata.path and not os.path.exists(config.metadata.path):
-        raise ConfigError(f"{config.metadata.path} does not exist; specify the data directory with --data-dir")
-    store = build_store(config, is_command=True)
+    store = unopened(config, is_command=True)
     try:
         with ExitStack() as stack:
             if not store.metadata.shared:

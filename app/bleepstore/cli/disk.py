@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from typing import Any
 
+from bleepstore.bootstrap.command_store import opened
+from bleepstore.bootstrap.failures import print_error, reason_of
+from bleepstore.bootstrap.origin_guard import require_outside
 from bleepstore.cli import tables
-from bleepstore.cli.failures import print_error, reason_of
-from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
-from bleepstore.cli.origin_guard import require_outside
-from bleepstore.cli.store import opened
+from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.cluster.status.report import ClusterStatus, cluster_status
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.checks.cluster import VOTERS
@@ -27,6 +27,23 @@ from bleepstore.storage.erasure.pool import Pool
 
 LOST_SHOWN_MAX = 10
 FOLLOW = "A running server does this in the background, and so does `bleepstore scrub`. See `bleepstore disk status`."
+
+
+def add_command(commands: Commands, text: str) -> None:
+    group = commands.group("disk", text)
+    parser = group.add(
+        "status", status, "Show each disk, and how many more can be lost. The exit code is 0 if all is well."
+    )
+    parser.add_argument("--json", action="store_true", help="print the status as JSON")
+    parser = group.add("add", add, "Add a disk, and move a share of the data to it.", "PATH")
+    parser.add_argument("path", metavar="PATH", help="an empty directory on the new disk")
+    parser = group.add("replace", replace, "Rebuild a missing disk's data on a new disk.", "PATH")
+    parser.add_argument("path", metavar="PATH", help="an empty directory on the new disk")
+    parser = group.add("remove", remove, "Move a disk's data to the other disks, and then remove it.", "PATH")
+    parser.add_argument("path", metavar="PATH", help="the disk's directory, or its id")
+    parser.add_argument(
+        "--force", action="store_true", help="abandon a missing disk that is being removed, and any data that needs it"
+    )
 
 
 def status(invocation: Invocation) -> int:
@@ -169,6 +186,3 @@ def _row(disk: DiskStatus) -> dict[str, Any]:
 
 def _count(count: int, one: str, many: str = "") -> str:
     return f"{count} {one if count == 1 else many or one + 's'}"
-
-
-COMMANDS = {"status": status, "add": add, "replace": replace, "remove": remove}

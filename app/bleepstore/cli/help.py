@@ -8,7 +8,6 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from bleepstore.cli.spellings import FLAG_ALIASES
 from bleepstore.config.kinds import nearest
 from bleepstore.util.logins import masked
 
@@ -60,12 +59,11 @@ def _section(title: str, entries: Mapping[str, str]) -> str:
 
 
 def _meant(typed: str, flags: Sequence[str]) -> str | None:
-    """Return the flag that `typed` is an abbreviation or a misspelling of. An alias leads to its preferred spelling."""
+    """Return the flag that `typed` is an abbreviation or a misspelling of."""
     spellings = {flag: flag for flag in flags if flag.startswith("--")}
-    spellings |= {alias: flag for alias, flag in FLAG_ALIASES.items() if flag in flags}
     # The settings' flags have dots in their names. They are so many that one of them resembles almost any word.
     own = [each for each in spellings if "." not in each and "." not in typed]
-    if len(completions := {spellings[each] for each in own if each.startswith(typed)}) == 1:
+    if len(completions := {each for each in own if each.startswith(typed)}) == 1:
         return completions.pop()
     spellings["--version"] = "`bleepstore --version`"  # no command has this flag
     for candidates in (own, spellings):

@@ -6,20 +6,32 @@ import sys
 from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap.app_factory import read_lifecycle_rules
-from bleepstore.cli.failures import print_error
-from bleepstore.cli.invocation import OK, Invocation
-from bleepstore.cli.store import opened
+from bleepstore.bootstrap.command_store import opened
+from bleepstore.bootstrap.failures import print_error
+from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.cli.tables import short_date
-from bleepstore.cli.terminal import printable
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.lifecycle.preview import next_actions
 from bleepstore.domain.config.lifecycle import Verdict, check
 from bleepstore.domain.errors import S3Error
+from bleepstore.observe.terminal import printable
 from bleepstore.util.text_files import read_bytes
 
 if TYPE_CHECKING:
     from bleepstore.domain.config.lifecycle import Configuration
+
+
+def add_command(commands: Commands, text: str) -> None:
+    group = commands.group("lifecycle", text)
+    text = "List what a bucket's lifecycle rules will delete, and when. Changes nothing."
+    parser = group.add("preview", preview, text, "BUCKET")
+    parser.add_argument("bucket", metavar="BUCKET", help="the bucket's name, or s3://BUCKET")
+    parser.add_argument(
+        "--rules",
+        metavar="FILE",
+        help="preview these rules instead of the bucket's: XML, or JSON in the format of `aws s3api`",
+    )
 
 
 def preview(invocation: Invocation) -> int:
@@ -37,9 +49,8 @@ def preview(invocation: Invocation) -> int:
                 rules = lifecycle.configuration(store.metadata.bucket(bucket))
             for action in filter(None, next_actions(store, bucket, rules)):
                 verdict, name, _, is_held = action
-                shown = name if name.isprintable() else ascii(name)
                 why = f"rule {printable(verdict.rule_id)}" + (", after its legal hold" if is_held else "")
-                print(f"{short_date(verdict.due_ms)}  {_action_label(verdict)}  {shown}  ({why})")
+                print(f"{short_date(verdict.due_ms)}  {_action_label(verdict)}  {printable(name)}  ({why})")
                 is_due = action.is_due(store.date_ms())
                 now, later = now + is_due, later + (not is_due)
             is_paused = store.awaits_review()

@@ -7,12 +7,13 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
+from bleepstore.admin_client.endpoint import endpoint as endpoint_of
 from bleepstore.auth.canonical import encode_path
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import presign
 from bleepstore.bootstrap.store_factory import DEFAULT_REGION
-from bleepstore.cli.endpoint import endpoint as endpoint_of
-from bleepstore.cli.invocation import OK, Invocation
+from bleepstore.cli.invocation import OK, Commands, Invocation
+from bleepstore.cli.spellings import add_endpoint_url, whole_seconds
 from bleepstore.cli.tables import short_date
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.kinds import fill
@@ -26,6 +27,28 @@ if TYPE_CHECKING:
 
 class _CannotSign(Exception):
     """The store was read, but has no key that could sign for the user."""
+
+
+def add_command(commands: Commands, text: str) -> None:
+    parser = commands.add("presign", run, text, "METHOD BUCKET KEY")
+    parser.set_defaults(needs_no_data=True)
+    parser.add_argument("method", metavar="METHOD", help="the HTTP method: GET, PUT, HEAD or DELETE")
+    parser.add_argument("bucket", metavar="BUCKET", help="the bucket's name")
+    parser.add_argument("key", metavar="KEY", help="the object's key")
+    parser.add_argument(
+        "--expires",
+        type=whole_seconds,
+        default=3_600,
+        metavar="DURATION",
+        help="how long the URL is valid, in seconds or as in 30m; default: 1h, maximum: 7d",
+    )
+    add_endpoint_url(parser, "URL of the server; default: built from server.host and server.port")
+    parser.add_argument(
+        "--user",
+        default="",
+        metavar="NAME",
+        help="configured or stored user whose key signs the URL; default: the root user",
+    )
 
 
 def run(invocation: Invocation) -> int:
@@ -57,8 +80,8 @@ def _keys_of(config: Config, name: str, expires_s: int) -> tuple[str, str]:
     if name in configured:
         return configured[name]
 
-    from bleepstore.cli.failures import reason_of
-    from bleepstore.cli.store import opened
+    from bleepstore.bootstrap.command_store import opened
+    from bleepstore.bootstrap.failures import reason_of
 
     try:
         # With the former passphrase, reading a secret would encrypt the identity key again. Leave that to the server.

@@ -23,7 +23,9 @@ from bleepstore.config.kinds import fill, walk
 from bleepstore.config.minio.data_dir import check_minio_data, has_only_minio_data
 from bleepstore.config.minio.options import ARGUMENTS, VOLUMES
 from bleepstore.config.paths.relative import STORAGE_PATHS
-from bleepstore.server.locks import CONTENT_MAX_BYTES, LOCK_NAME
+from bleepstore.minio.launch import Loaded
+from bleepstore.observe.terminal import notify
+from bleepstore.runtime.data_lock import CONTENT_MAX_BYTES, LOCK_NAME
 from bleepstore.util import syscalls
 from bleepstore.util.file_modes import is_permission_denied, nearest_existing, with_user_advice
 from bleepstore.util.text_files import read_bytes
@@ -33,8 +35,6 @@ SETPRIV: Final = "/opt/bleepstore/root-only/setpriv"
 
 _SERVER_LOCK_START: Final = re.compile(rb"[0-9a-f]{16} \d+ ")  # matches the lock file once a server has started
 _PR_SET_DUMPABLE: Final = 4
-
-Loaded = tuple[Config, dict[str, str]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,7 +156,7 @@ def _stay_root(loaded: Loaded, wanted: Account, store: str, *, uses_data: bool) 
     if uses_data:
         others = (path for path in _written_paths(loaded[0]) if not _is_below(path, store))
         paths = shlex.join([store, *(path for path in others if os.path.isdir(path) or os.path.isfile(path))])
-        _warn(f"running as root, because root created the store. To change that: chown -R {wanted.uid} {paths}")
+        notify(f"running as root, because root created the store. To change that: chown -R {wanted.uid} {paths}")
     return loaded
 
 
@@ -170,7 +170,7 @@ def _warn_of_unwritable_paths(config: Config, store: str) -> None:
     others = (path for path in _written_paths(config) if not (is_denied and _is_below(path, store)))
     for path in dict.fromkeys(map(nearest_existing, others)):
         if not (os.access(path, os.W_OK) or _is_below(store, path) or os.statvfs(path).f_flag & os.ST_RDONLY):
-            _warn(with_user_advice(f"{path}: {os.strerror(EACCES)}. Make it writable for user {os.geteuid()}"))
+            notify(with_user_advice(f"{path}: {os.strerror(EACCES)}. Make it writable for user {os.geteuid()}"))
 
 
 def _written_paths(config: Config) -> list[str]:
@@ -218,7 +218,7 @@ def _restart_as(wanted: Account, directory: str, arguments: Sequence[str], *, us
             f"the data in {directory} belongs to user {owner.uid}, and this container may not change its user. "
             f'Start it with --user {owner.uid}:{owner.gid}, or in a Compose file with user: "{owner.uid}:{owner.gid}"'
         )
-    _warn("running as root, because this container may not change its user. Use --user to choose another")
+    notify("running as root, because this container may not change its user. Use --user to choose another")
 
 
 def _succeeds(command: Sequence[str]) -> bool:
@@ -259,11 +259,11 @@ def _prepare_directory(directory: str, account: Account) -> None:
                 return
             if status.st_gid != account.gid:
                 os.fchown(fd, account.uid, -1)
-                _warn(f"{directory} was owned by root, and now belongs to user {account.uid}")
+                notify(f"{directory} was owned by root, and now belongs to user {account.uid}")
             elif ~status.st_mode & stat.S_IRWXG:
                 # Keep the owner: with a rootless engine, "root" is the host user who started the container.
                 os.fchmod(fd, stat.S_IMODE(status.st_mode) | stat.S_IRWXG)
-                _warn(f"{directory} is owned by root, and is now writable by its group, {account.gid}")
+                notify(f"{directory} is owned by root, and is now writable by its group, {account.gid}")
         finally:
             os.close(fd)
 
@@ -309,7 +309,3 @@ def _owner(path: str) -> Account:
 
 def _is_below(path: str, directory: str) -> bool:
     return os.path.commonpath((os.path.abspath(path), directory)) == directory
-
-
-def _warn(text: str) -> None:
-    print(f"bleepstore: {text}", file=sys.stderr)

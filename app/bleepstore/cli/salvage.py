@@ -16,11 +16,11 @@ import apsw
 
 from bleepstore import runtime
 from bleepstore.backup.restore import restored_notes
+from bleepstore.bootstrap.command_store import exclusive_use
+from bleepstore.bootstrap.failures import print_error
 from bleepstore.bootstrap.lost_database import require_database
 from bleepstore.bootstrap.store_factory import DEFAULT_REGION
-from bleepstore.cli.exclusive import exclusive_use
-from bleepstore.cli.failures import print_error
-from bleepstore.cli.invocation import OK, Invocation
+from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.ownership.marker import OwnershipRecord, ServerRun, dump, load
@@ -29,7 +29,7 @@ from bleepstore.metadata import properties
 from bleepstore.metadata.sqlite.failures import record_damage
 from bleepstore.metadata.sqlite.salvage import procedure
 from bleepstore.metadata.system_property import Transfer
-from bleepstore.server.locks import DataLocked
+from bleepstore.runtime.data_lock import DataLocked
 from bleepstore.storage.base import MAIN
 from bleepstore.util.sqlite_files import has_log
 
@@ -53,6 +53,14 @@ _TIERED: Final = (
     "salvage: this store no longer owns its cold tier. Prefer `bleepstore tier rebuild`. If you adopt the tier "
     "instead, the cold blobs of lost objects expire after storage.tiered.keep_hours."
 )
+
+
+def add_command(commands: Commands, text: str) -> None:
+    parser = commands.add("salvage", run, text)
+    parser.set_defaults(is_anonymous=True)
+    parser.add_argument(
+        "--accept", action="store_true", help="accept the result, so that the store takes writes and serves all users"
+    )
 
 
 def run(invocation: Invocation) -> int:

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import argparse
 from argparse import ArgumentParser, ArgumentTypeError
 from contextlib import suppress
 from typing import Final
 
-DRY_RUN: Final = "--dry-run"
 ENDPOINT_URL: Final = "--endpoint-url"
-# Spellings that work, but that the help does not show, and the flags that they stand for.
-FLAG_ALIASES: Final = {"--diff": DRY_RUN, "--endpoint": ENDPOINT_URL}
 DURATION: Final = "a number of seconds, or a duration such as 30m, 7d or 1d12h"
 
 
 def add_dry_run(parser: ArgumentParser, text: str) -> None:
-    parser.add_argument(DRY_RUN, action="store_true", help=text)
+    parser.add_argument("--dry-run", action="store_true", help=text)
 
 
 def add_confirm(parser: ArgumentParser) -> None:
@@ -24,10 +20,7 @@ def add_confirm(parser: ArgumentParser) -> None:
 
 
 def add_endpoint_url(parser: ArgumentParser, text: str) -> None:
-    """Add the flag with its alias. `options.endpoint_flag` is the spelling that the user chose."""
     parser.add_argument(ENDPOINT_URL, default="", metavar="URL", help=text)
-    parser.add_argument("--endpoint", action=_EndpointAlias, dest="endpoint_url", default="", help=argparse.SUPPRESS)
-    parser.set_defaults(endpoint_flag=ENDPOINT_URL)
 
 
 def whole_seconds(text: str) -> int:
@@ -54,8 +47,3 @@ def duration_s(text: str) -> int | None:
         if isinstance(age_ms := past_times.parse(text), int):
             return age_ms // 1_000
     return None
-
-
-class _EndpointAlias(argparse.Action):
-    def __call__(self, _: ArgumentParser, options: argparse.Namespace, url: object, flag: str | None = None) -> None:
-        options.endpoint_url, options.endpoint_flag = url, flag

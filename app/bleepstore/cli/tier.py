@@ -1,44 +1,76 @@
-"""`bleepstore tier status`, `flush` and `detach`."""
+"""`bleepstore tier status`, `flush`, `rebuild` and `detach`."""
 
 from __future__ import annotations
 
+import argparse
 import json
 import logging
-import time
+import sys
+from datetime import datetime
 from functools import partial
-from typing import Final
 
 from bleepstore.backup.repository import BackupError
-from bleepstore.cli import tier_rebuild
-from bleepstore.cli.exclusive import exclusive_use
-from bleepstore.cli.failures import print_error
-from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
-from bleepstore.cli.store import opened
+from bleepstore.bootstrap.command_store import exclusive_use, opened
+from bleepstore.bootstrap.destination import NewStore
+from bleepstore.bootstrap.failures import print_error
+from bleepstore.cli import confirm_restore
+from bleepstore.cli.invocation import OK, PROBLEMS, Command, Commands, Invocation
+from bleepstore.cli.spellings import add_confirm, seconds
 from bleepstore.config.kinds import ConfigError
-from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.dates import exact_time
-from bleepstore.domain.errors import InternalError, S3Error, ServiceUnavailable
-from bleepstore.metadata.sqlite import commit_log
-from bleepstore.metadata.sqlite.migrate import migrate
-from bleepstore.server.locks import DataLocked
+from bleepstore.domain.errors import S3Error, ServiceUnavailable
+from bleepstore.runtime.data_lock import DataLocked
+from bleepstore.server.recovery import run_recovery
 from bleepstore.storage.base import MAIN
-from bleepstore.tiering.audit import audit_blobs
-from bleepstore.tiering.cold import reason_of
-from bleepstore.tiering.compactor import Compactor
-from bleepstore.tiering.history import Gap, route
-from bleepstore.tiering.log import Blob
-from bleepstore.tiering.ownership import Overtaken
-from bleepstore.tiering.shipper import Shipper
+from bleepstore.tiering.cold import ColdTier, reason_of
+from bleepstore.tiering.detach import detach
+from bleepstore.tiering.flush import flush, require_in_use
+from bleepstore.tiering.rebuild import Point
+from bleepstore.tiering.rebuild_steps import rebuild_into
 from bleepstore.tiering.status import read_status
 from bleepstore.tiering.tier import Tier
-from bleepstore.tiering.two_tiers import TwoTiers
 from bleepstore.util.sizes import binary_size
 
-POLL_S: Final = 0.05
-TAKEOVERS_MAX: Final = 3  # by other nodes during one `flush`
+
+def add_command(commands: Commands, text: str) -> None:
+    group = commands.group("tier", text)
+    group.parser.set_defaults(is_anonymous=True)
+    parser = group.add(
+        "status", partial(_run, _status), "Show how far the cold tier is behind. The exit code is 0 if all is well."
+    )
+    parser.add_argument("--json", action="store_true", help="print the status as JSON")
+    parser = group.add(
+        "flush",
+        partial(_run, _flush),
+        "Wait until the cold tier has every write so far. Works with or without a server.",
+    )
+    parser.add_argument(
+        "--timeout",
+        type=seconds,
+        default=600,
+        metavar="DURATION",
+        help="stop retrying after this long, in seconds or as in 2h; default: 10m",
+    )
+    parser.add_argument(
+        "--checkpoint", action="store_true", help="then take a checkpoint, and do the cold tier's other maintenance"
+    )
+    parser = group.add(
+        "rebuild",
+        partial(_run, _rebuild),
+        "Recreate the store in an empty directory or cluster, from the cold tier alone.",
+    )
+    parser.add_argument(
+        "--time", type=_time_ms, metavar="TIME", help="rebuild an earlier state, such as 2026-03-01T14:30:00Z"
+    )
+    parser.add_argument(
+        "--read-only", action="store_true", help="make a copy that leaves the cold tier to the server that uses it"
+    )
+    add_confirm(parser)
+    parser = group.add("detach", partial(_run, _detach), "Copy all data to the hot tier, and stop using the cold one.")
+    parser.add_argument("--skip-damaged", action="store_true", help="accept the loss of blobs that the cold tier lacks")
 
 
-def run(invocation: Invocation) -> int:
+def _run(command: Command, invocation: Invocation) -> int:
     backend = invocation.config.storage.backend
     if backend != "tiered":
         raise ConfigError(
@@ -46,9 +78,8 @@ def run(invocation: Invocation) -> int:
             "for example with --config"
         )
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
-    commands = {"status": _status, "flush": _flush, "rebuild": tier_rebuild.run, "detach": _detach}
     try:
-        return commands[invocation.options.action](invocation)
+        return command(invocation)
     except S3Error as error:
         return print_error(ServiceUnavailable(reason_of(error)))
     except (BackupError, DataLocked, OSError) as error:
@@ -78,121 +109,59 @@ def _status(invocation: Invocation) -> int:
 def _flush(invocation: Invocation) -> int:
     with opened(invocation.config) as store:
         tier = Tier.of(store)
-        if tier.is_read_only or store.why_root_only():
-            raise ServiceUnavailable(store.why_read_only())
-        _require_in_use(tier)
-        for takeovers in range(TAKEOVERS_MAX + 1):
-            try:
-                hwm = _ship_and_audit(tier, invocation.options.timeout, forces_checkpoint=invocation.options.checkpoint)
-                break
-            except Overtaken:
-                if takeovers == TAKEOVERS_MAX or not tier.log.is_shared:
-                    raise
-        lost = tier.log.count_lost()
-    if lost:
-        raise ServiceUnavailable(
-            f"The log is shipped, but {lost} blobs are lost. `bleepstore fsck` names their objects."
-        )
+        hwm = flush(tier, invocation.options.timeout, _report, forces_checkpoint=invocation.options.checkpoint)
     print(f"tier flush: {tier.cold.address} has everything up to position {hwm}")
     return OK
 
 
-def _ship_and_audit(tier: Tier, timeout_s: float, *, forces_checkpoint: bool) -> int:
-    await_shipped = partial(_await_shipped, tier, Shipper(tier), timeout_s)
-    await_shipped(tier.log.state().lwm)
-    if forces_checkpoint or not _can_be_rebuilt(tier):
-        Compactor(tier, await_shipped).step(forces_checkpoint=True)
-    else:
-        with tier.hot.lock("compactor", waits=True):
-            audit_blobs(tier, tier.log.state())
-    await_shipped(tier.log.state().lwm)
-    state = tier.log.state()
-    tier.ownership.require(state.timeline)
-    return state.hwm
+def _rebuild(invocation: Invocation) -> int:
+    config, options = invocation.config, invocation.options
 
-
-def _can_be_rebuilt(tier: Tier) -> bool:
-    state = tier.log.state()
-    try:
-        route(tier.cold.files(), state.timeline, state.hwm)
-    except Gap as gap:
-        tier_rebuild.report(f"{gap} Taking a checkpoint.")
-        return False
-    return True
-
-
-def _await_shipped(tier: Tier, shipper: Shipper, timeout_s: float, position: int) -> None:
-    """Wait for the server's shipper, or do its work if a single machine has none."""
-    until_s = time.monotonic() + timeout_s
-    while True:
-        with tier.hot.lock("shipper") as is_alone:
-            if is_alone and not tier.log.is_shared:
-                shipper.step()
-                tier.log.update(shipping_error="")
-        state = tier.log.state()
-        if state.fence:
-            raise ServiceUnavailable(state.fence)
-        if state.hwm >= position and not state.next_timeline:
+    def announce(point: Point, cold: ColdTier) -> None:
+        place = "the cluster" if config.is_cluster else config.data_dir
+        print(f"tier rebuild: {place} has the state of {exact_time(point.committed_ms)} (position {point.position})")
+        if options.read_only:  # a read-only copy takes nothing over, and never sends anything
             return
-        if time.monotonic() > until_s:
-            reason = state.shipping_error or "The shipper is still working."
-            raise ServiceUnavailable(f"After {timeout_s:g} s, {position - state.hwm} commits are not shipped. {reason}")
-        time.sleep(POLL_S)
+        if config.is_cluster:
+            print(f"It now takes over {cold.address}. Any other server that uses it becomes read-only.")
+        else:
+            print(f"`serve` or `tier flush` on it takes over {cold.address}. Stop any other server that uses it first.")
+        if not options.confirms:
+            confirm_restore.announce("tier rebuild", options)
+
+    new = NewStore(config, run_recovery)
+    rebuild_into(new, options.time, _report, announce, is_read_only=options.read_only, is_held=not options.confirms)
+    return OK
 
 
 def _detach(invocation: Invocation) -> int:
     config = invocation.config
     if config.is_cluster:
         with opened(config) as store:
-            _require_in_use(Tier.of(store))  # before the nodes are paused
+            require_in_use(Tier.of(store))  # before the nodes are paused
     with exclusive_use(config):
-        with opened(config) as store:
-            tier = Tier.of(store)
-            if (missing := _fetch_all(tier)) and not invocation.options.skip_damaged:
-                advice = (
-                    tier.log.state().fence or "`bleepstore fsck` names their objects; --skip-damaged gives them up."
-                )
-                raise ServiceUnavailable(
-                    f"{missing} blobs are missing or damaged, so the store is still tiered. {advice}"
-                )
-            if config.is_cluster:
-                from bleepstore.tiering.raft.startup import detach
-
-                detach(tier)
-        if not config.is_cluster:
-            migrate(config.metadata.sqlite.path, prepare=commit_log.drop)
-    print(f"tier detach: {tier.hot.address} has all data{f' except {missing} blobs' if missing else ''}")
+        address, missing = detach(config, opened(config), skips_damaged=invocation.options.skip_damaged)
+    print(f"tier detach: {address} has all data{f' except {missing} blobs' if missing else ''}")
     backend = "erasure, and restart one node at a time" if config.is_cluster else "local"
     print(f"Set storage.backend to {backend}. The cold tier is unchanged.")
     return PROBLEMS if missing else OK
 
 
-def _fetch_all(tier: Tier) -> int:
-    """Give the hot tier a verified copy of every blob, and return the number of those that neither tier can supply."""
-    backend, monitor = tier.store.tiered, tier.store.delete_gate
-    assert isinstance(backend, TwoTiers)
-    assert isinstance(monitor, OwnershipMonitor)
-    monitor.recognise(MAIN)
-    if not (health := tier.store.storage.members()[MAIN].check()).ok:
-        raise ServiceUnavailable(health.detail)
-
-    def is_missing(blob: Blob) -> bool:
-        try:
-            backend.fetch(blob, repairs=True)
-        except InternalError:
-            return True
-        return False
-
-    return sum(
-        sum(tier.concurrently(is_missing, (blob for blob in page if not blob.is_dropped)))
-        for page in tier.log.all_blobs()
-    )
-
-
-def _require_in_use(tier: Tier) -> None:
-    if reason := tier.log.why_unused():
-        raise ServiceUnavailable(reason)
+def _report(text: str) -> None:
+    print(f"… {text}", file=sys.stderr, flush=True)
 
 
 def _used(size_bytes: int, max_bytes: int) -> str:
     return f"{binary_size(size_bytes)} of {binary_size(max_bytes)}"
+
+
+def _time_ms(text: str) -> int:
+    try:
+        moment = datetime.fromisoformat(text.strip())
+        if moment.tzinfo is None:
+            raise ValueError
+    except ValueError:
+        raise argparse.ArgumentTypeError(
+            f"expected a time with its zone, such as 2026-03-01T14:30:00Z or 2026-03-01T15:30+01:00, not {text!r}"
+        ) from None
+    return round(moment.timestamp() * 1_000)

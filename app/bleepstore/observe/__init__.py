@@ -1,4 +1,4 @@
-"""Observability: logs, the audit log, health checks, metrics and traces.
+"""Observability: logs, the audit log, health checks, metrics, traces, and output for a terminal.
 
 May import `domain`, `config`, `runtime` and `util`.
 """

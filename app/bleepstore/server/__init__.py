@@ -1,4 +1,4 @@
-"""The server processes: the Gunicorn master and workers, recovery, locks and reloads. See DESIGN.md in this directory.
+"""The server processes: the Gunicorn master and workers, recovery and reloads. See DESIGN.md in this directory.
 
-May import every package except `cli`.
+May import every package except `minio` and `cli`.
 """

@@ -15,8 +15,8 @@ from bleepstore import registry
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging
+from bleepstore.runtime.data_lock import DataLock, DataLocked
 from bleepstore.runtime.fork import exit_now
-from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.util import syscalls
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from bleepstore.server.locks import LOCK_NAME
+from bleepstore.runtime.data_lock import LOCK_NAME
 from bleepstore.util.file_modes import nearest_existing
 
 if TYPE_CHECKING:

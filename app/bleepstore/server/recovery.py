@@ -33,9 +33,9 @@ from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
+from bleepstore.runtime.data_lock import DataLock, DataLocked
 from bleepstore.runtime.fork import fork, wait_for_exit
 from bleepstore.server import durability
-from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.permission_errors import with_path
 from bleepstore.storage.base import MAIN, PlaceUnavailable
 

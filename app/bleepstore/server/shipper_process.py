@@ -21,8 +21,8 @@ from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.config import Config
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.observe import logging
+from bleepstore.runtime.data_lock import DataLock
 from bleepstore.server.child_process import ChildProcess
-from bleepstore.server.locks import DataLock
 from bleepstore.tiering import tasks
 from bleepstore.tiering.tier import Tier
 from bleepstore.util.child_python import start_module

@@ -22,9 +22,9 @@ from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging
+from bleepstore.runtime.data_lock import DataLock, DataLocked
 from bleepstore.server import bind_errors, durability, open_files
 from bleepstore.server.certificate import check_certificate
-from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.placeholder import Placeholder
 from bleepstore.server.reload import Reread, reread_or_keep
 from bleepstore.util.file_modes import with_user_advice

@@ -35,6 +35,7 @@ from bleepstore.bootstrap.extensions import front_of
 from bleepstore.bootstrap.policy_review import review_if_many
 from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.core.ownership.monitor import OwnershipMonitor
+from bleepstore.runtime.data_lock import DataLock
 from bleepstore.runtime.fork import exit_now
 from bleepstore.s3.routing.service_paths import CONSOLE, WEBSITE
 from bleepstore.s3.wsgi_app import WsgiApp
@@ -43,7 +44,6 @@ from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import CONSOLE_CONNECTIONS_MAX, CONSOLE_WEIGHT, GRPC, S3, SERVICE_CONNECTIONS_MAX
-from bleepstore.server.locks import DataLock
 from bleepstore.server.open_files import weight_of
 from bleepstore.server.trim import trim_forever
 

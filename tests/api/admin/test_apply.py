@@ -144,13 +144,13 @@ def test_apply_waits_for_a_server_that_is_still_starting(
     late = RunningServer(tmp_path / "late", environ=environ)
     (tmp_path / "users.yaml").write_text(file_of(name, "readonly"))
     url = f"http://127.0.0.1:{port}"
-    assert run("apply", "users.yaml", "--endpoint", url).status == 1
+    assert run("apply", "users.yaml", "--endpoint-url", url).status == 1
     # The server starts during the command's first pause. Each reading advances the clock by one second.
     clock = SimpleNamespace(monotonic=count().__next__, sleep=lambda _: late.process or late.start())
     monkeypatch.setattr(back_off, "time", clock)
     monkeypatch.setattr(back_off, "runtime", clock)
     try:
-        done = run("apply", "users.yaml", "--endpoint", url, "--wait", "60")
+        done = run("apply", "users.yaml", "--endpoint-url", url, "--wait", "60")
         assert (done.status, done.err) == (0, "")
     finally:
         late.kill9()

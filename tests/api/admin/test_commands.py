@@ -19,7 +19,7 @@ from tests.support.servers import RunningServer
 def test_a_user_is_added_given_a_key_disabled_and_removed(run: Run, administered: RunningServer, name: str) -> None:
     assert run("users", "add", name, "--policy", "readwrite").status == 0
     assert name in run("users", "list").out
-    made = json.loads(run("keys", "create", name, "--expires", "90d", "--json").out)
+    made = json.loads(run("keys", "add", name, "--expires", "90d", "--json").out)
     assert client_of(administered, Keys(made["access_key"], made["secret_key"])).list_buckets()
     listed = run("keys", "list", "--user", name).out
     assert made["access_key"] in listed
@@ -37,13 +37,13 @@ def test_secrets_and_policies_are_read_from_stdin_and_files(run: Run, name: str,
     (tmp_path / "policy.json").write_text(json.dumps(policy), "utf-8-sig")
     run("users", "add", name)
     options = ("--access-key", f"{name}-key", "--secret-stdin", "--policy", "policy.json")
-    made = json.loads(run("keys", "create", name, *options, "--json", stdin="secret-of-the-user\n").out)
+    made = json.loads(run("keys", "add", name, *options, "--json", stdin="secret-of-the-user\n").out)
     assert (made["secret_key"], made["policy"]) == ("secret-of-the-user", policy)
     assert json.loads(run("keys", "change", f"{name}-key", "--expires", "2099-12-31", "--json").out)["expires"]
     assert json.loads(run("keys", "change", f"{name}-key", "--expires", "never", "--json").out)["expires"] is None
     assert run("policies", "put", name, "-", stdin=json.dumps(policy)).status == 0
     assert json.loads(run("policies", "show", name).out) == policy
-    assert run("keys", "create", name, "--secret-stdin").status == 2
+    assert run("keys", "add", name, "--secret-stdin").status == 2
     missing = run("policies", "put", name, "no-such-file")
     assert (missing.status, missing.err) == (2, "bleepstore: cannot read no-such-file: No such file or directory\n")
 
@@ -133,8 +133,10 @@ def test_remote_commands_use_an_explicit_endpoint_and_signed_requests(
     made = json.loads(run("groups", "add", name, "--json").out)
     assert made["name"] == name
     monkeypatch.delenv("BLEEPSTORE_ADMIN_ENDPOINT")
-    assert run("groups", "show", name, "--endpoint", f"127.0.0.1:{admin.port}").status == 0
-    refused = run("status", "--endpoint", f"http://127.0.0.1:{admin.port}", "--auth.secret_key", f"x{ROOT.secret_key}")
+    assert run("groups", "show", name, "--endpoint-url", f"127.0.0.1:{admin.port}").status == 0
+    refused = run(
+        "status", "--endpoint-url", f"http://127.0.0.1:{admin.port}", "--auth.secret_key", f"x{ROOT.secret_key}"
+    )
     assert (refused.status, "SignatureDoesNotMatch" in refused.err) == (1, True)
 
 
@@ -145,7 +147,7 @@ def test_a_wrong_endpoint_is_reported_in_one_line(
     run: Run, administered: RunningServer, form: str, status: int
 ) -> None:
     endpoint = form.format(nobody=ADDRESS, s3=f"127.0.0.1:{administered.port}")
-    done = run("status", "--endpoint", endpoint)
+    done = run("status", "--endpoint-url", endpoint)
     assert (done.status, done.out) == (status, "")
     assert len(done.err.splitlines()) == 1
     assert endpoint in done.err
@@ -153,5 +155,5 @@ def test_a_wrong_endpoint_is_reported_in_one_line(
 
 def test_escape_sequences_in_labels_do_not_reach_the_terminal(run: Run, name: str) -> None:
     run("users", "add", name)
-    assert run("keys", "create", name, "--label", "\x1b[2J\x1b]0;title\x07").status == 0
+    assert run("keys", "add", name, "--label", "\x1b[2J\x1b]0;title\x07").status == 0
     assert "\x1b" not in run("keys", "list", "--user", name).out

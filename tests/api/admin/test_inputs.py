@@ -29,7 +29,7 @@ def test_policies_and_secrets_are_read_correctly_however_they_are_saved(
         assert admin.ask("GET", f"/admin/policies/{name}").body["document"] == POLICY
         assert admin.ask("POST", "/admin/users", {"name": name, "policies": [name]}).status == 201
         options = ("--access-key", name, "--policy", path, "--secret-stdin")
-        assert run("keys", "create", name, *options, stdin=ENCODED.get(way, str.encode)(f"{SECRET}\n")).status == 0
+        assert run("keys", "add", name, *options, stdin=ENCODED.get(way, str.encode)(f"{SECRET}\n")).status == 0
     with saved_as(way, f"{SECRET}\n", tmp_path / "secret") as secret:
         text = f"# keys\nkeys:\n  - {{access_key: {name}-2, user: {name}, secret_key_file: {secret}}}\n"
         with saved_as(way, text, tmp_path / "wanted") as path:
@@ -57,4 +57,4 @@ def test_apply_replaces_variables_everywhere_but_in_policies(
 def test_a_policy_syntax_error_reports_the_line_and_column(run: Run, name: str) -> None:
     text = '\n\n{\n "Version": "2012-10-17"\n "Statement": []}\n'
     assert "line 5, column 2" in run("policies", "put", name, "-", stdin=text).err
-    assert "line 5 column 2" in run("keys", "create", name, "--policy", "-", stdin=text).err
+    assert "line 5 column 2" in run("keys", "add", name, "--policy", "-", stdin=text).err

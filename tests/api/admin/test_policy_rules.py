@@ -72,7 +72,7 @@ def test_a_stored_override_of_a_built_in_policy_still_applies_and_is_reported(
     server.restart()
     warning = "the stored policy readonly replaces the built-in one"
     assert warning in server.log()
-    assert warning in run("policies", "list", "--endpoint", f"http://127.0.0.1:{port}").err
+    assert warning in run("policies", "list", "--endpoint-url", f"http://127.0.0.1:{port}").err
     user = root.user()
     done(root.admin("PUT", f"users/{user.name}/policies/readonly"))
     assert user.iam("ListGroups").status == 200

@@ -73,7 +73,7 @@ def test_a_rewind_is_previewed_done_and_undone_with_the_printed_command(server, 
         assert text in out
     assert_serves(s3, bucket, BAD)
 
-    endpoint = f"--endpoint={server.environ['BLEEPSTORE_SERVER_ADMIN_BIND']}"
+    endpoint = f"--endpoint-url={server.environ['BLEEPSTORE_SERVER_ADMIN_BIND']}"
     out, _ = buckets("rewind", bucket, "--to", then, f"--prefix={PREFIX}", "--delete", endpoint)
     assert "1 key undeleted\n  -it's \\x1b[2J$é/deleted\n" in out
     assert "\x1b" not in out
@@ -101,8 +101,8 @@ def test_printed_commands_repeat_the_servers_address_but_no_secret(server, bucke
         buckets(*pasted(out), **elsewhere)
         assert_serves(server.client(), bucket, BAD)
     put_rules(server.client(), bucket, rule(f"arn:aws:s3:::{versioned(server.client())}"))
-    out, _ = command(server, "admin", "replication", "resync", bucket, f"--endpoint={address}")
-    assert out.endswith(f"bleepstore admin replication status {bucket} --endpoint={address}\n")
+    out, _ = command(server, "admin", "replication", "resync", bucket, f"--endpoint-url={address}")
+    assert out.endswith(f"bleepstore admin replication status {bucket} --endpoint-url={address}\n")
 
 
 @pytest.mark.full

@@ -58,7 +58,7 @@ def test_a_conflict_or_a_dry_run_changes_nothing_and_reads_no_origin(start_serve
     with socket.create_server(("127.0.0.1", 0)) as service:
         section = {"bucket": "abc", "endpoint_url": f"http://127.0.0.1:{service.getsockname()[1]}"}
         server = start_server(environ=with_origins(nas={"backend": "aws", "anonymous": True, "aws": section}))
-        assert "created" in apply(server, [PHOTOS], "--diff")
+        assert "created" in apply(server, [PHOTOS], "--dry-run")
         rules = {"Rules": [{"Status": "Enabled", "Filter": {}, "Expiration": {"Days": 1}}]}
         for key, value in {"versioning": True, "object_lock": True, "lifecycle": rules, "seed": "."}.items():
             output = apply(server, [{"name": "other"}, PHOTOS | {key: value}], status=2 if key == "seed" else 1)

@@ -77,7 +77,7 @@ def test_clients_see_what_the_file_declares(server, hook):
 
 def test_dump_apply_dump_gives_the_same_file_and_a_second_apply_changes_nothing(server, start_server):
     empty = dump(server)
-    planned = apply(server, EVERYTHING.read_text(), "--diff")
+    planned = apply(server, EVERYTHING.read_text(), "--dry-run")
     assert dump(server) == empty
     assert apply(server, EVERYTHING.read_text()) == planned != []
     public, secret = dump(server), dump(server, "--with-secrets")
@@ -93,7 +93,7 @@ def test_dump_apply_dump_gives_the_same_file_and_a_second_apply_changes_nothing(
 
 def test_only_prune_removes_and_never_a_bucket_with_objects(server):
     apply(server, EVERYTHING.read_text())
-    kept = apply(server, "buckets: [{name: site}]", "--prune", "--diff")
+    kept = apply(server, "buckets: [{name: site}]", "--prune", "--dry-run")
     assert any(each.startswith("bucket vault: kept") for each in kept)
     server.client().delete_object(Bucket="vault", Key="leaves-a-marker")
     little = "{policies: [], groups: [], users: [], keys: [], targets: [], buckets: [{name: site}]}"
@@ -109,7 +109,7 @@ def test_diff_shows_values_but_no_secrets(server, tmp_path):
     text = "{keys: [{access_key: tool, user: root, secret_key: secret-of-%s}], buckets: [{name: abc, tags: {a: %s}}]}"
     apply(server, text % ("one", "old"))
     (tmp_path / "new.yaml").write_text(text % ("two", "new"))
-    assert command(server, "admin", "apply", "new.yaml", "--diff")[0].splitlines() == [
+    assert command(server, "admin", "apply", "new.yaml", "--dry-run")[0].splitlines() == [
         "key tool: set", "    (a secret differs)", "bucket abc: tags changed", "    tags:", "  -   a: old", "  +   a: new",
     ]  # fmt: skip
 

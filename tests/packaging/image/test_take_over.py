@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.cli.take_over.attempt import REPORT_NAME
+from bleepstore.minio.take_over.attempt import REPORT_NAME
 from tests.packaging.image.conftest import (
     ACCESS_KEY,
     BODY,

@@ -20,8 +20,7 @@ NEVER_S = 3_600  # duplicates tests/support/waiting.py, which not every server c
 # The keys are modules below `bleepstore`. Retry deadlines are not listed, because they matter only after a failure.
 TIMEOUTS = {
     "auth.minio_messages": ("KEY_WAIT_MAX_S",),
-    "cli.health": ("TIMEOUT_S",),
-    "cli.take_over.attempt": ("LOCK_WAIT_MS",),
+    "cli.healthcheck": ("TIMEOUT_S",),
     "cluster.voters.hung_disk": ("HUNG_S",),
     "cluster.greetings.hello": ("HELLO_MAX_S", "PREPARE_MAX_S"),
     "cluster.greetings.links": ("TEST_MAX_S",),
@@ -52,6 +51,7 @@ TIMEOUTS = {
     "metadata.rqlite.admin": ("STATUS_MAX_S", "CHANGE_MAX_S"),
     "metadata.sqlite.store": ("CHECK_WAIT_MAX_S",),
     "metadata.threads": ("WAIT_MAX_S",),
+    "minio.take_over.attempt": ("LOCK_WAIT_MS",),
     "observe.health": ("CHECK_MAX_S",),
     "observe.singleflight": ("WAIT_MAX_S", "CHEAP_S"),  # a reading that took longer than CHEAP_S would be cached
     "observe.traces": ("SEND_TIMEOUT_S",),

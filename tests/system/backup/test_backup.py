@@ -203,7 +203,7 @@ def test_backup_taken_under_load_restores_every_object_intact(
 
 SUBMIT = "bleepstore.backup.workers.Workers.submit"
 CHOSEN = (
-    [(SUBMIT, 30), ("bleepstore.backup.snapshot.SnapshotWriter.write", 1), ("bleepstore.cli.backup.repo_folder.DirectoryRepository.delete", 1)],
+    [(SUBMIT, 30), ("bleepstore.backup.snapshot.SnapshotWriter.write", 1), ("bleepstore.backup.repositories.directory.DirectoryRepository.delete", 1)],
     [(SUBMIT, 30), (SUBMIT, 70), ("bleepstore.backup.restore.SnapshotReader.restore_metadata", 1)],
 )  # fmt: skip
 TIMED = ([0.82, 0.94, 1.0], [1.14, 0.94, 1.12])

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.server.locks import DataLock
+from bleepstore.runtime.data_lock import DataLock
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.databases import Postgres
 from tests.support.servers import RunningServer

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import pytest
 
-from bleepstore.cli.backup import engines
+from bleepstore.bootstrap import destination
 from bleepstore.cluster.greetings import hello
 from bleepstore.cluster.voters.rqlite_files import SNAPSHOTS
 from bleepstore.domain.errors import ServiceUnavailable
@@ -188,7 +188,7 @@ def test_an_external_rqlite_takes_any_size_only_as_a_single_node(tmp_path: Path,
         config = RunningNode(tmp_path / "refused", environ=three.nodes[0].environ).config()
         with pytest.raises(ServiceUnavailable, match="Start one new rqlite node"):
             rqlite_format.loader(config.metadata.raft, LOAD_MAX_BYTES + 1)
-        assert "Start one new rqlite node" in engines.advice(config, LOAD_MAX_BYTES + 1)
+        assert "Start one new rqlite node" in destination.advice(config, LOAD_MAX_BYTES + 1)
     with ExitStack() as stack:
         stack.callback((one := Rqlite(tmp_path)).kill9)
         one.start()

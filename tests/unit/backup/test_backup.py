@@ -19,9 +19,9 @@ from bleepstore.backup.create import Backup
 from bleepstore.backup.format import Manifest
 from bleepstore.backup.prune import Pruned, prune
 from bleepstore.backup.repo_lock import LAPSE_S, STALE_S, RepositoryLock
+from bleepstore.backup.repositories.directory import DirectoryRepository
 from bleepstore.backup.repository import BackupError, Entry, RepositoryError
 from bleepstore.backup.restore import Restore, SnapshotReader, find
-from bleepstore.cli.backup.repo_folder import DirectoryRepository
 from bleepstore.core.gc import pins
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.maintenance.fsck import fsck
@@ -562,7 +562,7 @@ def test_a_full_repository_fails_the_backup_and_leaves_older_snapshots_intact(
 
     run = site.begin()
     with monkeypatch.context() as patch:
-        patch.setattr("bleepstore.cli.backup.repo_folder.os.write", write)
+        patch.setattr("bleepstore.backup.repositories.directory.os.write", write)
         with pytest.raises(RepositoryError, match="backups: .*: No space left on device"):
             run.run()
     assert find(site.target(), None) == first

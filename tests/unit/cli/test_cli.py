@@ -93,9 +93,10 @@ def test_the_error_for_a_mistyped_flag_suggests_the_closest_match(capsys: pytest
     [
         ("backup b --kep 3", "--kep; did you mean --keep?"),
         ("backup b --meta", "--meta; did you mean --metadata-only?"),
-        ("admin users create ann --polcy=secret", "--polcy; did you mean --policy?"),
+        ("admin users add ann --polcy=secret", "--polcy; did you mean --policy?"),
         ("admin status --endpont x", "--endpont; did you mean --endpoint-url?"),
-        ("move-bucket b main --diff", "--diff; did you mean --dry-run?"),
+        ("admin status --endpoint x", "--endpoint; did you mean --endpoint-url?"),
+        ("admin apply f --diff", "--diff"),
         ("server /data --adress :1", "--adress; did you mean --address?"),
         ("fsck --server.prot 1", "--server.prot; did you mean --server.port?"),
         ("backup b --scratch-dir d", "--scratch-dir; did you mean --scratch?"),
@@ -267,11 +268,11 @@ def test_a_presigned_url_may_name_another_endpoint_and_user(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("BLEEPSTORE_AUTH_USERS", '[{"name": "ann", "access_key": "ann-key", "secret_key": "hush-hush"}]')
-    assert main(["presign", "PUT", "b", "k", "--endpoint", "https://files.example.com/", "--user", "ann"]) == 0
+    assert main(["presign", "PUT", "b", "k", "--endpoint-url", "https://files.example.com/", "--user", "ann"]) == 0
     url = capsys.readouterr().out.strip()
     assert url.startswith("https://files.example.com/b/k?")
     assert "Credential=ann-key%2F" in url
-    assert main(["presign", "PUT", "b", "k", "--endpoint", "127.0.0.1:9000"]) == 0
+    assert main(["presign", "PUT", "b", "k", "--endpoint-url", "127.0.0.1:9000"]) == 0
     assert capsys.readouterr().out.startswith("http://127.0.0.1:9000/b/k?")
     assert main(["presign", "PUT", "b", "k", "--user", "bob", "--metadata.engine", "memory"]) == 2
     assert "the users are root, ann. The keys of stored users cannot be read: " in capsys.readouterr().err

@@ -35,7 +35,7 @@ def script(tmp_path_factory: pytest.TempPathFactory) -> Path:
         (("ser",), {"serve", "server"}),
         (("admin", "us"), {"users"}),
         (("admin", "users", ""), {"list", "show", "add", "remove", "enable", "disable"}),
-        (("admin", "keys", "create", "--exp"), {"--expires"}),
+        (("admin", "keys", "add", "--exp"), {"--expires"}),
         (("serve", "--wor"), {"--workers"}),
         (("completion", ""), {"bash", "zsh", "tcsh"}),
     ],

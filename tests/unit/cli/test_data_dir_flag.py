@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore.cli.commands import main
+from bleepstore.cli import main
 
 METADATA = "metadata: {sqlite: {path: real/metadata.db}}\n"
 OBJECTS = "storage: {local: {root_dir: real/objects}}\n"

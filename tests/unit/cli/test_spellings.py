@@ -1,4 +1,4 @@
-"""All commands use one word for one thing, and still accept the spellings of earlier releases."""
+"""All commands use one word for one thing."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ from functools import cache
 import pytest
 
 from bleepstore.cli import commands
-from bleepstore.cli.spellings import FLAG_ALIASES
 from bleepstore.config import all_settings
 from bleepstore.domain.dates import parse_date
 
@@ -23,7 +22,7 @@ TAKES_TIME = re.compile(r"--(.*-)?(expires|wait|timeout|every|interval|age|ttl)"
 
 @cache
 def parsers() -> dict[str, argparse.ArgumentParser]:
-    """Return the parser of each command and group by its words, including aliases."""
+    """Return the parser of each command and group by its words."""
 
     def walk(path: str, parser: argparse.ArgumentParser) -> Iterator[tuple[str, argparse.ArgumentParser]]:
         yield path, parser
@@ -31,7 +30,7 @@ def parsers() -> dict[str, argparse.ArgumentParser]:
             for name, child in action.choices.items():
                 yield from walk(f"{path} {name}".strip(), child)
 
-    return dict(walk("", commands._parser()))
+    return dict(walk("", commands.build_parser()))
 
 
 def subcommands(parser: argparse.ArgumentParser) -> list[argparse._SubParsersAction]:
@@ -47,7 +46,7 @@ def own_flags() -> Iterator[tuple[str, str, argparse.Action]]:
 
 
 def parsed(line: str) -> argparse.Namespace:
-    return commands._parse(line.split())
+    return commands.parse(line.split())
 
 
 def test_no_command_accepts_abbreviations_so_a_new_flag_breaks_no_script() -> None:
@@ -55,30 +54,12 @@ def test_no_command_accepts_abbreviations_so_a_new_flag_breaks_no_script() -> No
     assert not [path for path, parser in parsers().items() if parser.allow_abbrev]
 
 
-def test_the_help_shows_no_second_word_for_a_command() -> None:
-    for path, parser in parsers().items():
-        shown = {each.dest for action in subcommands(parser) for each in action._get_subactions()}
-        assert not shown & RIVAL_COMMANDS, path
+def test_no_command_has_a_second_word() -> None:
+    assert not [path for path in parsers() if path.rpartition(" ")[2] in RIVAL_COMMANDS]
 
 
-def test_every_add_can_be_spelled_create() -> None:
-    adding = [path for path in parsers() if path.endswith(" add")]
-    assert {"admin users add", "admin keys add", "admin groups add", "disk add"} <= set(adding)
-    for path in adding:
-        assert parsers()[path.replace(" add", " create")] is parsers()[path]
-
-
-def test_a_second_word_for_a_flag_is_a_hidden_alias_of_the_first() -> None:
-    for path, flag, action in own_flags():
-        if RIVAL_FLAGS.fullmatch(flag):
-            assert action.help == argparse.SUPPRESS, (path, flag)
-            assert action.dest == parsers()[path]._option_string_actions[FLAG_ALIASES[flag]].dest
-
-
-def test_every_endpoint_has_both_spellings() -> None:
-    having = {path for path, flag, _ in own_flags() if flag == "--endpoint-url"}
-    assert having == {path for path, flag, _ in own_flags() if flag == "--endpoint"}
-    assert {"backup", "restore", "presign", "admin status", "admin users add"} <= having
+def test_no_flag_has_a_second_word() -> None:
+    assert not [(path, flag) for path, flag, _ in own_flags() if RIVAL_FLAGS.fullmatch(flag)]
 
 
 def test_every_length_of_time_takes_units() -> None:
@@ -95,20 +76,18 @@ def test_every_length_of_time_takes_units() -> None:
 
 
 @pytest.mark.parametrize(
-    ("earlier", "preferred"),
+    ("seconds", "with_unit"),
     [
-        ("admin status --endpoint http://a:1", "admin status --endpoint-url http://a:1"),
-        ("presign GET b k --endpoint=a --expires 600", "presign GET b k --endpoint-url=a --expires 10m"),
-        ("admin apply f --diff --wait 60", "admin apply f --dry-run --wait 1m"),
-        ("admin keys create ann --port 1 --label x --json", "admin keys add ann --port 1 --label x --json"),
+        ("presign GET b k --expires 600", "presign GET b k --expires 10m"),
+        ("admin apply f --wait 60", "admin apply f --wait 1m"),
         ("cluster status --wait 3_600", "cluster status --wait 1h"),
         ("tier flush --timeout 6e1", "tier flush --timeout 1m"),
         ("admin origin attach b o --scan-every 300", "admin origin attach b o --scan-every 5m"),
     ],
 )
-def test_an_earlier_spelling_means_the_same(earlier: str, preferred: str) -> None:
-    ignored = dict.fromkeys(("command", "endpoint_flag"))
-    assert vars(parsed(earlier)) | ignored == vars(parsed(preferred)) | ignored
+def test_a_duration_without_a_unit_is_in_seconds(seconds: str, with_unit: str) -> None:
+    ignored = {"command": None}
+    assert vars(parsed(seconds)) | ignored == vars(parsed(with_unit)) | ignored
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,9 @@ import logging
 
 import pytest
 
-from bleepstore.cli.commands import main
+from bleepstore.bootstrap.failures import reason_of
+from bleepstore.cli import main
 from bleepstore.cli.config_show import rendered
-from bleepstore.cli.failures import reason_of
 from bleepstore.config import Config, ConfigError, load_config
 from bleepstore.config.display import shown
 from bleepstore.config.kinds import fill, walk

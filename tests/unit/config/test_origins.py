@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from bleepstore.cli.commands import main
+from bleepstore.cli import main
 from bleepstore.cli.config_show import rendered
 from bleepstore.config import ConfigError, load_config
 from bleepstore.config.loading import is_in_origin

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from bleepstore.cli import commands
+from bleepstore.cli import settings as flags
 from bleepstore.config import Config, all_settings, load_config
 from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Setting, Size
 from bleepstore.config.paths.relative import FilePath
@@ -22,7 +22,7 @@ from tests.support.commands import MASTER_KEY
 from tests.system.server.certificates import self_signed
 
 SETTINGS = all_settings()
-PARSER = commands._settings_parser()
+PARSER = flags.settings_parser()
 WORD = "long-enough-for-a-secret-0123456789"
 URL = "https://host.example.com"
 PEM = "HERE/server.pem"
@@ -120,7 +120,7 @@ def example(setting: Setting) -> str:
 
 def parsed(*arguments: str) -> dict[str, str]:
     """Return the settings that a command takes from these arguments."""
-    return commands._overrides(PARSER.parse_args(arguments))
+    return flags.overrides(PARSER.parse_args(arguments))
 
 
 def value_in(config: Config, path: str) -> object:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore.cli.commands import main
+from bleepstore.cli import main
 from bleepstore.config import ConfigError, load_config
 from bleepstore.config.kinds import nearest
 from bleepstore.config.model import all_settings

@@ -33,7 +33,7 @@ class Message(NamedTuple):
 
 def test_every_quoted_command_parses(capsys: pytest.CaptureFixture[str]) -> None:
     """Other code may refer to a command without its arguments, as in "written by `bleepstore export`"."""
-    parser, problems = commands._parser(), []
+    parser, problems = commands.build_parser(), []
     for place, text in _messages():
         for command in QUOTED.findall(text):
             try:

@@ -6,6 +6,7 @@ including those inside functions and under TYPE_CHECKING, because an import for 
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Callable
 from functools import cache
@@ -14,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from tests import ROOT
 from tests.unit.project.source import APP, assert_none, imports, modules, relative
 
 LAYERS = (
@@ -21,28 +23,26 @@ LAYERS = (
     ("domain",),
     ("config", "runtime"),
     ("observe", "metadata", "storage", "keys", "auth"),
-    ("managed_rqlite", "s3_client"),
+    ("admin_client", "managed_rqlite", "s3_client"),
     ("registry", "core"),
     ("backup", "events", "healing", "origins", "replication", "select"),
     ("jobs", "migration", "tiering"),
     ("cluster",),
-    ("s3", "cli"),
+    ("s3",),
     ("history",),
     ("iam", "admin", "grpc_api"),
     ("console",),
     ("bootstrap",),
     ("server", "bleepstore"),
+    ("minio",),
+    ("cli",),
     ("__main__", "testing"),
 )
 LEVELS = {name: level for level, names in enumerate(LAYERS) for name in names}
 
-# Permitted imports from a higher layer, with the reason for each.
-EXCEPTIONS = {
-    ("cli", "server"): "commands start the server and take its locks; imported when they run",
-    ("cli", "bootstrap"): "commands build a store from the configuration",
-}
-
-CLI_USERS = ("cli/", "__main__.py")
+# Outside `cli`, only these programs may name it, because they run a command.
+ENTRY_POINTS = {"app/bleepstore/__main__.py", "loadtests/soak_server.py"}
+NAMES_CLI = re.compile(r"bleepstore\.cli\b|from bleepstore import [^\n]*\bcli\b")
 FLASK_USERS = {"observe/endpoints.py", "bootstrap/app_factory.py"}
 FORM_READERS = {"s3/parsing/form.py"}  # uses Werkzeug's form parser, which is independent of requests
 FLASK_USERS_IN = ("s3/flask_app/", "admin/", "console/")
@@ -60,6 +60,8 @@ VENDOR_ADAPTERS_IN = (
     "keys/",
 )
 CORE_AND_FEATURES = ("core/", "backup/", "events/", "jobs/", "replication/", "select/")
+# A repository reuses a backend's client or its directories, whichever backend the store itself has.
+BACKEND_REUSERS = {"backup/repositories/s3.py", "backup/scratch.py"}
 STORES = ("bleepstore.metadata", "bleepstore.storage")
 DOMAIN_EXCEPTIONS = {"domain/digests.py": {"awscrt", "isal"}}
 
@@ -111,9 +113,7 @@ def package_of(name: str) -> str:
 
 
 def may_import(user: str, used: str) -> bool:
-    if user == used or (user, used) in EXCEPTIONS:
-        return True
-    return LEVELS[used] < LEVELS[user]
+    return user == used or LEVELS[used] < LEVELS[user]
 
 
 def test_every_module_has_a_layer() -> None:
@@ -126,9 +126,11 @@ def test_modules_import_only_from_lower_layers() -> None:
     )
 
 
-def test_only_the_entry_point_imports_the_command_line() -> None:
-    """`cli` imports the highest layers, so whatever imports `cli` depends on them too."""
-    assert_no_import(lambda file, name: f"{name}.".startswith("bleepstore.cli.") and not file.startswith(CLI_USERS))
+def test_only_entry_points_name_the_command_line() -> None:
+    """This searches the text, because a string can import a module too: in `LazyModule`, or after `python -m`."""
+    paths = (*modules(), *(APP / "container").iterdir(), *(ROOT / "loadtests").rglob("*.py"))
+    outside = (path for path in paths if path.is_file() and not path.is_relative_to(APP / "cli"))
+    assert {path.relative_to(ROOT).as_posix() for path in outside if NAMES_CLI.search(path.read_text())} == ENTRY_POINTS
 
 
 def test_the_domain_is_pure_standard_library() -> None:
@@ -169,7 +171,9 @@ def test_core_imports_the_interfaces_but_no_engine_or_backend() -> None:
     )
     assert_no_import(
         lambda file, name: (
-            file.startswith(CORE_AND_FEATURES) and name.startswith(STORES) and not name.startswith(allowed)
+            file.startswith(CORE_AND_FEATURES)
+            and name.startswith("bleepstore.metadata" if file in BACKEND_REUSERS else STORES)
+            and not name.startswith(allowed)
         )
     )
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from bleepstore.cli import commands
+from bleepstore.cli.settings import SHORT_FLAGS
 from bleepstore.config import all_settings
 from docs.site import reference, sources
 from docs.site.markup import sentence
@@ -24,8 +25,8 @@ def test_every_command_is_described_with_its_flags_and_listed_in_the_index() -> 
     index = (reference.COMMANDS / "README.md").read_text()
     pages = {path.name: path.read_text() for path in reference.COMMANDS.glob("*.md")}
     shared = index.partition("## Shared flags")[2]
-    of_settings = {"-h", "--help", *(each.flag for each in all_settings().values()), *commands.SHORT_FLAGS.values()}
-    parsers = {parser.prog.removeprefix("bleepstore "): parser for parser in _runnable(commands._parser())}
+    of_settings = {"-h", "--help", *(each.flag for each in all_settings().values()), *SHORT_FLAGS.values()}
+    parsers = {parser.prog.removeprefix("bleepstore "): parser for parser in _runnable(commands.build_parser())}
     assert len(parsers) > 100
     for name, parser in parsers.items():
         (file,) = re.findall(rf"^\| \[`{name}`\]\(([a-z.]+)#", index, re.MULTILINE)

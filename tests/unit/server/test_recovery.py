@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.config import load_config
-from bleepstore.server.locks import DataLock, DataLocked
+from bleepstore.runtime.data_lock import DataLock, DataLocked
 from bleepstore.server.recovery import use_data_dir_for_temp_files
 from tests import ROOT
 from tests.support.waiting import PATIENCE_S

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import difflib
 import sys
 from collections.abc import Iterator
@@ -13,10 +12,10 @@ from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Add, Options, print_rows, prints_json
 from bleepstore.cli.admin.user_input import warn_of_misspellings
 from bleepstore.cli.spellings import add_dry_run, whole_seconds
-from bleepstore.cli.terminal import printable_lines
 from bleepstore.config import ConfigError
 from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import root, with_escapes
+from bleepstore.observe.terminal import printable_lines
 from bleepstore.runtime.back_off import every, retry
 
 PAUSE_S: Final = 1.0  # between attempts to reach a server that is not responding yet
@@ -32,7 +31,6 @@ def add_apply(add: Add) -> None:
     parser = add("apply", _apply, "Create or update the buckets, identities and targets that a file declares.", "FILE")
     parser.add_argument("file", metavar="FILE", help="a state file in YAML, TOML or JSON")
     add_dry_run(parser, "show what would change, and change nothing")
-    parser.add_argument("--diff", action="store_true", dest="dry_run", help=argparse.SUPPRESS)
     parser.add_argument(
         "--prune", action="store_true", help="also remove what the file's lists omit, except buckets with objects"
     )

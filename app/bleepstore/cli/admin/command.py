@@ -29,14 +29,16 @@ from bleepstore.cli.admin.events import add_events
 from bleepstore.cli.admin.replication import add_replication
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.cli.spellings import add_endpoint_url
-from bleepstore.cli.terminal import print_json, printable, printable_lines
 from bleepstore.config.display import Shown
+from bleepstore.observe.terminal import print_json, printable, printable_lines
 from bleepstore.util.sqlite_files import DAMAGED
 
 _BUCKET_COLUMNS: Final = ("name", "owner", "objects", "size_bytes", "max_bytes", "versioning", "created")
 
 
-def add_commands(commands: Commands) -> None:
+def add_command(top: Commands, text: str) -> None:
+    commands = top.group("admin", text)
+
     def group(name: str = "", text: str = "") -> Add:
         inner = commands.group(name, text, description=text) if name else commands
 

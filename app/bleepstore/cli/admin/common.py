@@ -11,10 +11,10 @@ from typing import Any, Final, Protocol
 
 from bleepstore.cli import tables
 from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient
-from bleepstore.cli.terminal import print_json, shell_word
 from bleepstore.config import all_settings
 from bleepstore.config.kinds import Size
 from bleepstore.config.model import SIZE_MAX_BYTES
+from bleepstore.observe.terminal import print_json, shell_word
 from bleepstore.util import logins
 
 Options = argparse.Namespace
@@ -132,7 +132,7 @@ def command_line(options: Options, *words: str) -> str:
     given = {
         "config": options.config,
         "data-dir": options.data_dir,
-        options.endpoint_flag.removeprefix("--"): endpoint,
+        "endpoint-url": endpoint,
         "cert-file": options.cert_file,
     }
     given = {name: value for name, value in given.items() if value}

@@ -13,8 +13,8 @@ from bleepstore.cli.admin import history_results
 from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Action, Add, Options, command_line, named, prints_json
 from bleepstore.cli.admin.waiting import Activity, Report, Work, wait
-from bleepstore.cli.terminal import printable
 from bleepstore.domain import past_times
+from bleepstore.observe.terminal import printable
 
 _COLUMNS: Final = ("id", "kind", "bucket", "target", "prefix", "by", "began", "state")
 _FLAGS: Final = {

@@ -7,7 +7,7 @@ from typing import Final
 
 from bleepstore.cli import tables
 from bleepstore.cli.admin.waiting import Report
-from bleepstore.cli.terminal import printable
+from bleepstore.observe.terminal import printable
 from bleepstore.util.sizes import binary_size
 
 CommandLine = Callable[..., str]  # completes a subcommand and its arguments

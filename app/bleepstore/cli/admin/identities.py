@@ -22,7 +22,7 @@ from bleepstore.cli.admin.common import (
     show,
 )
 from bleepstore.cli.admin.user_input import expiry, policy_of, read_file, secret_from_stdin, warn_of_misspellings
-from bleepstore.cli.terminal import print_json
+from bleepstore.observe.terminal import print_json
 
 _USER_COLUMNS: Final = ("name", "enabled", "source", "groups", "policies", "access_keys")
 _KEY_COLUMNS: Final = ("access_key", "user", "enabled", "expires", "source", "created", "narrowed", "label")

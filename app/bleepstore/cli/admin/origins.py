@@ -14,7 +14,7 @@ from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Action, Add, Options, command_line, named, prints_json
 from bleepstore.cli.admin.waiting import Activity, Report, Work, wait
 from bleepstore.cli.spellings import DURATION, duration_s
-from bleepstore.cli.terminal import printable
+from bleepstore.observe.terminal import printable
 from bleepstore.util.sizes import binary_size
 
 _COLUMNS: Final = ("bucket", "origin", "state", "copy", "objects", "uncopied_bytes", "last_scan", "problems")

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.progress import Display
-from bleepstore.cli.terminal import printable
+from bleepstore.observe.terminal import printable
 
 POLL_EVERY_S: Final = (0.05, 1.0)  # the pause grows from the first value to the second, because each poll is logged
 OUTAGE_MAX_S: Final = 900.0

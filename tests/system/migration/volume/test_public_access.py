@@ -34,7 +34,7 @@ def images_mc(server, *lines):
     alias = server.endpoint.replace("//", f"//{server.access_key}:{server.secret_key}@")
     for line in lines:
         environ = server.environment() | {"HOME": str(server.data_dir.parent), "MC_HOST_m": alias}
-        subprocess.run([sys.executable, "-m", "bleepstore.cli.mc", *line.split()], env=environ, check=True)
+        subprocess.run([sys.executable, "-m", "bleepstore.minio.mc", *line.split()], env=environ, check=True)
 
 
 def test_new_buckets_of_the_server_command_ignore_public_acls_and_existing_ones_do_not(tmp_path):

@@ -24,7 +24,7 @@ Around = Callable[[], AbstractContextManager[object]]
 # A program that takes the write lock, releases it after one line of input, and takes it again after another.
 COMMAND = f"""
 import sys, time
-from bleepstore.cli.suspend import deferring_suspend
+from bleepstore.bootstrap.suspend import deferring_suspend
 from bleepstore.metadata.sqlite.store import SqliteStore
 
 store = SqliteStore(sys.argv[1], reserve_bytes=0)

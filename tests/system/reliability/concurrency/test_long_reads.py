@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.cli.store import opened
+from bleepstore.bootstrap.command_store import opened
 from bleepstore.config import load_config
 from bleepstore.core.clock.moment import Moment, Span
 from bleepstore.core.gc.delete_guard import DeleteGuard

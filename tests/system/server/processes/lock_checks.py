@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.server.locks import WAIT_MS, lock_holders
+from bleepstore.runtime.data_lock import WAIT_MS, lock_holders
 from tests.conftest import StartServer
 from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import takes_at_least

@@ -29,6 +29,7 @@ NOT_FOR_ORDINARY_USE = {
     "bleepstore.domain.policy", "bleepstore.events", "bleepstore.grpc_api", "bleepstore.healing", "bleepstore.iam",
     "bleepstore.jobs", "bleepstore.keys", "bleepstore.replication", "bleepstore.select", "bleepstore.tiering",
 }  # fmt: skip
+OF_THE_COMMAND_LINE = {"commands", "entry", "invocation", "serve", "settings"}
 # The checksum library is imported on demand, because only some clients need it.
 WITH_REQUESTS = {"isal"}
 NEEDS_FLASK = "/.bleepstore/docs/docs.css"
@@ -46,6 +47,7 @@ def test_default_server_imports_no_unneeded_modules(start_server: StartServer) -
     loaded = {name for module in modules(server.log()) for name in with_parents(module)}
     assert {"bleepstore", "gunicorn", "gevent", "apsw"} <= loaded, "the log does not say what was loaded"
     assert sorted(loaded & (NEVER | NOT_FOR_ORDINARY_USE)) == []
+    assert {name.split(".")[2] for name in loaded if name.startswith("bleepstore.cli.")} == OF_THE_COMMAND_LINE
 
 
 @pytest.mark.full

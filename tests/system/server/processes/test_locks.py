@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.server.locks import DataLock, DataLocked, lock_holders
+from bleepstore.runtime.data_lock import DataLock, DataLocked, lock_holders
 from tests import ROOT
 from tests.conftest import StartServer
 from tests.support import engines
@@ -87,7 +87,7 @@ def test_recovery_waits_for_an_orphaned_worker_to_release_the_lock(claimed: Path
 
 def test_a_lock_ends_with_its_process_and_is_not_inherited(claimed: Path) -> None:
     code = (
-        "import subprocess, sys; from bleepstore.server.locks import DataLock\n"
+        "import subprocess, sys; from bleepstore.runtime.data_lock import DataLock\n"
         f"DataLock({str(claimed)!r}).share('a1')\n"
         f"subprocess.Popen(['sleep', '{NEVER_S}'], close_fds=False); print('held', flush=True); sys.stdin.read()\n"
     )

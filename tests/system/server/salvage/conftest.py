@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore.cli.commands import main
+from bleepstore.cli import main
 from tests.system.server.salvage.sample import Sample
 
 

@@ -14,7 +14,7 @@ import pytest
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite.connections import open_writer
 from bleepstore.metadata.sqlite.store import SqliteStore
-from bleepstore.server.locks import DataLock
+from bleepstore.runtime.data_lock import DataLock
 from tests.support import engines
 from tests.support.cases import for_each
 from tests.support.commands import command

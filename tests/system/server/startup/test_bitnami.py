@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cli.commands import main
-from bleepstore.cli.startup import bitnami
+from bleepstore.cli import main
 from bleepstore.config.minio import options as minio
+from bleepstore.minio import bitnami
 from tests.support.launchers import InImage
 
 

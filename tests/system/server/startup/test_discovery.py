@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cli.startup import discovery, record
+from bleepstore.minio import discovery, record
 from bleepstore.util import syscalls
 from tests.support.components import require_root
 from tests.support.launchers import InImage

@@ -75,7 +75,7 @@ def test_every_kind_of_signature_and_the_login_work(tmp_path: Path) -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("is_ours", [False, True], ids=["real", "ours"])
 def test_mc_manages_users_whose_keys_survive_a_change_of_the_password(tmp_path: Path, is_ours: bool) -> None:
-    program = [sys.executable, "-m", "bleepstore.cli.mc"] if is_ours else [require_mc()]
+    program = [sys.executable, "-m", "bleepstore.minio.mc"] if is_ours else [require_mc()]
     server = serving(tmp_path)
 
     def mc(*words: str) -> str:

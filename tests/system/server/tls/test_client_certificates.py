@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.cli.health import healthcheck
+from bleepstore.cli.healthcheck import healthcheck
 from bleepstore.config import load_config
 from bleepstore.server.placeholder import Placeholder
 from tests.conftest import StartServer

@@ -1,0 +1,85 @@
+"""The entry point of `bleepstore`: it parses the command line, loads the configuration, and runs the command.
+
+Exit codes: 0 for success, 1 if the command failed or found problems, 2 for a usage or configuration error.
+"""
+
+from __future__ import annotations
+
+import argparse
+import gc
+import os
+import sys
+from collections.abc import Sequence
+
+from bleepstore.cli.commands import parse
+from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Invocation, with_command
+from bleepstore.cli.settings import overrides
+from bleepstore.config import ConfigError
+from bleepstore.minio.launch import CommandLaunch, Launch
+from bleepstore.observe.terminal import notify
+from bleepstore.util.file_modes import with_user_advice
+from bleepstore.util.lazy_import import import_later
+
+# argparse imports shutil, which loads these two libraries only to learn that they exist.
+DEFERRED_SHUTIL_IMPORTS = ("bz2", "lzma")
+# The garbage collector's threshold. A start creates little garbage, and the default would examine each object thrice.
+YOUNG_OBJECTS_AT_START = 10_000
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """Run one command and return its exit code. Without `arguments`, the command is the whole process."""
+    try:
+        return _main(with_command(sys.argv[1:] if arguments is None else list(arguments)))
+    finally:
+        if arguments is None and "_ssl" in sys.modules:
+            from bleepstore.util.syscalls import skip_c_exit_handlers
+
+            skip_c_exit_handlers()
+
+
+def _main(arguments: list[str]) -> int:
+    if arguments[:1] in (["serve"], ["server"]):
+        for name in DEFERRED_SHUTIL_IMPORTS:
+            import_later(name)
+        # argparse looks for translations of its messages, which loads `locale` and its tables of 0.5 MB.
+        vars(argparse).update(_=str)
+    gc.set_threshold(YOUNG_OBJECTS_AT_START)
+    if arguments[:1] == ["gateway"]:
+        from bleepstore.minio.gateway import advice
+
+        notify(advice(arguments[1:]))
+        return USAGE
+    options = parse(arguments)
+    if "prints" in options:
+        print(options.prints(options))
+        return OK
+    try:
+        return _run(options, arguments)
+    except ConfigError as error:
+        notify(with_user_advice(str(error)))
+        return USAGE
+    except KeyboardInterrupt:
+        return INTERRUPTED
+    except BrokenPipeError:
+        # The consumer closed the pipe, as `head` does. Closing stderr suppresses Python's own message about it.
+        sys.stderr.close()
+        return PROBLEMS
+
+
+def _run(options: argparse.Namespace, arguments: list[str]) -> int:
+    """Load the configuration, drop root's privileges in the image, and run the command. Raises: ConfigError."""
+    launch: Launch
+    if "launch" in options:
+        launch = options.launch(options, arguments)
+    else:
+        launch = CommandLaunch(arguments, overrides(options), options.config, uses_data="needs_no_data" not in options)
+    if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
+        from bleepstore.cli.privileges import load_and_drop
+
+        directory, prepares = launch.store_directory()
+        loaded = load_and_drop(run_as, launch.read, directory, launch.arguments, uses_data=prepares)
+    else:
+        loaded = launch.read()
+    config, sources = launch.finish(*loaded)
+    command: Command = options.command
+    return command(Invocation(options, config, sources, launch.reread))
