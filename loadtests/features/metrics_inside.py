@@ -30,7 +30,8 @@ from typing import Any, NoReturn
 import gevent
 from gevent.socket import socket as gevent_socket
 
-from bleepstore import Lifecycle, create_app, ensure_default_buckets, runtime
+from bleepstore import Lifecycle, create_app, runtime
+from bleepstore.bootstrap.store_factory import ensure_default_buckets
 from bleepstore.config import load_config
 from bleepstore.observe.metrics import registry as metrics, worker_files
 from bleepstore.server.http.connection import Connection

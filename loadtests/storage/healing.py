@@ -31,6 +31,7 @@ from typing import NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core.clock.store_clock import StoreClock
+from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
 from bleepstore.healing import disk_changes
 from bleepstore.healing.repairs import Repairs
@@ -108,7 +109,8 @@ def measure(paths: Sequence[Path], code: Code, body: bytes, disk_bytes: int, rou
             with storage.create(len(body)) as writer:
                 writer.write(memoryview(body))
                 refs.append(writer.commit())
-        store = Store(MemoryStore(), storage, runtime.now_ms)
+        metadata = MemoryStore()
+        store = Store(metadata, storage, runtime.now_ms, OwnershipMonitor(metadata))
         results = [_rebuild(store, pool, paths, disk_bytes) for _ in range(rounds)]
         for path in paths[1 : 1 + code.parity]:
             _wipe(path)

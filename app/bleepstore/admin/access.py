@@ -14,6 +14,7 @@ from bleepstore.admin.users import need_user
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.authz.identity_policies import S3_ARN
 from bleepstore.core import lookup
+from bleepstore.core.mode import Effect
 from bleepstore.domain.identities import Group, ManagedPolicy, User
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import check_key
@@ -41,7 +42,7 @@ class _Source(NamedTuple):
 
 
 @bp.get("/users/<name>/access")
-@allowed("admin:GetUser")
+@allowed(Effect.READ, "admin:GetUser")
 def check_user_access(name: str) -> dict[str, Any]:
     """Decide with the code that authorises S3 requests. The listed statements only explain that decision."""
     call().permissions.as_iam("SimulatePrincipalPolicy", User, name)

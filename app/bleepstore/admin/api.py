@@ -48,7 +48,6 @@ BLUEPRINTS: Final = (
     monitoring.bp, cluster.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp, replication.bp, events.bp, reports.bp,
     access.bp, audit.bp, declared.bp, origins.bp, history.bp,
 )  # fmt: skip
-_SERVED_BEFORE_REBUILD: Final = {f"admin.{each.name}" for each in (monitoring.bp, cluster.bp)}
 _FALLBACK: Final = "nothing_here"
 
 _log = logging.getLogger("bleepstore.admin")
@@ -77,8 +76,6 @@ def admin_blueprint(server: Server) -> flask.Blueprint:
         principal, body = callers.receive(request.method, target, headers, wire)
         outcome.principal, outcome.bytes_in = principal, len(body)
         flask.g.call = Call(server, outcome, principal, body)
-        if request.blueprint not in _SERVED_BEFORE_REBUILD:
-            server.store.require_rebuilt()
 
     api.after_request(_end)
     api.register_error_handler(Exception, _error_response)
@@ -111,12 +108,7 @@ def _operation() -> str:
 
 def _end(response: flask.Response) -> flask.Response:
     """Add the common response headers and log the request."""
-    outcome, tiered = call().outcome, call().server.store.tiered
-    if tiered is not None and outcome.method not in ("GET", "HEAD") and response.status_code < 300:
-        try:
-            tiered.acknowledge()
-        except S3Error as error:
-            response = _error_response(error)
+    outcome = call().outcome
     response.headers["x-amz-request-id"] = outcome.request_id
     response.headers.extend(SERVICE_HEADERS)
     outcome.status = response.status_code

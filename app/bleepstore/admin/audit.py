@@ -12,6 +12,7 @@ import flask
 from bleepstore import runtime
 from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.admin.errors import NotFound
+from bleepstore.core.mode import Effect
 from bleepstore.domain.identity_errors import ValidationError
 
 bp = flask.Blueprint("audit", __name__)
@@ -20,7 +21,7 @@ READ_MAX_BYTES: Final = 4 << 20
 
 
 @bp.get("/audit")
-@allowed("admin:ReadAuditLog")
+@allowed(Effect.READ, "admin:ReadAuditLog")
 def list_audit_entries() -> dict[str, Any]:
     """Return entries, newest first. `after` is the offset in the file at which the previous page ended."""
     query, path = call().query(*PAGED, "text"), call().server.config.observability.audit_file

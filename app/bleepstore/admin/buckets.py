@@ -15,6 +15,7 @@ from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.fields import Fields
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud as buckets, quotas
+from bleepstore.core.mode import Effect
 from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import NoSuchBucket
@@ -27,7 +28,7 @@ _PAGE = 1_000
 
 
 @bp.get("/buckets")
-@allowed("admin:DataUsageInfo", "admin:GetBucketQuota")
+@allowed(Effect.READ, "admin:DataUsageInfo", "admin:GetBucketQuota")
 def list_buckets() -> dict[str, Any]:
     query = call().query(*PAGED, "prefix")
     paging = Paging.of(query)
@@ -38,19 +39,19 @@ def list_buckets() -> dict[str, Any]:
 
 
 @bp.get("/buckets/<bucket>")
-@allowed("admin:DataUsageInfo", "admin:GetBucketQuota")
+@allowed(Effect.READ, "admin:DataUsageInfo", "admin:GetBucketQuota")
 def get_bucket(bucket: str) -> dict[str, Any]:
     return _described(lookup.bucket(call().store, bucket), _usage())
 
 
 @bp.get("/buckets/<bucket>/quota")
-@allowed("admin:GetBucketQuota")
+@allowed(Effect.READ, "admin:GetBucketQuota")
 def get_bucket_quota(bucket: str) -> dict[str, Any]:
     return quotas.bucket_quota(call().store, bucket)._asdict()
 
 
 @bp.put("/buckets/<bucket>/quota")
-@allowed("admin:SetBucketQuota")
+@allowed(Effect.WRITE, "admin:SetBucketQuota")
 def set_bucket_quota(bucket: str) -> dict[str, Any]:
     fields = _limits()
     quotas.set_bucket_quota(call().store, bucket, fields.number("max_bytes"), fields.number("max_objects"))
@@ -58,13 +59,13 @@ def set_bucket_quota(bucket: str) -> dict[str, Any]:
 
 
 @bp.get("/users/<name>/quota")
-@allowed("admin:GetUser")
+@allowed(Effect.READ, "admin:GetUser")
 def get_user_quota(name: str) -> dict[str, Any]:
     return quotas.user_quota(call().store, name)._asdict()
 
 
 @bp.put("/users/<name>/quota")
-@allowed("admin:SetBucketQuota")
+@allowed(Effect.WRITE, "admin:SetBucketQuota")
 def set_user_quota(name: str) -> dict[str, Any]:
     fields = _limits()
     quotas.set_user_quota(call().store, name, fields.number("max_bytes"), fields.number("max_objects"))

@@ -17,7 +17,9 @@ from bleepstore.admin.fields import Fields
 from bleepstore.admin.flask_request import current_request
 from bleepstore.admin.permissions import Permissions
 from bleepstore.admin.server import Server
+from bleepstore.core.hooks import Confirmation
 from bleepstore.core.identities.directory import Identities
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Actor
@@ -83,18 +85,22 @@ def call() -> Call:
     return found
 
 
-def allowed(*actions: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
-    """Return a decorator that runs a view only if the caller has permission for at least one of these actions."""
+def allowed(effect: Effect, *actions: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
+    """Return a decorator that runs a view if the caller has one of these actions, and the mode admits the effect."""
 
     def decorate(view: Callable[P, R]) -> Callable[P, R]:
         @wraps(view)
         def guarded(*args: P.args, **names: P.kwargs) -> R:
             call().permissions.require(*actions)
-            if call().outcome.method not in ("GET", "HEAD"):
-                call().store.require_writable()
-            return view(*args, **names)
+            store = call().store
+            store.mode.admit(effect)
+            result = view(*args, **names)
+            if effect & Effect.CHANGE and (confirmation := store.features.get(Confirmation)):
+                confirmation.acknowledge()
+            return result
 
         guarded.actions = actions  # type: ignore[attr-defined]  # for the test that compares them with the description
+        guarded.effect = effect  # type: ignore[attr-defined]  # for the test of every route in every mode
         return guarded
 
     return decorate

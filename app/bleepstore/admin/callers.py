@@ -17,7 +17,6 @@ from bleepstore.auth.public_secret import PublicSecret
 from bleepstore.config.state_file.schema import SEED_MAX_BYTES
 from bleepstore.domain.errors import InvalidRequest, MaxMessageLengthExceeded
 from bleepstore.domain.principals import Principal
-from bleepstore.s3.access.authorize import require_served
 from bleepstore.s3.parsing.body import RequestPayload, Wire, read_all
 from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
 from bleepstore.s3.request import Headers
@@ -69,7 +68,7 @@ class AdminAuthenticator:
         if authenticated.principal.is_anonymous:
             raise Unauthorized
         self._server.store.features[PublicSecret].require_direct(authenticated.principal, headers.values)
-        require_served(self._server.store, authenticated.principal)
+        self._server.store.mode.admit_caller(authenticated.principal)
         is_checked = self._server.config.auth.enabled
         if is_checked and not authenticated.payload.sha256 and (wire.length or wire.is_chunked):
             raise InvalidRequest(f"Sign the body too: {payload_mode.HEADER} has to be its SHA-256.")

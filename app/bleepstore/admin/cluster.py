@@ -10,27 +10,29 @@ import flask
 from bleepstore import runtime
 from bleepstore.admin.call import allowed, call
 from bleepstore.admin.errors import NotFound
+from bleepstore.cluster.status.reader import StatusReader
 from bleepstore.config import Config
+from bleepstore.core.mode import Effect
 
 bp = flask.Blueprint("cluster", __name__, url_prefix="/cluster")
 
 
 @bp.get("/status")
-@allowed("admin:ServerInfo")
+@allowed(Effect.NONE, "admin:ServerInfo")
 def get_cluster_status() -> dict[str, Any]:
     _node_config()
     return dict(_status())
 
 
 @bp.get("/nodes")
-@allowed("admin:ServerInfo")
+@allowed(Effect.NONE, "admin:ServerInfo")
 def list_cluster_nodes() -> dict[str, Any]:
     _node_config()
     return {"nodes": _status()["nodes"]}
 
 
 @bp.get("/raft/stats")
-@allowed("admin:ServerInfo")
+@allowed(Effect.NONE, "admin:ServerInfo")
 def get_raft_stats() -> dict[str, Any]:
     config = _node_config(needs_raft=True)
     from bleepstore.cluster.status.report import nodes_of, raft_stats
@@ -39,7 +41,7 @@ def get_raft_stats() -> dict[str, Any]:
 
 
 @bp.post("/raft/snapshot")
-@allowed("admin:ConfigUpdate")
+@allowed(Effect.CHANGE, "admin:ConfigUpdate")
 def take_raft_snapshot() -> dict[str, Any]:
     config = _node_config(needs_raft=True)
     from bleepstore.cluster.status.report import take_snapshots
@@ -48,9 +50,7 @@ def take_raft_snapshot() -> dict[str, Any]:
 
 
 def _status() -> Mapping[str, Any]:
-    read = call().store.cluster_status
-    assert read is not None, "a node always has the erasure backend"
-    return read()
+    return call().store.features[StatusReader]()
 
 
 def _node_config(*, needs_raft: bool = False) -> Config:

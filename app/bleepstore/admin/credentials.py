@@ -12,6 +12,7 @@ from bleepstore.admin import serializers
 from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.core.identities import users
 from bleepstore.core.identities.directory import Identities
+from bleepstore.core.mode import Effect
 from bleepstore.domain.identities import ROOT, AccessKey, User
 from bleepstore.domain.identity_errors import UnmodifiableEntity, ValidationError
 from bleepstore.runtime import paced
@@ -22,7 +23,7 @@ _CHANGEABLE = ("enabled", "expires", "policy", "label", "description", "secret_k
 
 
 @bp.get("")
-@allowed("admin:ListServiceAccounts")
+@allowed(Effect.READ, "admin:ListServiceAccounts")
 def list_credentials() -> dict[str, Any]:
     query = call().query(*PAGED, "user")
     paging, user = Paging.of(query), query.text("user")
@@ -37,7 +38,7 @@ def list_credentials() -> dict[str, Any]:
 
 
 @bp.post("")
-@allowed("admin:CreateServiceAccount")
+@allowed(Effect.WRITE, "admin:CreateServiceAccount")
 def create_credential() -> tuple[dict[str, Any], int]:
     fields = call().fields("user", "access_key", "secret_key", "expires", "policy", "label", "description")
     user = fields.need("user")
@@ -59,7 +60,7 @@ def create_credential() -> tuple[dict[str, Any], int]:
 
 
 @bp.get("/<access_key>")
-@allowed("admin:ListServiceAccounts")
+@allowed(Effect.READ, "admin:ListServiceAccounts")
 def get_credential(access_key: str) -> dict[str, Any]:
     key = _need(access_key)
     call().permissions.as_iam("ListAccessKeys", User, key.user)
@@ -67,7 +68,7 @@ def get_credential(access_key: str) -> dict[str, Any]:
 
 
 @bp.patch("/<access_key>")
-@allowed("admin:UpdateServiceAccount")
+@allowed(Effect.WRITE, "admin:UpdateServiceAccount")
 def update_credential(access_key: str) -> dict[str, Any]:
     """Update an access key with the fields in the request. A null `expires` or `policy` clears that field."""
     fields = call().fields(*_CHANGEABLE)
@@ -89,7 +90,7 @@ def update_credential(access_key: str) -> dict[str, Any]:
 
 
 @bp.delete("/<access_key>")
-@allowed("admin:RemoveServiceAccount")
+@allowed(Effect.WRITE, "admin:RemoveServiceAccount")
 def delete_credential(access_key: str) -> tuple[str, int]:
     call().permissions.as_iam("DeleteAccessKey", User, _owner(access_key))
     users.delete_key(call().identities, call().by, access_key)

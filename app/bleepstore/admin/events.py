@@ -10,8 +10,8 @@ import flask
 
 from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.errors import NotFound
-from bleepstore.core import restore_hold
 from bleepstore.core.feed import descriptions, status, subscriptions
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import shown
@@ -37,7 +37,7 @@ class BrokerFailed(S3Error):
 
 
 @bp.get("/events")
-@allowed("admin:ReadEvents")
+@allowed(Effect.READ, "admin:ReadEvents")
 def list_events() -> dict[str, Any]:
     """Return the events of up to `limit` changes. Without `after`, start at the oldest change that is kept."""
     store, paging = call().store, Paging.of(call().query(*PAGED))
@@ -70,7 +70,7 @@ def list_events() -> dict[str, Any]:
 
 
 @bp.get("/feed")
-@allowed("admin:ServerInfo")
+@allowed(Effect.READ, "admin:ServerInfo")
 def get_feed_status() -> dict[str, Any]:
     store = call().store
     head, positions = store.metadata.feed_positions()
@@ -88,7 +88,7 @@ def get_feed_status() -> dict[str, Any]:
 
 
 @bp.delete("/feed/consumers/<name>/backlog")
-@allowed("admin:DropEvents")
+@allowed(Effect.WRITE, "admin:DropEvents")
 def drop_backlog(name: str) -> dict[str, Any]:
     store = call().store
     found = status.consumers(store, name)
@@ -104,7 +104,7 @@ def drop_backlog(name: str) -> dict[str, Any]:
 
 
 @bp.get("/dead-letters")
-@allowed("admin:ReadEvents")
+@allowed(Effect.READ, "admin:ReadEvents")
 def list_dead_letters() -> dict[str, Any]:
     metadata, query = call().store.metadata, call().query(*PAGED, "consumer")
     asked, counts, consumer = Paging.of(query), dead_letters.counts(metadata), query.text("consumer") or CONSUMER
@@ -115,14 +115,13 @@ def list_dead_letters() -> dict[str, Any]:
 
 
 @bp.post("/dead-letters/<position>/resend")
-@allowed("admin:ResendEvents")
+@allowed(Effect.WRITE | Effect.SEND, "admin:ResendEvents")
 def resend_dead_letter(position: str) -> tuple[str, int]:
     from bleepstore.events.notifications.refused import messages_of
     from bleepstore.events.queue.broker import Broker
     from bleepstore.events.targets.base import TargetError
 
     consumer, letter = _letter(position)
-    restore_hold.require_confirmed(call().store.metadata)
     try:
         with closing(Broker(_target_of(consumer))) as broker:
             if consumer == CONSUMER:
@@ -136,7 +135,7 @@ def resend_dead_letter(position: str) -> tuple[str, int]:
 
 
 @bp.delete("/dead-letters/<position>")
-@allowed("admin:DropEvents")
+@allowed(Effect.WRITE, "admin:DropEvents")
 def discard_dead_letter(position: str) -> tuple[str, int]:
     consumer, letter = _letter(position)
     dead_letters.remove(call().store.metadata, letter.position, consumer)

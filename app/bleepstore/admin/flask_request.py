@@ -9,6 +9,7 @@ from typing import Final, NoReturn
 
 import flask
 
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.principals import Principal
@@ -52,4 +53,13 @@ def _unavailable(*_: object) -> NoReturn:
     raise InternalError
 
 
-_RULE: Final = Rule("Admin", "", Level.SERVICE, "", _unavailable, needs=Needs.NOTHING, judges=True)
+_RULE: Final = Rule(
+    operation="Admin",
+    method="",
+    level=Level.SERVICE,
+    action="",
+    effect=Effect.NONE,
+    view=_unavailable,
+    needs=Needs.NOTHING,
+    judges=True,
+)

@@ -9,13 +9,14 @@ import flask
 from bleepstore.admin import serializers
 from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.core.identities import attachments, groups
+from bleepstore.core.mode import Effect
 from bleepstore.domain.identities import Group
 
 bp = flask.Blueprint("groups", __name__, url_prefix="/groups")
 
 
 @bp.get("")
-@allowed("admin:ListGroups")
+@allowed(Effect.READ, "admin:ListGroups")
 def list_groups() -> dict[str, Any]:
     call().permissions.as_iam("ListGroups", Group)
     paging = Paging.of(call().query(*PAGED))
@@ -23,7 +24,7 @@ def list_groups() -> dict[str, Any]:
 
 
 @bp.post("")
-@allowed("admin:AddUserToGroup")
+@allowed(Effect.WRITE, "admin:AddUserToGroup")
 def create_group() -> tuple[dict[str, Any], int]:
     fields = call().fields("name", "path")
     name, path = fields.need("name"), fields.text("path") or "/"
@@ -33,14 +34,14 @@ def create_group() -> tuple[dict[str, Any], int]:
 
 
 @bp.get("/<name>")
-@allowed("admin:GetGroup")
+@allowed(Effect.READ, "admin:GetGroup")
 def get_group(name: str) -> dict[str, Any]:
     call().permissions.as_iam("GetGroup", Group, name)
     return _described(name)
 
 
 @bp.get("/<name>/members")
-@allowed("admin:GetGroup")
+@allowed(Effect.READ, "admin:GetGroup")
 def list_group_members(name: str) -> dict[str, Any]:
     paging = Paging.of(call().query(*PAGED))
     call().permissions.as_iam("GetGroup", Group, name)
@@ -49,7 +50,7 @@ def list_group_members(name: str) -> dict[str, Any]:
 
 
 @bp.patch("/<name>")
-@allowed("admin:EnableGroup", "admin:DisableGroup")
+@allowed(Effect.WRITE, "admin:EnableGroup", "admin:DisableGroup")
 def update_group(name: str) -> dict[str, Any]:
     is_enabled = call().fields("enabled").flag("enabled")
     if is_enabled is None:
@@ -62,7 +63,7 @@ def update_group(name: str) -> dict[str, Any]:
 
 
 @bp.delete("/<name>")
-@allowed("admin:RemoveUserFromGroup")
+@allowed(Effect.WRITE, "admin:RemoveUserFromGroup")
 def delete_group(name: str) -> tuple[str, int]:
     """Delete a group, which must have no members."""
     call().permissions.delete(Group, name)
@@ -71,7 +72,7 @@ def delete_group(name: str) -> tuple[str, int]:
 
 
 @bp.put("/<name>/members/<user>")
-@allowed("admin:AddUserToGroup")
+@allowed(Effect.WRITE, "admin:AddUserToGroup")
 def add_group_member(name: str, user: str) -> dict[str, Any]:
     call().permissions.as_iam("AddUserToGroup", Group, name)
     groups.add_member(call().identities, call().by, name, user)
@@ -79,7 +80,7 @@ def add_group_member(name: str, user: str) -> dict[str, Any]:
 
 
 @bp.delete("/<name>/members/<user>")
-@allowed("admin:RemoveUserFromGroup")
+@allowed(Effect.WRITE, "admin:RemoveUserFromGroup")
 def remove_group_member(name: str, user: str) -> dict[str, Any]:
     call().permissions.as_iam("RemoveUserFromGroup", Group, name)
     groups.remove_member(call().identities, call().by, name, user)
@@ -87,7 +88,7 @@ def remove_group_member(name: str, user: str) -> dict[str, Any]:
 
 
 @bp.put("/<name>/policies/<policy>")
-@allowed(*serializers.ATTACHES)
+@allowed(Effect.WRITE, *serializers.ATTACHES)
 def attach_group_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(Group, name, added=[policy])
     attachments.attach_policy(call().identities, call().by, Group, name, policy)
@@ -95,7 +96,7 @@ def attach_group_policy(name: str, policy: str) -> dict[str, Any]:
 
 
 @bp.delete("/<name>/policies/<policy>")
-@allowed(*serializers.ATTACHES)
+@allowed(Effect.WRITE, *serializers.ATTACHES)
 def detach_group_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(Group, name, removed=[policy])
     attachments.detach_policy(call().identities, call().by, Group, name, policy)

@@ -11,6 +11,7 @@ from bleepstore.admin.call import allowed, call
 from bleepstore.admin.errors import NotFound
 from bleepstore.admin.fields import Fields
 from bleepstore.auth.authz.fingerprints import fingerprint
+from bleepstore.core.mode import Effect
 from bleepstore.domain import past_times
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.identity_errors import ValidationError
@@ -42,7 +43,7 @@ Accepted = tuple[dict[str, Any], int]
 
 
 @bp.post("/buckets/<bucket>/rewind")
-@allowed(REWIND)
+@allowed(Effect.WRITE, REWIND)
 def rewind_bucket(bucket: str) -> Accepted:
     fields = call().fields(*_COMMON, "delete")
     fields.need("time")
@@ -50,20 +51,20 @@ def rewind_bucket(bucket: str) -> Accepted:
 
 
 @bp.post("/buckets/<bucket>/fork")
-@allowed(FORK)
+@allowed(Effect.WRITE, FORK)
 def fork_bucket(bucket: str) -> Accepted:
     fields = call().fields(*_COMMON, "target", "read_only")
     return _submit(jobs.Kind.FORK, bucket, fields.need("target"), fields)
 
 
 @bp.post("/buckets/<bucket>/discard")
-@allowed(FORK)
+@allowed(Effect.WRITE, FORK)
 def discard_fork(bucket: str) -> Accepted:
     return _submit(jobs.Kind.DISCARD, bucket, bucket, call().fields())
 
 
 @bp.post("/buckets/<bucket>/thaw")
-@allowed(THAW)
+@allowed(Effect.WRITE, THAW)
 def thaw_bucket(bucket: str) -> dict[str, Any]:
     call().fields()
     commands.thaw(call().permissions.request, bucket)
@@ -71,20 +72,20 @@ def thaw_bucket(bucket: str) -> dict[str, Any]:
 
 
 @bp.get("/bucket-jobs")
-@allowed(REWIND, FORK)
+@allowed(Effect.READ, REWIND, FORK)
 def list_bucket_jobs() -> dict[str, Any]:
     call().query()
     return {"jobs": [_described(each) for each in jobs.newest_first(call().store) if _is_visible(each)]}
 
 
 @bp.get("/bucket-jobs/<job_id>")
-@allowed(REWIND, FORK)
+@allowed(Effect.READ, REWIND, FORK)
 def get_bucket_job(job_id: str) -> dict[str, Any]:
     return _described(_job(job_id))
 
 
 @bp.post("/bucket-jobs/<job_id>/cancel")
-@allowed(REWIND, FORK)
+@allowed(Effect.WRITE, REWIND, FORK)
 def cancel_bucket_job(job_id: str) -> Accepted:
     call().fields()
     return _described(commands.cancel(call().store, _job(job_id).id)), 202

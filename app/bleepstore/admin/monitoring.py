@@ -17,11 +17,12 @@ from bleepstore.admin import origins
 from bleepstore.admin.call import allowed, call, date
 from bleepstore.admin.errors import NotFound
 from bleepstore.backup import schedule
+from bleepstore.cluster.status.reader import StatusReader
 from bleepstore.config.display import shown
 from bleepstore.config.paths.description import describe_locations
-from bleepstore.core import restore_hold
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.integrity import damage
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.observe.metrics.process_collector import read_process, server_start_s
@@ -40,7 +41,7 @@ _LARGEST_MAX = 10_000
 
 
 @bp.get("/status")
-@allowed("admin:ServerInfo")
+@allowed(Effect.NONE, "admin:ServerInfo")
 def get_status() -> dict[str, Any]:
     parts, config = _parts(), call().server.config
     began_s, has_metadata = server_start_s(), parts["metadata"]["status"] == "ok"
@@ -63,7 +64,7 @@ def get_status() -> dict[str, Any]:
 
 
 @bp.get("/config")
-@allowed("admin:ConfigUpdate")
+@allowed(Effect.NONE, "admin:ConfigUpdate")
 def get_config() -> dict[str, Any]:
     """Return all settings. Each has a `source` field, which is null if the setting has its default value."""
     config = call().server.config
@@ -72,7 +73,7 @@ def get_config() -> dict[str, Any]:
 
 
 @bp.get("/metrics")
-@allowed("admin:Prometheus")
+@allowed(Effect.NONE, "admin:Prometheus")
 def get_metrics() -> Any:
     """Return the metrics as JSON, or in a Prometheus text format if the Accept header requests one."""
     accept = flask.request.headers.get("Accept", "")
@@ -86,7 +87,7 @@ def get_metrics() -> Any:
 
 
 @bp.get("/storage/status")
-@allowed("admin:StorageInfo")
+@allowed(Effect.NONE, "admin:StorageInfo")
 def get_storage_status() -> dict[str, Any]:
     """Return the state of the metadata engine and of each backend, with disk usage for those on a local disk."""
     parts = _parts()
@@ -96,22 +97,21 @@ def get_storage_status() -> dict[str, Any]:
         part["disk"] = None if disk is None else {"size_bytes": disk.size_bytes, "free_bytes": disk.free_bytes}
     store = call().store
     status = {"parts": parts, "metadata_files": dict(store.metadata.file_bytes())}
-    if store.cluster_status is not None:
+    if read_status := store.features.get(StatusReader):
         from bleepstore.cluster.node.state import Refusal
 
         with suppress(Refusal, ServiceUnavailable):  # `parts` reports the outage
-            status["pool"] = store.cluster_status()["storage"]
+            status["pool"] = read_status()["storage"]
     return status
 
 
 @bp.get("/storage/stats")
-@allowed("admin:StorageInfo", "admin:DataUsageInfo")
+@allowed(Effect.READ, "admin:StorageInfo", "admin:DataUsageInfo")
 def get_storage_stats() -> dict[str, Any]:
     """Return the total usage of all buckets, and the usage of the largest buckets."""
     text = call().query("largest").text("largest") or "100"
     if not (text.isascii() and text.isdigit()) or len(text) > 9 or int(text) > _LARGEST_MAX:
         raise ValidationError(f"largest has to be a number from 0 to {_LARGEST_MAX}.")
-    call().store.require_rebuilt()
     usage = runtime.offload_scan(call().store.metadata.usage, int(text))
     return {
         "buckets": usage.buckets,
@@ -144,7 +144,7 @@ def _integrity() -> dict[str, Any] | None:
 
 def _is_restore_unconfirmed() -> bool | None:
     with suppress(S3Error):
-        return restore_hold.is_on(call().store.metadata)
+        return bool(call().store.mode.refusal(Effect.SEND))
     return None
 
 
@@ -178,7 +178,7 @@ def _safety_copies() -> dict[str, Any] | None:
 def _tier_problems() -> list[str] | None:
     """Return the kinds of problems that `tier status` reports, or None if there is no tier or no metadata to ask."""
     store = call().store
-    if store.tiered is None:
+    if call().server.config.storage.backend != "tiered":
         return None
     from bleepstore.tiering.status import read_status
     from bleepstore.tiering.tier import Tier

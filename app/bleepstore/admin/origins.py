@@ -11,6 +11,7 @@ from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.config.paths.description import origin_location
 from bleepstore.core import lookup
 from bleepstore.core.buckets.crud import BucketSpec
+from bleepstore.core.mode import Effect
 from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.util.lazy_import import LazyModule
@@ -38,7 +39,7 @@ Accepted = tuple[dict[str, Any], int]
 
 
 @bp.get("/origins")
-@allowed(GET, SET)
+@allowed(Effect.READ, GET, SET)
 def list_origins() -> dict[str, Any]:
     paging = Paging.of(call().query(*PAGED))
     configured = [
@@ -49,13 +50,13 @@ def list_origins() -> dict[str, Any]:
 
 
 @bp.get("/buckets/<bucket>/origin")
-@allowed(GET, SET)
+@allowed(Effect.READ, GET, SET)
 def get_bucket_origin(bucket: str) -> dict[str, Any]:
     return _described(report.of_bucket(call().store, lookup.bucket(call().store, bucket)))
 
 
 @bp.put("/buckets/<bucket>/origin")
-@allowed(SET)
+@allowed(Effect.WRITE, SET)
 def attach_origin(bucket: str) -> dict[str, Any]:
     store, fields = call().store, call().fields("origin", "copy", "scan_every_s")
     origin = fields.need("origin")
@@ -70,25 +71,25 @@ def attach_origin(bucket: str) -> dict[str, Any]:
 
 
 @bp.post("/buckets/<bucket>/origin/scan")
-@allowed(SET)
+@allowed(Effect.WRITE, SET)
 def scan_origin(bucket: str) -> Accepted:
     return _submit(bucket, status.Action.SCAN, "scan", "accept_deletions", "accept_location")
 
 
 @bp.post("/buckets/<bucket>/origin/take-over")
-@allowed(SET)
+@allowed(Effect.WRITE, SET)
 def take_over_origin(bucket: str) -> Accepted:
     return _submit(bucket, status.Action.TAKE_OVER, "scan", "accept_deletions", "accept_location", "accept_skipped")
 
 
 @bp.post("/buckets/<bucket>/origin/detach")
-@allowed(SET)
+@allowed(Effect.WRITE, SET)
 def detach_origin(bucket: str) -> Accepted:
     return _submit(bucket, status.Action.DETACH, "accept_deletions", "accept_skipped")
 
 
 @bp.post("/buckets/<bucket>/origin/discard")
-@allowed(SET)
+@allowed(Effect.WRITE, SET)
 def discard_origin(bucket: str) -> Accepted:
     return _submit(bucket, status.Action.DISCARD, "accept_deletions")
 

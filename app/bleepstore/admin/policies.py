@@ -15,6 +15,7 @@ from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.admin.fields import text_of
 from bleepstore.core.identities import policies
 from bleepstore.core.identities.directory import Identities
+from bleepstore.core.mode import Effect
 from bleepstore.domain.identities import Group, ManagedPolicy, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity, UnmodifiableEntity
 from bleepstore.runtime import paced
@@ -23,7 +24,7 @@ bp = flask.Blueprint("policies", __name__, url_prefix="/policies")
 
 
 @bp.get("")
-@allowed("admin:ListUserPolicies", "admin:GetPolicy")
+@allowed(Effect.READ, "admin:ListUserPolicies", "admin:GetPolicy")
 def list_policies() -> dict[str, Any]:
     call().permissions.as_iam("ListPolicies", ManagedPolicy)
     paging = Paging.of(call().query(*PAGED))
@@ -31,14 +32,14 @@ def list_policies() -> dict[str, Any]:
 
 
 @bp.get("/<name>")
-@allowed("admin:GetPolicy")
+@allowed(Effect.READ, "admin:GetPolicy")
 def get_policy(name: str) -> dict[str, Any]:
     call().permissions.read_policy(name)
     return _described(name)
 
 
 @bp.get("/<name>/attachments")
-@allowed("admin:ListUserPolicies", "admin:GetPolicy")
+@allowed(Effect.READ, "admin:ListUserPolicies", "admin:GetPolicy")
 def list_policy_attachments(name: str) -> dict[str, Any]:
     """Return the identities that use a policy, either as an attached policy or as their permissions boundary.
 
@@ -57,7 +58,7 @@ def list_policy_attachments(name: str) -> dict[str, Any]:
 
 
 @bp.put("/<name>")
-@allowed("admin:CreatePolicy")
+@allowed(Effect.WRITE, "admin:CreatePolicy")
 def put_policy(name: str) -> dict[str, Any]:
     """Create a policy, or replace it for all identities that use it. The request body is the policy document."""
     call().permissions.put_policy(name)
@@ -66,7 +67,7 @@ def put_policy(name: str) -> dict[str, Any]:
 
 
 @bp.delete("/<name>")
-@allowed("admin:DeletePolicy")
+@allowed(Effect.WRITE, "admin:DeletePolicy")
 def delete_policy(name: str) -> tuple[str, int]:
     call().permissions.as_iam("DeletePolicy", ManagedPolicy, name)
     if _need(name).is_builtin:

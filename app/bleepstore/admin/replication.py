@@ -8,6 +8,7 @@ import flask
 
 from bleepstore.admin.call import allowed, call, date
 from bleepstore.core import lookup
+from bleepstore.core.mode import Effect
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -21,13 +22,13 @@ bp = flask.Blueprint("replication", __name__)
 
 
 @bp.get("/buckets/<bucket>/targets")
-@allowed("admin:GetBucketTarget")
+@allowed(Effect.READ, "admin:GetBucketTarget")
 def list_remote_targets(bucket: str) -> dict[str, Any]:
     return {"targets": [_target(each) for each in targets.of_bucket(lookup.bucket(call().store, bucket)).values()]}
 
 
 @bp.post("/buckets/<bucket>/targets")
-@allowed("admin:SetBucketTarget")
+@allowed(Effect.WRITE, "admin:SetBucketTarget")
 def add_remote_target(bucket: str) -> dict[str, Any]:
     fields = call().fields("endpoint", "bucket", "region", "access_key", "secret_key", "replaces")
     new = targets.Target(
@@ -39,14 +40,14 @@ def add_remote_target(bucket: str) -> dict[str, Any]:
 
 
 @bp.delete("/buckets/<bucket>/targets/<target>")
-@allowed("admin:SetBucketTarget")
+@allowed(Effect.WRITE, "admin:SetBucketTarget")
 def remove_remote_target(bucket: str, target: str) -> tuple[str, int]:
     targets.remove(call().store, bucket, target)
     return "", 204
 
 
 @bp.get("/replication")
-@allowed("admin:GetBucketTarget")
+@allowed(Effect.READ, "admin:GetBucketTarget")
 def get_replication_status() -> dict[str, Any]:
     store, bucket = call().store, call().query("bucket").text("bucket")
     found = status.of_bucket(store, lookup.bucket(store, bucket)) if bucket else status.of_store(store)
@@ -54,7 +55,7 @@ def get_replication_status() -> dict[str, Any]:
 
 
 @bp.post("/buckets/<bucket>/resync")
-@allowed("admin:SetBucketTarget")
+@allowed(Effect.WRITE, "admin:SetBucketTarget")
 def start_resync(bucket: str) -> dict[str, Any]:
     store, destination = call().store, call().fields("destination").text("destination")
     return {"destinations": list(status.resync(store, lookup.bucket(store, bucket), destination or ""))}

@@ -9,6 +9,7 @@ import flask
 
 from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.core import lookup
+from bleepstore.core.mode import Effect
 from bleepstore.domain.config.reports import SCHEDULED, Configuration, Kind
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.types import Bucket
@@ -19,7 +20,7 @@ bp = flask.Blueprint("reports", __name__)
 
 
 @bp.get("/reports")
-@allowed("admin:InventoryControl", "admin:DataUsageInfo")
+@allowed(Effect.READ, "admin:InventoryControl", "admin:DataUsageInfo")
 def list_reports() -> dict[str, Any]:
     query = call().query(*PAGED, "bucket")
     paging, name = Paging.of(query), query.text("bucket")
@@ -31,7 +32,7 @@ def list_reports() -> dict[str, Any]:
 
 
 @bp.post("/buckets/<bucket>/reports/<kind>/<name>/run")
-@allowed("admin:InventoryControl")
+@allowed(Effect.WRITE, "admin:InventoryControl")
 def run_report(bucket: str, kind: str, name: str) -> tuple[dict[str, Any], int]:
     if kind not in SCHEDULED:
         raise ValidationError("The kind of a report is inventory or analytics.")

@@ -13,6 +13,7 @@ from bleepstore.admin import serializers
 from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.core.identities import attachments, minio_users, users
 from bleepstore.core.identities.directory import Identities
+from bleepstore.core.mode import Effect
 from bleepstore.domain.identities import ROOT, Group, User
 from bleepstore.domain.identity_errors import NoSuchEntity
 
@@ -20,7 +21,7 @@ bp = flask.Blueprint("users", __name__, url_prefix="/users")
 
 
 @bp.get("")
-@allowed("admin:ListUsers")
+@allowed(Effect.READ, "admin:ListUsers")
 def list_users() -> dict[str, Any]:
     call().permissions.as_iam("ListUsers", User)
     paging = Paging.of(call().query(*PAGED))
@@ -28,7 +29,7 @@ def list_users() -> dict[str, Any]:
 
 
 @bp.post("")
-@allowed("admin:CreateUser")
+@allowed(Effect.WRITE, "admin:CreateUser")
 def create_user() -> tuple[dict[str, Any], int]:
     """Create a user with the requested policies and groups, in one commit."""
     fields = call().fields("name", "path", "policies", "groups")
@@ -50,14 +51,14 @@ def create_user() -> tuple[dict[str, Any], int]:
 
 
 @bp.get("/<name>")
-@allowed("admin:GetUser")
+@allowed(Effect.READ, "admin:GetUser")
 def get_user(name: str) -> dict[str, Any]:
     call().permissions.as_iam("GetUser", User, name)
     return _described(name)
 
 
 @bp.patch("/<name>")
-@allowed("admin:EnableUser", "admin:DisableUser")
+@allowed(Effect.WRITE, "admin:EnableUser", "admin:DisableUser")
 def update_user(name: str) -> dict[str, Any]:
     call().permissions.switch_user(name)
     is_enabled = call().fields("enabled").flag("enabled")
@@ -68,7 +69,7 @@ def update_user(name: str) -> dict[str, Any]:
 
 
 @bp.delete("/<name>")
-@allowed("admin:DeleteUser")
+@allowed(Effect.WRITE, "admin:DeleteUser")
 def delete_user(name: str) -> tuple[str, int]:
     """Delete a user and their access keys. Their buckets and objects belong to the account and are kept."""
     call().permissions.delete(User, name)
@@ -77,7 +78,7 @@ def delete_user(name: str) -> tuple[str, int]:
 
 
 @bp.delete("/<name>/sessions")
-@allowed("admin:DisableUser", "admin:RemoveServiceAccount")
+@allowed(Effect.WRITE, "admin:DisableUser", "admin:RemoveServiceAccount")
 def revoke_user_sessions(name: str) -> tuple[str, int]:
     """Revoke all temporary credentials issued to a user so far, including role sessions."""
     call().permissions.as_iam("UpdateAccessKey", User, name)
@@ -87,7 +88,7 @@ def revoke_user_sessions(name: str) -> tuple[str, int]:
 
 
 @bp.put("/<name>/policies/<policy>")
-@allowed(*serializers.ATTACHES)
+@allowed(Effect.WRITE, *serializers.ATTACHES)
 def attach_user_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(User, name, added=[policy])
     attachments.attach_policy(call().identities, call().by, User, name, policy)
@@ -95,7 +96,7 @@ def attach_user_policy(name: str, policy: str) -> dict[str, Any]:
 
 
 @bp.delete("/<name>/policies/<policy>")
-@allowed(*serializers.ATTACHES)
+@allowed(Effect.WRITE, *serializers.ATTACHES)
 def detach_user_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(User, name, removed=[policy])
     attachments.detach_policy(call().identities, call().by, User, name, policy)

@@ -29,6 +29,7 @@ from bleepstore.backup.repository import BackupError, Listing, Repository
 from bleepstore.backup.snapshot import Origin, SnapshotWriter, required_blob
 from bleepstore.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Workers
 from bleepstore.core.gc.pins import GcPin
+from bleepstore.core.hooks import ColdCopies
 from bleepstore.core.import_state import require_finished
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.maintenance.uncopied import Uncopied
@@ -192,7 +193,7 @@ class Backup:
                 yield blob, there.size_of(required_blob(blob).name) == blob.size_bytes
 
     def _save(self, blob: CopiedBlob) -> int | Damaged:
-        outcome, tiered = self._save_once(blob), self._store.tiered
+        outcome, tiered = self._save_once(blob), self._store.features.get(ColdCopies)
         is_repaired = isinstance(outcome, Damaged) and tiered is not None and tiered.repair(blob.ref)
         return self._save_once(blob) if is_repaired else outcome
 

@@ -14,6 +14,7 @@ from typing import Final
 
 from bleepstore.backup.format import newest_manifest
 from bleepstore.backup.repository import BackupError, Repository
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
@@ -30,7 +31,7 @@ def require_successor(store: Store, repository: Repository) -> None:
         return
     runs = properties.BACKUP_RUNS.read(store.metadata).split()
     may_be_forgotten = len(runs) >= RUNS_MAX and newest.run < min(runs)
-    if store.why_read_only():
+    if store.mode.refusal(Effect.CHANGE):
         reason = f"this store is read-only, and {repository.location} has snapshots already"
     elif newest.run and newest.run not in runs and not may_be_forgotten:
         reason = (

@@ -11,11 +11,10 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.backup.schedule import Record, Schedule
-from bleepstore.core import restore_hold
 from bleepstore.core.background import Background, Step
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.leases import ERROR_MAX_CHARS, ExpiringLease
-from bleepstore.core.retirement import Retired
+from bleepstore.core.mode import RESTORED, Effect, Retired
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.util import logins
@@ -52,7 +51,7 @@ class ScheduleRunner(Background):
         schedule, store = self._schedule, self._store
         was_on_hold, self._is_on_hold = self._is_on_hold, schedule.is_on_hold(store)
         if self._is_on_hold and not was_on_hold:
-            self._log.warning(f"{self._name}.held", extra={"reason": restore_hold.REASON})
+            self._log.warning(f"{self.name}.held", extra={"reason": RESTORED.message})
         if not self._is_on_hold and schedule.is_due(schedule.read(store), now.steady_ms):
             record = schedule.begin(store)
             try:
@@ -60,10 +59,10 @@ class ScheduleRunner(Background):
             except (_Failed, OSError) as error:
                 reason = logins.masked_in(str(error))[:ERROR_MAX_CHARS]
                 fields = {"reason": reason, "failures": record.attempts, "retry_s": schedule.retry_s(record)}
-                self._log.warning(f"{self._name}.failed", extra=fields)
+                self._log.warning(f"{self.name}.failed", extra=fields)
                 schedule.fail(store, reason)
             else:
-                self._log.info(f"{self._name}.finished", extra={"result": result})
+                self._log.info(f"{self.name}.finished", extra={"result": result})
                 schedule.succeed(store)
         return False
 
@@ -85,7 +84,7 @@ class ScheduleRunner(Background):
 
     def _start(self, settings: bytes) -> subprocess.Popen[bytes]:
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-        child = start_module(CHILD, self._name, environ={**os.environ, "PYTHONIOENCODING": "utf-8"}, **pipes)
+        child = start_module(CHILD, self.name, environ={**os.environ, "PYTHONIOENCODING": "utf-8"}, **pipes)
         assert child.stdin is not None
         with suppress(BrokenPipeError):
             child.stdin.write(settings)
@@ -103,12 +102,12 @@ class ScheduleRunner(Background):
                 if not (received := os.read(child.stdout.fileno(), OUTPUT_MAX_BYTES)):
                     return output.decode(errors="replace")
                 output, heard_s = (output + received)[-OUTPUT_MAX_BYTES:], self._monotonic()
-            if self._store.retirement.has_begun:
+            if self._store.mode.is_retired:
                 raise Retired
             if self._monotonic() - renewed_s >= WATCH_EVERY_S:
                 renewed_s = self._monotonic()
                 with suppress(S3Error):  # the next renewal may succeed
-                    if self._store.why_read_only() or not self._take_lease(self._current_moment()):
+                    if self._store.mode.refusal(Effect.CHANGE) or not self._take_lease(self._current_moment()):
                         raise _Failed("It was stopped, because this process no longer runs background work.")
         raise _Failed(f"It was stopped, because it made no progress for {SILENCE_MAX_S:.0f} s.")
 

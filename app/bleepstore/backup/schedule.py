@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from bleepstore.core import restore_hold
 from bleepstore.core.clock.store_clock import StoreClock
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.metadata import properties
 from bleepstore.metadata.system_property import Property
@@ -44,7 +44,7 @@ class Schedule(NamedTuple):
 
     def is_on_hold(self, store: Store) -> bool:
         """Return whether runs wait for `confirm-restore`. Safety copies stay on this machine, and never do."""
-        return bool(self.repository) and restore_hold.is_on(store.metadata)
+        return bool(self.repository and store.mode.refusal(Effect.SEND))
 
     def read(self, store: Store) -> Record:
         return self._own(self.stored.read(store.metadata))

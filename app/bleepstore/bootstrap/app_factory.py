@@ -1,6 +1,6 @@
 """Builds the WSGI application from a configuration: the request pipeline, the blueprints, metrics and health checks.
 
-Imports are inside the functions, so that commands which only need the store do not load the server's code.
+Imports are inside the functions, so that the master loads the server's code while its child runs recovery.
 """
 
 from __future__ import annotations
@@ -9,8 +9,9 @@ import time
 from functools import partial
 from typing import TYPE_CHECKING
 
-from bleepstore.bootstrap.monitoring import health_checks, register_scraped
-from bleepstore.bootstrap.store_factory import build_store, credentials, ensure_default_buckets, if_enabled, root
+from bleepstore import runtime
+from bleepstore.bootstrap.monitoring import health_checks
+from bleepstore.bootstrap.store_factory import build_store, credentials, if_enabled, root
 from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.util.lazy_import import LazyModule
 
@@ -35,8 +36,6 @@ if TYPE_CHECKING:
     from bleepstore.s3.routing.rule import Rule
     from bleepstore.s3.settings import Settings
     from bleepstore.s3.wsgi_app import Application, WsgiApp
-
-SAFETY_COPY_DELAY_S = 600  # after a start, so that a copy does not compete with it
 
 
 def create_app(config: Config) -> S3Flask:
@@ -72,7 +71,6 @@ def assemble_app(
     from bleepstore.bootstrap.request_logging import request_recorder
     from bleepstore.bootstrap.transfers import limit_transfers
     from bleepstore.config.values.addresses import domains_in
-    from bleepstore.core.integrity.schedule import Schedule
     from bleepstore.s3.access.rate_limits import LoginLimit
     from bleepstore.s3.fast_path import FastPath
     from bleepstore.s3.routing.service_paths import METRICS_PATHS
@@ -100,32 +98,9 @@ def assemble_app(
 
         websites = Websites(store, settings, record, None if metrics is None else metrics.requests)
     probes = health_checks(config, store) if config.observability.health_check else None
-    # If several processes share the metadata, recovery has already created the default buckets.
-    prepare = None if store.metadata.shared else partial(ensure_default_buckets, config, store)
-    start_healing = None
-    if config.storage.uses_pool:
-        from bleepstore.healing import healer
-
-        start_healing = partial(healer.start, config, store, counters=metrics)
-    fast_path = FastPath(pipeline) if config.server.short_way else None
-    configured = _backup_tasks(config, store)
-    tasks = _tasks(config, store, metrics, record) | configured
-    lifecycle = Lifecycle(store, fast_path, prepare, metrics, traces, start_healing, tasks)
-    lifecycle.scrub_schedule = Schedule(config.storage.scrub_every_days, config.storage.scrub_bytes_per_s)
-    lifecycle.runs_lifecycle, lifecycle.minio_volume = config.runs_lifecycle, config.minio_volume
-    lifecycle.first_tasks = (*configured, "origins") if config.storage.origins else tuple(configured)
-    if config.server.state_file:
-        from bleepstore.bootstrap.state_file import Provisioner
-
-        lifecycle.provisioner = Provisioner(config.server.state_file, store, record)
-
-    if metrics is not None:
-        register_scraped(config, store, metrics)
-        if config.makes_backups:
-            from bleepstore.bootstrap.backups import backup_gauges
-            from bleepstore.observe.metrics.store_collector import ScrapeCollector
-
-            metrics.register(ScrapeCollector(backup=partial(backup_gauges, config, store)))
+    lifecycle = Lifecycle(config, store, record, metrics, FastPath(pipeline) if config.server.short_way else None)
+    if traces is not None:
+        store.tasks.on_exit.append(partial(runtime.offload_scan, traces.close))
 
     def make_flask(reused: S3Flask | None) -> S3Flask:
         from bleepstore.observe.endpoints import Services
@@ -162,7 +137,6 @@ def assemble_app(
         return application
 
     logins = LoginLimit() if config.console_address and config.server.console_enabled else None
-    lifecycle.has_console = logins is not None
 
     def make_console() -> Application:
         from bleepstore.console.app import create_console
@@ -189,35 +163,6 @@ def assemble_app(
         serve_s3=partial(serve_s3, pipeline) if config.server.short_way else None,
     )
     return front
-
-
-def _tasks(
-    config: Config, store: Store, metrics: Metrics | None, record: Recorder
-) -> dict[str, Callable[[str], object]]:
-    """Return the background tasks that start on first use. Each gets the name under which the worker holds leases."""
-    return {
-        "feed": lambda _: LazyModule("bleepstore.bootstrap.consumers").run(config, store, metrics),
-        "reports": lambda holder: LazyModule("bleepstore.bootstrap.reports").run(store, holder, metrics),
-        "origins": lambda _: LazyModule("bleepstore.bootstrap.origins").run(config, store, metrics),
-        "history": lambda _: LazyModule("bleepstore.history.task").run_forever(store),
-        "batch": lambda _: LazyModule("bleepstore.bootstrap.batch_jobs").run(config, store, metrics, record),
-    }
-
-
-def _backup_tasks(config: Config, store: Store) -> dict[str, Callable[[str], object]]:
-    """Return the tasks for scheduled backups and safety copies, as far as they are enabled."""
-    backups = LazyModule("bleepstore.bootstrap.backups")
-
-    def copy_later(holder: str) -> None:
-        from bleepstore import runtime
-
-        runtime.sleep(min(SAFETY_COPY_DELAY_S, config.backup.safety_copy_every_s))
-        backups.run_safety_copies(config, store, holder)
-
-    tasks: dict[str, Callable[[str], object]] = {"safety_copy": copy_later} if config.makes_safety_copies else {}
-    if config.makes_backups:
-        tasks["backup"] = lambda holder: backups.run_backups(config, store, holder)
-    return tasks
 
 
 def _require_oidc(config: Config) -> None:

@@ -18,7 +18,6 @@ from bleepstore.config.minio.data_dir import has_only_minio_data
 from bleepstore.config.paths.relative import METADATA_PATHS
 from bleepstore.config.sections.cluster import STATE_FILE
 from bleepstore.core.clock.store_clock import StoreClock
-from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
@@ -47,8 +46,7 @@ def opened(config: Config) -> Iterator[Store]:
         raise ConfigError(f"{setting}: {path} does not exist; specify the data directory with --data-dir")
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     store = build_store(config, is_command=True)
-    if isinstance(store.delete_gate, OwnershipMonitor):
-        store.delete_gate.forbid_takeover()
+    store.ownership.forbid_takeover()
     in_memory = [name for name, backend in store.storage.members().items() if not backend.shared]
     if in_memory:
         # This process sees the objects' rows but not their bytes, so all objects would seem damaged.
@@ -63,7 +61,7 @@ def opened(config: Config) -> Iterator[Store]:
                 opened.callback(engine.close)
             properties.STORE_ID.text(store.metadata)  # fails here if the database server is unavailable
             check_tiered(config, store)
-            if store.tiered is not None and not (config.is_cluster or store.metadata.is_tiered):
+            if config.storage.backend == "tiered" and not (config.is_cluster or store.metadata.is_tiered):
                 raise ConfigError(
                     f"storage.backend: {path} is not tiered; start the server once with these settings or, "
                     "after `tier detach`, set storage.backend to local"

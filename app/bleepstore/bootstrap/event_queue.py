@@ -1,4 +1,4 @@
-"""Builds the parts of the event queue. This module is imported only if `queue.enabled` is set."""
+"""Makes writes wait for the event queue. This module is imported only if `queue.consistency` is `sync`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from bleepstore.events.queue.confirmation import Confirmations
 from bleepstore.events.queue.envelope import OPERATIONS
-from bleepstore.events.queue.publisher import Publisher
 from bleepstore.observe.metrics.feed import QueueMetrics
 
 if TYPE_CHECKING:
@@ -21,13 +20,10 @@ if TYPE_CHECKING:
     from bleepstore.s3.routing.rule import Rule
 
 
-def publisher(config: Config, store: Store, metrics: Metrics | None) -> Publisher:
-    return Publisher(store, config.queue, _counts(metrics))
-
-
 def holding_responses(rules: Iterable[Rule], config: Config, store: Store, metrics: Metrics | None) -> Iterator[Rule]:
     """Yield the rules, after making each view that causes events wait for the broker's confirmation."""
-    confirmations = Confirmations(store, config.queue.sync_timeout_ms / 1_000, _counts(metrics))
+    counts = None if metrics is None else QueueMetrics(metrics.mmap_values)
+    confirmations = Confirmations(store, config.queue.sync_timeout_ms / 1_000, counts)
 
     def held(view: View, request: S3Request) -> S3Response:
         with confirmations.holding(request.request_id):
@@ -35,7 +31,3 @@ def holding_responses(rules: Iterable[Rule], config: Config, store: Store, metri
 
     for rule in rules:
         yield replace(rule, view=partial(held, rule.view)) if rule.operation in OPERATIONS else rule
-
-
-def _counts(metrics: Metrics | None) -> QueueMetrics | None:
-    return None if metrics is None else QueueMetrics(metrics.mmap_values)

@@ -3,33 +3,29 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, Self
+from functools import partial
+from typing import Final
 
 from bleepstore import runtime
 from bleepstore.bootstrap.store_factory import ensure_default_buckets
+from bleepstore.config import Config
+from bleepstore.core.feature import Feature, Worker
+from bleepstore.core.mode import UNREAD, Effect
+from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.core.store import Store
 
 POLL_S: Final = 0.2
 
 
-class LateBuckets:
-    def __init__(self, config: Config) -> None:
-        self._config = config
+class LateBuckets(Feature):
+    def start(self, worker: Worker) -> None:
+        worker.run("late_buckets", Effect.NONE, partial(create_once_read, self.config, worker.store))
 
-    @classmethod
-    def from_config(cls, config: Config) -> Self:
-        return cls(config)
 
-    def create(self, store: Store) -> None:
-        """Wait until the cold tier has been read. Then create the buckets, unless the store turns out to be fenced."""
-        assert store.tiered is not None
-        while self._config.server.default_buckets or store.startup_origins:
-            with suppress(S3Error):
-                if not store.tiered.why_unread():
-                    ensure_default_buckets(self._config, store)
-                    return
-            runtime.sleep(POLL_S)
+def create_once_read(config: Config, store: Store) -> None:
+    """Wait until the cold tier has been read. Then create the buckets, unless the store turns out to be fenced."""
+    while True:
+        with suppress(S3Error):
+            if not store.mode.why(UNREAD):
+                return ensure_default_buckets(config, store)
+        runtime.sleep(POLL_S)

@@ -25,6 +25,7 @@ from bleepstore.bootstrap.command_store import opened
 from bleepstore.bootstrap.destination import snapshot_bytes
 from bleepstore.bootstrap.origin_guard import require_outside
 from bleepstore.config import Config
+from bleepstore.core.mode import SALVAGED, Effect
 from bleepstore.domain.errors import S3Error
 
 NICE = 10  # lowers the CPU priority, so that a server on this machine takes precedence
@@ -56,7 +57,7 @@ def back_up(
     """
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
-        store.require_rebuilt()
+        store.mode.admit(Effect.READ)
         reject_data_directory(order.repository, config)
         require_outside(config, store, order.repository, order.endpoint_url)
         require_outside(config, store, order.scratch or config.data_dir or ".")
@@ -76,12 +77,12 @@ def back_up(
                 is_scheduled=order.is_scheduled,
             )
             output.made(manifest, run.report, target.url or target.location)
-            warnings = snapshot_warnings(manifest, is_unaccepted_salvage=bool(store.why_root_only()))
+            warnings = snapshot_warnings(manifest, is_unaccepted_salvage=bool(store.mode.why(SALVAGED)))
             for warning in filter(None, (*warnings, shared_disk_warning(order.repository, config))):
                 output.warn(f"backup: warning: {warning}")
             known = [*lineage.known_snapshots(store.metadata, target), manifest.id]
             lineage.remember_snapshots(store.metadata, target, known)
-            if order.keep and store.awaits_review():
+            if order.keep and store.mode.refusal(Effect.PURGE):
                 output.deletes_suspended()
             elif order.keep and not manifest.damaged:
                 run.report.begin("removing old snapshots")

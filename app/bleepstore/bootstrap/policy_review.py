@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BucketQuery
 
@@ -48,7 +49,7 @@ def _review(store: Store, warn: Callable[[str], object]) -> None:
     from bleepstore.core.identities.bindings import review
 
     try:
-        affected = list(review(store.identities(), binds=not store.why_read_only()))
+        affected = list(review(store.identities(), binds=not store.mode.refusal(Effect.CHANGE)))
     except S3Error as error:  # such as a full disk
         warn(f"the stored policies are not yet bound to the ids of their users and roles: {error}")
         affected = list(review(store.identities(), binds=False))

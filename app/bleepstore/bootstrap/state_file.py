@@ -23,11 +23,15 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.admin.state_file import plan, seeds
 from bleepstore.admin.state_file.workspace import Workspace, unrecorded
-from bleepstore.config import Config, ConfigError
+from bleepstore.bootstrap.declared_state import DeclaredState
+from bleepstore.bootstrap.late_buckets import create_once_read
+from bleepstore.config import ConfigError
 from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import Entry, State
 from bleepstore.config.values.buckets import DefaultBucket
 from bleepstore.core.buckets import defaults
+from bleepstore.core.feature import Feature, Start, Worker
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identities import Actor
@@ -47,9 +51,26 @@ _PENDING, _HANDLED = 1, 2  # the last SIGHUP, if the worker outlives it
 _log = logging.getLogger("bleepstore.state")
 
 
-def check(config: Config, store: Store) -> None:
-    """Check that the store would accept the file. Its metadata must be open. Raises: ConfigError, S3Error."""
-    _rehearse(StateFile(config.server.state_file), store, config.server.default_buckets)
+class StateFileFeature(Feature):
+    def check(self, start: Start) -> None:
+        if not start.store.mode.refusal(Effect.CHANGE):
+            _rehearse(StateFile(self.config.server.state_file), start.store, self.config.server.default_buckets)
+
+    def before_fork(self, store: Store, record: Recorder) -> None:
+        store.features.provide(Provisioner(self.config.server.state_file, store, record), DeclaredState)
+
+    def start(self, worker: Worker) -> None:
+        """Apply the file now, or in the background once the store is no longer read-only."""
+        store, provisioner = worker.store, worker.store.features[Provisioner]
+
+        def start_later() -> None:
+            create_once_read(self.config, store)  # as at an ordinary start, the default buckets come first
+            provisioner.start(waits=False)
+
+        if store.mode.refusal(Effect.CHANGE):
+            worker.run("state_file", Effect.CHANGE, start_later)
+        else:
+            provisioner.start(waits=not worker.is_reload)
 
 
 def _rehearse(file: StateFile, store: Store, default_buckets: Sequence[DefaultBucket] = ()) -> None:
@@ -155,7 +176,7 @@ class Provisioner:
         """Begin in the background. If `waits` is set, return after the first attempt of any worker."""
         if self._store.metadata.is_volatile:  # what an earlier worker applied has gone with it
             self._shared.truncate(0)
-        runtime.spawn(self._run)
+        self._store.tasks.run("state_file", Effect.NONE, self._run)
         until_s = time.monotonic() + START_WAIT_MAX_S
         while waits and self._progress < _TRIED and time.monotonic() < until_s:
             runtime.sleep(POLL_S)

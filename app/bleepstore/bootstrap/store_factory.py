@@ -1,38 +1,48 @@
-"""Builds the store from a configuration: the metadata engine, the storage backends, the master keys and the users.
-
-Imports are inside the functions, so that a process loads only the features that its configuration uses.
-"""
+"""Builds the store from a configuration: the metadata engine, the storage backends, the master keys and the users."""
 
 from __future__ import annotations
 
+import socket
+from collections.abc import Callable
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from bleepstore import registry, runtime
+from bleepstore.auth.credentials import Credential
+from bleepstore.bootstrap import features
+from bleepstore.config.kinds import ConfigError, chosen
+from bleepstore.config.model import Config, Encryption
+from bleepstore.config.paths.description import describe_locations
+from bleepstore.config.paths.spool import access_log_spool_dir
+from bleepstore.core import restore_hold
+from bleepstore.core.access_logs.spool import Spool
+from bleepstore.core.clock.local_clock import LocalClock
+from bleepstore.core.encryption.data_keys import Keys
+from bleepstore.core.feature import Parts
+from bleepstore.core.feature_states import FeatureStates
+from bleepstore.core.feed.state import FeedState
+from bleepstore.core.integrity.recent import VerifiedBlobs
+from bleepstore.core.mode import DELETES_SUSPENDED, READ_ONLY, RESTORED, SALVAGED, Effect, Mode
+from bleepstore.core.ownership.marker_store import home_in
+from bleepstore.core.ownership.monitor import OwnershipMonitor
+from bleepstore.core.placement import Placement, Rule
+from bleepstore.core.store import KnownUsers, Limits, Store
+from bleepstore.core.task_runner import TaskRunner
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.names import canonical_id
+from bleepstore.domain.principals import Principal
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.storage.base import MAIN, ObjectStorage
+from bleepstore.storage.guard import GuardedBackend
 
-    from bleepstore.auth.credentials import Credential
-    from bleepstore.cluster.status.reader import StatusReader
-    from bleepstore.config import Config
-    from bleepstore.config.model import Encryption
-    from bleepstore.core.encryption.data_keys import Keys
+if TYPE_CHECKING:
     from bleepstore.core.identities.directory import Identities
-    from bleepstore.core.integrity.converted import ConvertedPool
-    from bleepstore.core.ownership.monitor import OwnershipMonitor
-    from bleepstore.core.store import NodeUpgrades, OriginAccess, Store
-    from bleepstore.domain.principals import Principal
     from bleepstore.keys.base import MasterKeys
     from bleepstore.keys.ring import KeyRing
-    from bleepstore.metadata.base import MetadataStore
     from bleepstore.observe.metrics.registry import Metrics, NoMetrics
-    from bleepstore.storage.base import ObjectStorage
-    from bleepstore.tiering.two_tiers import TwoTiers
 
 DEFAULT_REGION = "us-east-1"
-SALVAGED = (
-    "This store's metadata was salvaged. It is read-only and serves only root until the operator has stopped the "
-    "server and run `bleepstore salvage --accept`."
-)
 
 
 def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, is_command: bool = False) -> Store:
@@ -40,26 +50,16 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
 
     If `counters` is given, the engine and the backends record their metrics in it. Raises: ConfigError.
     """
-    from bleepstore import registry, runtime
-    from bleepstore.config.kinds import chosen
-    from bleepstore.config.paths.spool import access_log_spool_dir
-    from bleepstore.core.access_logs.spool import Spool
-    from bleepstore.core.clock.local_clock import LocalClock
-    from bleepstore.core.feed.state import FeedState
-    from bleepstore.core.integrity.recent import VerifiedBlobs
-    from bleepstore.core.placement import Placement, Rule
-    from bleepstore.core.store import Features, KnownUsers, Limits, Store
-
     metadata = registry.metadata_store(config.metadata.engine, config)
     metrics = if_enabled(counters)
     if metrics is not None and isinstance(metadata, registry.Instrumented):
         metadata.watch = metrics.sqlite()
-    tiered = _tiered(config, metadata, metrics)
-    why_root_only = _why_root_only(metadata)
-    why_read_only = _why_read_only(config, tiered, why_root_only)
-    monitor = _ownership_monitor(config, metadata, why_read_only)
-    guard = _guard(config, monitor, why_root_only)
-    storage = registry.object_storages(config, None if metrics is None else metrics.backend, guard, tiered)
+    mode, feature_states = Mode(config.auth.access_key), FeatureStates(config)
+    main = features.build(config, Parts(metadata, mode, feature_states, metrics, is_command))
+    ownership = _ownership_monitor(config, metadata, mode)
+    guard = _guard(config, ownership, mode)
+    storage = registry.object_storages(config, None if metrics is None else metrics.backend, guard, main)
+    _watch_states(mode, config, metadata, storage, ownership)
     rules = [
         Rule(each.name, each.buckets, each.location, each.is_default, each.storage_class)
         for each in config.storage.backends
@@ -76,43 +76,35 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
     names = {known.principal.id: known.principal.name for known in credentials(config).values()}
     identities = _identities(config, metadata, None if metrics is None else metrics.identity_changed)
     directory = KnownUsers(names, lambda name: identities().is_known(name))
-    is_encrypted = config.storage.encrypted_at_rest
     spool_dir = access_log_spool_dir(config)
     clock = LocalClock(runtime.now_ms, is_trusted=config.server.trust_clock)
     required = ("queue",) if config.queue.enabled else ()
     return Store(
-        metadata,
-        storage,
-        clock.stamp_ms,
-        limits,
-        config.server.region,
-        directory,
-        is_encrypted,
+        metadata=metadata,
+        storage=storage,
+        now_ms=clock.stamp_ms,
+        ownership=ownership,
+        limits=limits,
+        region=config.server.region,
+        directory=directory,
+        encrypted_at_rest=config.storage.encrypted_at_rest,
         placement=Placement(storage, rules) if rules else None,
-        delete_gate=monitor,
+        upkeep=ownership.upkeep,
         keys=_keys(config.encryption),
         access_logs=None if spool_dir is None else Spool(spool_dir, is_alone=config.data_dir is None),
         identities=identities,
         local_clock=clock,
-        cluster_status=_cluster_status(config, metadata),
         feed=FeedState(config.feed.keep_hours * 3_600_000, config.feed.backlog_max, required, config.server),
-        tiered=tiered,
         verified=VerifiedBlobs(config.storage.verify_reads),
-        converted=_converted(config, metadata),
-        why_read_only=why_read_only,
-        why_root_only=why_root_only,
-        all_nodes=_node_upgrades(config),
-        origins=cache(partial(_origins, config, is_command)),
-        startup_origins={each.attach_as: each.name for each in config.storage.origins if each.attach_as},
-        features=Features(config),
+        mode=mode,
+        tasks=TaskRunner(mode),
+        features=feature_states,
     )
 
 
 def check_tiered(config: Config, store: Store) -> None:
     """Refuse to open a tiered store with another backend, which would lack the evicted blobs. Raises: S3Error."""
-    if store.tiered is None and store.metadata.is_tiered:
-        from bleepstore.domain.errors import ServiceUnavailable
-
+    if config.storage.backend != "tiered" and store.metadata.is_tiered:
         raise ServiceUnavailable(
             f"{config.metadata.path or 'The metadata'} belongs to a tiered store, but storage.backend is "
             f"{config.storage.backend}. Use the store's settings. To leave the tiered backend, first run "
@@ -129,15 +121,10 @@ def check_master_keys(
 
     Raises: S3Error.
     """
-    from bleepstore.metadata import properties
-
     settings, metadata = config.encryption, store.metadata
     is_configured = settings.keys or settings.kms or settings.former_kms
     if not (is_configured or properties.KEY_CHECKS.text(metadata) or properties.REMOVED_KEYS.text(metadata)):
         return  # a store that has never had a key loads none of this code
-    import socket
-
-    from bleepstore import runtime
     from bleepstore.core.encryption import key_checks, removed_keys
 
     ring = key_ring(settings) if settings.keys else None
@@ -157,47 +144,22 @@ def ensure_default_buckets(config: Config, store: Store) -> None:
         from bleepstore.core.buckets import slashes
 
         slashes.adopt_if_new(store)
-    buckets = config.server.default_buckets
-    if buckets and not store.why_read_only():
-        from bleepstore.core.buckets import defaults as default_buckets
+    if not (config.server.default_buckets or config.storage.origins) or store.mode.refusal(Effect.CHANGE):
+        return
+    from bleepstore.core.buckets import defaults
 
-        default_buckets.ensure(store, buckets, root(config).id)
-    if store.startup_origins and not store.why_read_only():
-        from bleepstore.origins.startup import attach_missing
-
-        attach_missing(config, store, root(config).id)
-
-
-def check_origins(config: Config, store: Store, warn: Callable[[str], None]) -> None:
-    """Check that a server can start with its origins. The metadata must be open. Raises: ConfigError, S3Error."""
-    if config.storage.origins:
-        from bleepstore.origins.startup import check
-
-        for text in check(config, store):
-            warn(text)
-
-
-def check_state_file(config: Config, store: Store) -> None:
-    """Check that the store would accept `server.state_file`. Its metadata must be open. Raises: ConfigError, S3Error."""
-    if config.server.state_file and not store.why_read_only():
-        from bleepstore.bootstrap import state_file
-
-        state_file.check(config, store)
+    defaults.ensure(store, config.server.default_buckets, root(config).id)
+    for feature in features.enabled(config, features.OF_STORES):
+        feature.create_buckets(store)
 
 
 def root(config: Config) -> Principal:
     """Return the root user, who owns `auth.access_key`. The user's id stays the same when the key changes."""
-    from bleepstore.domain.names import canonical_id
-    from bleepstore.domain.principals import Principal
-
     return Principal(canonical_id("root"), "root", config.auth.access_key, is_root=True)
 
 
 def credentials(config: Config) -> dict[str, Credential]:
     """Return the credentials of root and of the users in the configuration, by access key."""
-    from bleepstore.auth.credentials import Credential
-    from bleepstore.domain.principals import Principal
-
     known = {config.auth.access_key: Credential(config.auth.access_key, config.auth.secret_key, root(config))}
     for user in config.auth.users:
         principal = Principal(user.id, user.name, user.access_key)
@@ -214,75 +176,16 @@ def if_enabled(counters: Metrics | NoMetrics | None) -> Metrics | None:
     return None if isinstance(counters, NoMetrics) else counters
 
 
-def _origins(config: Config, is_command: bool) -> OriginAccess:
-    from bleepstore.origins.access import Origins
-
-    return Origins(config, is_command=is_command)
-
-
-def _tiered(config: Config, metadata: MetadataStore, metrics: Metrics | None) -> TwoTiers | None:
-    if config.storage.backend != "tiered":
-        return None
-    from bleepstore.tiering.backend import TieredStorage
-
-    storage = TieredStorage.from_config(config, None if metrics is None else metrics.backend("cold_tier"))
-    if metadata.name == "raft":
-        from bleepstore.tiering.raft.startup import connect
-
-        connect(storage, metadata)
-        return storage
-    from bleepstore.metadata.sqlite.store import SqliteStore
-    from bleepstore.tiering import startup
-    from bleepstore.tiering.log import CommitLog
-
-    if isinstance(metadata, SqliteStore):  # `config check` tries a new store with the memory engine
-        storage.log, metadata.prepare = CommitLog(metadata), partial(startup.prepare, config)
-    return storage
-
-
-def _why_root_only(metadata: MetadataStore) -> Callable[[], str]:
-    """The answer is read once, because no process may use the database during a salvage or its acceptance."""
-    from bleepstore.metadata.properties import SALVAGE
-
-    return cache(lambda: SALVAGED if SALVAGE.text(metadata) else "") if metadata.name == "sqlite" else str
-
-
-def _why_read_only(config: Config, tiered: TwoTiers | None, why_root_only: Callable[[], str]) -> Callable[[], str]:
+def _watch_states(
+    mode: Mode, config: Config, metadata: MetadataStore, storage: ObjectStorage, ownership: OwnershipMonitor
+) -> None:
     if config.server.read_only:
-        return lambda: "This server is read-only, because server.read_only is set."
-    return why_root_only if tiered is None else lambda: why_root_only() or tiered.why_fenced()
-
-
-def _node_upgrades(config: Config) -> NodeUpgrades:
-    from bleepstore.core.store import NodeUpgrades
-
-    if not config.is_cluster:
-        return NodeUpgrades()
-    from bleepstore.cluster.greetings.master_keys import SharedKey
-    from bleepstore.cluster.greetings.record_format import ACCOUNTS, RecordFormat
-
-    directory = config.cluster.data_dir
-    return NodeUpgrades(
-        know_accounts=RecordFormat(directory, ACCOUNTS).is_shared,
-        have_master_key=SharedKey(directory).is_shared,
-    )
-
-
-def _converted(config: Config, metadata: MetadataStore) -> ConvertedPool | None:
-    if not (config.is_cluster and config.storage.uses_pool):
-        return None
-    from bleepstore.core.integrity.converted import ConvertedPool
-    from bleepstore.storage.erasure.disks.directory import BLOBS
-
-    return ConvertedPool(metadata, [f"{disk}/{BLOBS}" for disk in config.storage.erasure.disks])
-
-
-def _cluster_status(config: Config, metadata: MetadataStore) -> StatusReader | None:
-    if not config.storage.uses_pool:
-        return None
-    from bleepstore.cluster.status.reader import StatusReader
-
-    return StatusReader(config, metadata)
+        mode.watch(READ_ONLY, lambda: True)
+    if metadata.name == "sqlite":
+        # This is read once, because no process may use the database during a salvage or its acceptance.
+        mode.watch(SALVAGED, cache(lambda: bool(properties.SALVAGE.text(metadata))))
+    mode.watch(RESTORED, partial(restore_hold.is_on, metadata))
+    mode.watch(DELETES_SUSPENDED, lambda: any(map(ownership.why_suspended, storage.members())))
 
 
 def _identities(
@@ -307,7 +210,6 @@ def _identities(
             metadata,
             text,
             auth.former_identity_key,
-            auth.literal_identity_keys,
             spare,
             spare_file=auth.spare_identity_key_file,
         )
@@ -331,8 +233,6 @@ def _identities(
 
 def _keys(encryption: Encryption) -> Keys:
     """Return the configured master keys for object encryption. Raises: ConfigError if a KMS's package is missing."""
-    from bleepstore.core.encryption.data_keys import Keys
-
     return Keys(
         key_ring(encryption) if encryption.keys else None,
         _kms(encryption, "kms", encryption.kms, encryption.kms_endpoint_url),
@@ -353,8 +253,6 @@ def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) 
 
     `service` is "vault" or "aws". Raises: ConfigError if the service's package is not installed.
     """
-    from bleepstore.config.kinds import ConfigError
-
     try:
         if service == "vault":
             from bleepstore.keys.vault import Transit
@@ -371,29 +269,18 @@ def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) 
     return None
 
 
-def _ownership_monitor(config: Config, metadata: MetadataStore, why_read_only: Callable[[], str]) -> OwnershipMonitor:
+def _ownership_monitor(config: Config, metadata: MetadataStore, mode: Mode) -> OwnershipMonitor:
     """Return a monitor for checking that this store owns its blob directories and remote buckets.
 
     The monitor starts out empty. Each storage location is added later, when its backend is built.
     """
-    import socket
-
-    from bleepstore.config.paths.description import describe_locations
-    from bleepstore.core.ownership.marker_store import home_in
-    from bleepstore.core.ownership.monitor import OwnershipMonitor
-
     seen_as = f"{describe_locations(config)['metadata']} on {socket.gethostname()}"
     home = partial(home_in, config.data_dir)
+    why_read_only = partial(mode.refusal, Effect.CHANGE)
     return OwnershipMonitor(metadata, home, seen_as=seen_as, adopt=config.storage.adopt, why_read_only=why_read_only)
 
 
-def _guard(
-    config: Config, monitor: OwnershipMonitor, why_root_only: Callable[[], str]
-) -> Callable[[str, ObjectStorage], ObjectStorage]:
-    from bleepstore.config.paths.description import describe_locations
-    from bleepstore.storage.base import MAIN
-    from bleepstore.storage.guard import GuardedBackend
-
+def _guard(config: Config, monitor: OwnershipMonitor, mode: Mode) -> Callable[[str, ObjectStorage], ObjectStorage]:
     locations = describe_locations(config)
 
     def guard(name: str, storage: ObjectStorage) -> ObjectStorage:
@@ -405,7 +292,7 @@ def _guard(
         if not storage.keeps_mark:
             return storage
         # A fenced store still owns its hot tier, but it may share any other location with the server that replaced it.
-        why_read_only = why_root_only if name == MAIN and not config.server.read_only else monitor.why_read_only
+        why_read_only = partial(mode.why, READ_ONLY, SALVAGED) if name == MAIN else monitor.why_read_only
         monitor.add(name, storage, locations["storage" if name == MAIN else f"storage.{name}"], why_read_only)
         return GuardedBackend(name, storage, monitor, why_read_only=why_read_only)
 

@@ -36,7 +36,6 @@ from bleepstore.config import Config
 from bleepstore.config.checks.cluster import UNUSED
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.values.addresses import bind
-from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing.layout_changes import synchronise
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
@@ -187,10 +186,9 @@ def _recover_embedded(config: Config) -> None:
     """Run the start-up recovery. Unlike a server, a conversion cannot wait for missing blobs. Raises: S3Error."""
     run_recovery(config)
     store = build_store(config)
-    assert isinstance(store.delete_gate, OwnershipMonitor)
     with closing(store.metadata) as metadata:
         metadata.open()
-        store.delete_gate.recognise(MAIN)
+        store.ownership.recognise(MAIN)
 
 
 def _join(config: Config, options: Namespace) -> int:

@@ -15,6 +15,7 @@ from contextlib import closing
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from bleepstore.bootstrap import features
 from bleepstore.bootstrap.app_factory import create_app
 from bleepstore.bootstrap.failures import reason_of
 from bleepstore.bootstrap.lost_database import check_database
@@ -22,16 +23,15 @@ from bleepstore.bootstrap.origin_guard import origin_around
 from bleepstore.bootstrap.store_factory import (
     build_store,
     check_master_keys,
-    check_origins,
-    check_state_file,
     check_tiered,
 )
 from bleepstore.cli import config_show
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.values.queue_target import target_of
+from bleepstore.core.feature import Start
 from bleepstore.core.import_state import require_finished
-from bleepstore.core.ownership.monitor import OwnershipMonitor
+from bleepstore.core.mode import SALVAGED
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.events.targets.base import TargetError
 from bleepstore.events.targets.factory import build_target
@@ -237,12 +237,11 @@ def _check_store(config: Config, store: Store) -> None:
     metadata = store.metadata
     _check_server(metadata)
     require_finished(metadata)
-    if reason := store.why_root_only():
+    if reason := store.mode.why(SALVAGED):
         _warn(reason)
-    check_origins(config, store, _warn)
-    check_state_file(config, store)
+    features.check(config, Start(store, _warn, is_whole=True))
     check_tiered(config, store)
-    unavailable = store.delete_gate.dry_run_start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
+    unavailable = store.ownership.dry_run_start()
     for text in backend_warnings(unavailable):
         _warn(text)
     check_master_keys(config, store, records=False)

@@ -17,6 +17,7 @@ from bleepstore.cli.invocation import Commands, Invocation
 from bleepstore.cli.progress import Display
 from bleepstore.core.feed import status
 from bleepstore.core.import_state import require_finished
+from bleepstore.core.mode import SALVAGED, Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.events.queue import dead_letters
@@ -54,7 +55,7 @@ def run(invocation: Invocation) -> int:
             require_outside(config, store, directory)
             export_target.require_replaceable(config, options.file)
             require_finished(store.metadata)  # a partly imported store must not yield an export that looks complete
-            store.require_rebuilt()
+            store.mode.admit(Effect.READ)
             scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix=".export-", dir=directory))
             display = stack.enter_context(Display())
             exporter = Exporter(
@@ -69,7 +70,7 @@ def run(invocation: Invocation) -> int:
                 export_target.write_stream(exporter.lines(), options.file)
             else:
                 export_target.write_file(exporter.lines(), scratch, path)
-            omitted, is_salvage = _undelivered(store), store.why_root_only()
+            omitted, is_salvage = _undelivered(store), store.mode.why(SALVAGED)
             has_targets = properties.TARGETS.text(store.metadata)
         except (OSError, S3Error) as error:
             return print_error(error)

@@ -17,6 +17,7 @@ from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.maintenance.fsck import Finding, FsckReport, fsck
 from bleepstore.core.maintenance.lost_and_found import AdoptionReport
+from bleepstore.core.mode import SALVAGED, Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe.metrics.store_collector import databases_of
@@ -61,7 +62,7 @@ def run(invocation: Invocation) -> int:
         return 1
     with opened(config) as store:
         try:
-            store.require_rebuilt()
+            store.mode.admit(Effect.READ)
             adoption = _adopt(config, store) if options.adopt else None
             if adoption and not options.json:
                 _print_adoption(adoption)
@@ -143,12 +144,10 @@ def _adopt(config: Config, store: Store) -> _Adoption:
     """Turn orphans (blobs that have no metadata) into objects. Raises: S3Error."""
     from bleepstore.core.maintenance.lost_and_found import adopt_orphans
 
-    if store.why_root_only():
-        store.require_writable()
+    if store.mode.why(SALVAGED):
+        store.mode.admit(Effect.CHANGE)
     # Only the main backend can be a pool of disks.
-    missing = (
-        _missing_disks(config, store) if config.storage.uses_pool and store.delete_gate.why_suspended(MAIN) else []
-    )
+    missing = _missing_disks(config, store) if config.storage.uses_pool and store.ownership.why_suspended(MAIN) else []
     return _Adoption(adopt_orphans(store, root(config).id, Progress(), resumes_deletes=not missing), missing)
 
 

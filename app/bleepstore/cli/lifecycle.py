@@ -13,6 +13,7 @@ from bleepstore.cli.tables import short_date
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.lifecycle.preview import next_actions
+from bleepstore.core.mode import Effect
 from bleepstore.domain.config.lifecycle import Verdict, check
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe.terminal import printable
@@ -53,7 +54,7 @@ def preview(invocation: Invocation) -> int:
                 print(f"{short_date(verdict.due_ms)}  {_action_label(verdict)}  {printable(name)}  ({why})")
                 is_due = action.is_due(store.date_ms())
                 now, later = now + is_due, later + (not is_due)
-            is_paused = store.awaits_review()
+            is_paused = store.mode.refusal(Effect.PURGE)
         except S3Error as error:
             return print_error(error, bucket)
     sys.stdout.flush()  # keeps the summary last when both streams go to one file or pipe

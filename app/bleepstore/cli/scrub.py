@@ -136,7 +136,7 @@ class _ObjectScrub:
         if self._uncopied.objects:
             lines.append(f"scrub: skipped {self._uncopied}")
         for name, storage in self._store.storage.members().items():
-            if not storage.needs_scrub and storage.name != "erasure":
+            if not (storage.needs_scrub or storage.heals):
                 lines.append(f"The blobs of the backend {name} were not read. `bleepstore fsck` verifies them.")
         return "\n".join(lines)
 

@@ -23,6 +23,7 @@ from bleepstore.auth.signing import sign_headers
 from bleepstore.console import xml
 from bleepstore.console.context import region, services, visitor
 from bleepstore.console.errors import Failure
+from bleepstore.core.mode import Effect
 from bleepstore.s3 import internal_client
 from bleepstore.s3.internal_client import Refused, Stream
 from bleepstore.s3.outcome import PLAIN
@@ -84,7 +85,17 @@ def run(operation: str, action: str, path: str, view: Callable[[S3Request], T]) 
 
     parsed, query = parse_target(path, HOST, ())
     needs = Needs.NOTHING if parsed.bucket is None else Needs.BUCKET
-    rule = Rule(operation, "GET", level_of(parsed), action, respond, "", needs, frozenset(query), judges=not action)
+    rule = Rule(
+        operation=operation,
+        method="GET",
+        level=level_of(parsed),
+        action=action,
+        effect=Effect.READ,
+        view=respond,
+        needs=needs,
+        parameters=frozenset(query),
+        judges=not action,
+    )
     _handle(_signed("GET", path, b"", {}), Routed(parsed, query, rule)).read()
     return results[0]
 

@@ -13,8 +13,9 @@ from bleepstore import runtime
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.leases import LEASE_EVERY_S, TaskLease, renewing, upkeep_of
-from bleepstore.core.retirement import Retired
+from bleepstore.core.mode import Effect, Retired
 from bleepstore.core.store import Store
+from bleepstore.core.task_runner import MODE_POLL_S
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.runtime.back_off import pause_after
@@ -25,7 +26,6 @@ if TYPE_CHECKING:
 BATCH_PAUSE_S = 0.020  # between the batches of a step, so that requests take priority
 BACKOFF_MIN_S = 5.0
 BACKOFF_MAX_S = 300.0
-READ_ONLY_POLL_S = 1.0
 BUSY_AFTER_S = 1.0  # a step that has run for this long has found work, so the lease is renewed early
 REST_AFTER_S = 60.0
 REST_MAX_S = 55.0
@@ -103,7 +103,7 @@ class Background:
     def __init__(
         self, name: str, store: Store, lease: TaskLease | None, report: DataclassInstance, **options: Unpack[Options]
     ) -> None:
-        self._name = name
+        self.name = name
         self._log = logging.getLogger(f"bleepstore.{name}")
         self._store = store
         self._lease = lease
@@ -125,12 +125,12 @@ class Background:
 
         The loop regularly tries to acquire or renew the lease. Nothing runs while the store is read-only (I13).
         """
-        lease, retirement = self._lease_step, self._store.retirement
+        lease, mode = self._lease_step, self._store.mode
         lease.due_s = 0.0
-        retirement.callbacks.append(self._retire)
-        while not (stop() or retirement.has_begun):
-            if self._store.why_read_only():
-                self._sleep(READ_ONLY_POLL_S)
+        mode.on_retire.append(self._retire)
+        while not (stop() or mode.is_retired):
+            if mode.refusal(Effect.CHANGE):
+                self._sleep(MODE_POLL_S)
                 continue
             now_s = self._monotonic()
             step = lease
@@ -153,7 +153,7 @@ class Background:
                 self._holds_lease = result
             elif result:
                 self._sleep(BATCH_PAUSE_S)
-        if retirement.has_begun:
+        if mode.is_retired:
             self._retire()
 
     def renewing(self) -> AbstractContextManager[None]:
@@ -198,7 +198,7 @@ class Background:
             # An outage of the metadata is not a fault in the code, so its traceback would tell the operator nothing.
             if isinstance(error, MetadataUnavailable):
                 fields["reason"] = error.advice or error.message
-            self._log.warning(f"{self._name}.failed", extra=fields, exc_info="reason" not in fields)
+            self._log.warning(f"{self.name}.failed", extra=fields, exc_info="reason" not in fields)
             if self._watch is not None:
                 self._watch.failed()
             return False
@@ -213,7 +213,7 @@ class Background:
         """Record the end of a step's run, and log the counters that differ from their values `before` the run."""
         done = {name: count - before[name] for name, count in asdict(self._counts).items() if count != before[name]}
         if done and self.logs_counters:
-            self._log.info(f"{self._name}.finished", extra={"step": step.name, **done})
+            self._log.info(f"{self.name}.finished", extra={"step": step.name, **done})
         if self._watch is not None:
             self._watch.ran(self._monotonic() - step.began_s)
         step.before = None

@@ -13,7 +13,7 @@ from typing import Final, Protocol
 from bleepstore import runtime
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.clock.store_clock import StoreClock, boot_id
-from bleepstore.core.ownership.monitor import OwnershipMonitor
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.core.upkeep import Upkeep
 from bleepstore.domain.errors import S3Error
@@ -54,8 +54,8 @@ class ExpiringLease:
     def __init__(self, store: Store, name: str, holder: str, *, writes_dates: bool = False) -> None:
         self.every_s = self.again_s = LEASE_EVERY_S
         self._upkeep = upkeep_of(store)
-        self._upkeep.clock = StoreClock(store)
-        store.retirement.callbacks.append(lambda: self._upkeep.withdraw(name, holder))
+        self._upkeep.propose_clock = StoreClock(store).propose
+        store.mode.on_retire.append(lambda: self._upkeep.withdraw(name, holder))
         self._store = store
         self._name = name
         self._holder = holder
@@ -114,7 +114,8 @@ class HeartbeatLease:
     holder was a process on the same machine and no longer exists, it takes over immediately.
     """
 
-    def __init__(self, store: Store, name: str) -> None:
+    def __init__(self, store: Store, name: str, effect: Effect = Effect.CHANGE) -> None:
+        self._effect = effect
         self.error = ""  # published with the next renewal
         self._store = store
         self._stored = properties.LEASES.of(name)
@@ -131,10 +132,10 @@ class HeartbeatLease:
 
     def keep(self) -> None:
         """Renew the lease if that is due, or take it if it is free. Call this about once a second."""
-        if self._store.why_read_only():  # such a store delivers nothing (I13)
+        if self._store.mode.refusal(self._effect):
             self._renewed_s = None
             return
-        if self._store.retirement.has_begun:
+        if self._store.mode.is_retired:
             if self._renewed_s is not None:
                 self.release()
             return
@@ -171,9 +172,8 @@ class HeartbeatLease:
 
 
 def upkeep_of(store: Store) -> Upkeep:
-    """Return the object that keeps this process's expiring leases. Without an ownership monitor, each has its own."""
-    gate = store.delete_gate
-    return gate.upkeep if isinstance(gate, OwnershipMonitor) else Upkeep(store.metadata, store.monotonic)
+    """Return the object that keeps this process's expiring leases."""
+    return store.upkeep or Upkeep(store.metadata, store.monotonic)
 
 
 @contextmanager

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING
 
+from bleepstore.core.hooks import OriginAccess
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import ORIGIN, READ_ONLY
 from bleepstore.domain.errors import BucketReadOnly
@@ -61,7 +62,7 @@ def current_versions(
 
 def is_hidden(store: Store, found: Bucket, row: Version) -> bool:
     """Return whether a row has a name that its bucket's origin excludes. Clients must not learn of it."""
-    return rules_of(found).attachment is not None and store.origins().hides(found, row)
+    return rules_of(found).attachment is not None and store.features[OriginAccess].hides(found, row)
 
 
 def require_fresh(store: Store, found: Bucket, row: Version) -> None:
@@ -70,7 +71,7 @@ def require_fresh(store: Store, found: Bucket, row: Version) -> None:
     Raises: ServiceUnavailable; BlobMissing, after which the key may have a new row.
     """
     if rules_of(found).may_be_stale(row):
-        store.origins().require_unchanged(store, found, row)
+        store.features[OriginAccess].require_unchanged(store, found, row)
 
 
 def store_id(store: Store) -> str | None:

@@ -8,24 +8,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from bleepstore.domain.errors import InvalidRequest
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 
 COMMAND: Final = "bleepstore confirm-restore"
-REASON: Final = f"This store was restored or imported, and sends nothing until `{COMMAND}` has been run."
 
 _ON: Final = "1"
 
 
 def is_on(metadata: MetadataStore) -> bool:
     return bool(properties.RESTORE_HOLD.read(metadata))
-
-
-def require_confirmed(metadata: MetadataStore) -> None:
-    """Call this before a request sends a replica or an event. Raises: InvalidRequest, which clients do not retry."""
-    if is_on(metadata):
-        raise InvalidRequest(REASON)
 
 
 def start(metadata: MetadataStore) -> None:

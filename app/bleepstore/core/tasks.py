@@ -5,7 +5,6 @@ The system property "tasks" lists the names of these tasks. A name is never remo
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
@@ -19,6 +18,7 @@ if TYPE_CHECKING:
 
 FEED: Final = "feed"  # the task that runs the consumers of the change feed
 REPORTS: Final = "reports"
+BATCH: Final = "batch"
 ORIGINS: Final = "origins"
 HISTORY: Final = "history"
 CHECK_EVERY_S: Final = 5.0
@@ -27,7 +27,7 @@ CHECK_EVERY_S: Final = 5.0
 def announce(store: Store, name: str) -> None:
     """Make every worker run a task: this one immediately, the others within CHECK_EVERY_S, and all after a restart."""
     record(store.metadata, name)
-    _start(store, name)
+    store.tasks.notice(name)
 
 
 def record(metadata: MetadataStore, name: str) -> None:
@@ -54,17 +54,8 @@ def history_lease(job_id: str) -> str:
     return f"{HISTORY}.{job_id}"
 
 
-def start_when_announced(store: Store, tasks: Mapping[str, Callable[[], object]], at_once: Iterable[str] = ()) -> None:
-    """Run each task in a greenlet once it has been announced, or `at_once`. A task never returns."""
-    store.unstarted_tasks.update(tasks)
-    if store.feed.required:
-        _start(store, FEED)
-    for name in at_once:
-        _start(store, name)
-    runtime.spawn(_watch, store)
-
-
-def _watch(store: Store) -> None:
+def watch_announcements(store: Store) -> None:
+    """Notice what other processes have announced, for as long as this worker has tasks that wait for that."""
     from bleepstore.core.leases import upkeep_of  # imported late: commands that only record a task do without it
 
     upkeep, seen = upkeep_of(store), -1
@@ -72,19 +63,13 @@ def _watch(store: Store) -> None:
     def check() -> None:
         nonlocal seen
         last_change = upkeep.last_change()
-        if store.unstarted_tasks and last_change != seen:
+        if store.tasks.on_announcement and last_change != seen:
             with suppress(S3Error):  # the metadata may be unavailable
                 for name in properties.TASKS.read(store.metadata).split():
-                    _start(store, name)
+                    store.tasks.notice(name)
                 seen = -1 if last_change is None else last_change
 
     upkeep.listeners.append(check)
-    while store.unstarted_tasks:
+    while store.tasks.on_announcement:
         check()
         runtime.sleep(CHECK_EVERY_S)
-
-
-def _start(store: Store, name: str) -> None:
-    task = store.unstarted_tasks.pop(name, None)
-    if task is not None:
-        runtime.spawn(task)

@@ -11,12 +11,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.features.upkeep import Renewal
+from bleepstore.metadata.features.upkeep import Proposal, Renewal
 from bleepstore.metadata.features.upkeep_engines import upkeep_tables
 from bleepstore.observe.singleflight import SingleFlight
 
 if TYPE_CHECKING:
-    from bleepstore.core.clock.store_clock import StoreClock
     from bleepstore.core.clock.ticks import Ticks
 
 T = TypeVar("T")
@@ -58,7 +57,7 @@ class Upkeep:
         ticks: Ticks | None = None,
         session: Callable[[], str] = str,
     ) -> None:
-        self.clock: StoreClock | None = None
+        self.propose_clock: Callable[[], Proposal | None] | None = None
         self.listeners: list[Callable[[], object]] = []  # called whenever `last_change` may have changed
         self._metadata = metadata
         self._tables = upkeep_tables(metadata)
@@ -142,7 +141,7 @@ class Upkeep:
             # The first commit of a process must not advance the counter, which could hide a rollback from its heartbeat.
             tick = self._ticks.propose(self._session) if self._ticks is not None and is_renewal else None
             swaps = [] if tick is None else [tick.swap]
-            clock = None if self.clock is None else self.clock.propose()
+            clock = None if self.propose_clock is None else self.propose_clock()
             swaps += [] if clock is None else [clock.swap]
             renewals = list(self._renewals(claim, is_renewal=is_renewal))
             held, saved = self._tables.commit(renewals, swaps, None if tick is None else tick.after)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
 
-from bleepstore.core.retirement import Retired
+from bleepstore.core.mode import Retired
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.healing.fenced_disks import FencedDisks, StaleLayout

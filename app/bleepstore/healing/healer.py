@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final, Unpack
@@ -11,7 +10,7 @@ from bleepstore import runtime
 from bleepstore.core.background import Background, Options, Rest, Step
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.leases import ExpiringLease
-from bleepstore.core.retirement import Retired
+from bleepstore.core.mode import Retired
 from bleepstore.core.store import Store
 from bleepstore.healing.disk_watch import DiskWatch
 from bleepstore.healing.fenced_disks import StaleLayout
@@ -20,7 +19,6 @@ from bleepstore.healing.pending import PendingBlobs
 from bleepstore.healing.repairs import HealReport, Repairs
 from bleepstore.healing.scrub import Scrub
 from bleepstore.healing.survey import Survey
-from bleepstore.observe.metrics.worker_files import live_workers
 from bleepstore.storage.erasure.calls import DiskCalls
 from bleepstore.storage.erasure.pool import Pool, PoolMissing
 
@@ -32,24 +30,13 @@ LOOK_EVERY_S: Final = 5.0
 SCRUB_LOOK_EVERY_S: Final = 60.0
 
 
-def start(config: Config, store: Store, holder: str, counters: Metrics | None) -> None:
-    """Start the background tasks in this worker. `holder` identifies the worker in their leases."""
-    pool = Pool.from_config(config)
-    # With metrics, a worker inherits the index of the one that it replaces, and so takes over its leases at once.
-    for each in live_workers():
-        if each.pid == os.getpid():
-            holder = f"{pool.node}/worker-{each.worker_index}"
-    for task in tasks(config, store, pool, holder, counters):
-        runtime.spawn(task.run_forever)
-
-
 def tasks(config: Config, store: Store, pool: Pool, holder: str, counters: Metrics | None = None) -> list[Task]:
     """Return the tasks `heal` and `scrub`, which run once on each node, and `survey`, which runs once in the pool."""
     calls, settings = DiskCalls(pool), config.storage.erasure
     result: list[Task] = []
 
     def sleep(seconds: float) -> None:
-        if store.retirement.has_begun:  # at a low rate, one blob may take hours
+        if store.mode.is_retired:  # at a low rate, one blob may take hours
             raise Retired
         runtime.sleep(seconds)
 

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final, TypeVar
 
 from bleepstore.core.gc.delete_guard import DeleteGuard
+from bleepstore.core.hooks import ColdCopies
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BlobRef
@@ -52,7 +53,7 @@ class Repairs:
         self.pool = pool
         self._calls = calls
         self._guard = DeleteGuard(store)
-        self._tiered = store.tiered
+        self._tiered = store.features.get(ColdCopies)
         self._tables = upkeep_tables(store.metadata)
 
     def disks(self) -> FencedDisks:

@@ -8,13 +8,14 @@ from bleepstore.auth.authz import admin_actions
 from bleepstore.auth.authz.fingerprints import fingerprint
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.core.identities.stamps import stamp_of
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import AccessDenied, InternalError
 from bleepstore.domain.principals import Principal
 from bleepstore.s3.access import policy_context
 from bleepstore.s3.access.long_requests import session_token
 from bleepstore.s3.request import Headers, Query, S3Request, Target
-from bleepstore.s3.routing.rule import Level, Needs, Rule
+from bleepstore.s3.routing.rule import Level, Rule
 
 USER_AGENT_MAX_CHARS: Final = 512
 STAMP_CHARS: Final = 4  # enough to notice a new secret, but too few to confirm a guess of it
@@ -91,4 +92,6 @@ def _unused(*_: object) -> NoReturn:
     raise InternalError("A job's request is only authorised, so it has no body or view.")
 
 
-_PUT: Final = Rule("PutObject", "PUT", Level.OBJECT, "s3:PutObject", _unused, needs=Needs.BUCKET)
+_PUT: Final = Rule(
+    operation="PutObject", method="PUT", level=Level.OBJECT, action="s3:PutObject", effect=Effect.WRITE, view=_unused
+)

@@ -6,7 +6,7 @@ from math import inf
 from typing import Final
 
 from bleepstore.core import tasks
-from bleepstore.core.durable_jobs.runner import DurableJob, JobKind, Runner
+from bleepstore.core.durable_jobs.runner import DurableJob, JobKind
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.history import jobs
@@ -36,7 +36,3 @@ class HistoryJob(DurableJob):
 KIND: Final = JobKind(
     tasks.HISTORY, properties.HISTORY_JOBS, lambda store: (HistoryJob(store, each) for each in jobs.running_ids(store))
 )
-
-
-def run_forever(store: Store) -> None:
-    Runner(store, KIND).run_forever()

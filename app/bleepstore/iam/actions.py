@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Final, NamedTuple
 
+from bleepstore.core.mode import Effect
 from bleepstore.iam.call import Call
 from bleepstore.util.lazy_import import LazyModule
 
@@ -19,17 +20,18 @@ _WORDS = re.compile("(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
 
 class Action(NamedTuple):
     service: str  # iam or sts
+    effect: Effect
     view: View
 
 
-def _of(service: str, module: str, *names: str) -> Iterator[tuple[str, Action]]:
+def _of(service: str, module: str, effect: Effect, *names: str) -> Iterator[tuple[str, Action]]:
     """Yield a (name, `Action`) entry of the ACTIONS table for each action name.
 
     Each action is handled by the function in `module` that has the action's name in snake_case.
     """
     code = LazyModule(f"bleepstore.iam.{module}")
     for name in names:
-        yield name, Action(service, partial(_call, code, _snake(name)))
+        yield name, Action(service, effect, partial(_call, code, _snake(name)))
 
 
 def _call(code: LazyModule, name: str, call: Call) -> str | None:
@@ -47,59 +49,69 @@ def _snake(name: str) -> str:
 ACTIONS: Final[Mapping[str, Action]] = dict(
     [
         *_of(
-            "sts", "sts",
-            "AssumeRole", "AssumeRoleWithWebIdentity", "DecodeAuthorizationMessage", "GetAccessKeyInfo",
-            "GetCallerIdentity", "GetFederationToken", "GetSessionToken",
+            "sts", "sts", Effect.NONE,
+            "DecodeAuthorizationMessage", "GetAccessKeyInfo", "GetCallerIdentity", "GetFederationToken",
+            "GetSessionToken",
         ),
-        *_of("iam", "users", "CreateUser", "GetUser", "ListUsers", "UpdateUser", "DeleteUser", "ListGroupsForUser"),
+        *_of("sts", "sts", Effect.READ, "AssumeRole", "AssumeRoleWithWebIdentity"),
+        *_of("iam", "users", Effect.READ, "GetUser", "ListUsers", "ListGroupsForUser"),
+        *_of("iam", "users", Effect.WRITE, "CreateUser", "UpdateUser", "DeleteUser"),
+        *_of("iam", "access_keys", Effect.READ, "ListAccessKeys", "GetAccessKeyLastUsed"),
+        *_of("iam", "access_keys", Effect.WRITE, "CreateAccessKey", "UpdateAccessKey", "DeleteAccessKey"),
+        *_of("iam", "groups", Effect.READ, "GetGroup", "ListGroups"),
         *_of(
-            "iam", "access_keys",
-            "CreateAccessKey", "ListAccessKeys", "UpdateAccessKey", "DeleteAccessKey", "GetAccessKeyLastUsed",
+            "iam", "groups", Effect.WRITE,
+            "CreateGroup", "UpdateGroup", "DeleteGroup", "AddUserToGroup", "RemoveUserFromGroup",
         ),
+        *_of("iam", "roles", Effect.READ, "GetRole", "ListRoles", "ListInstanceProfilesForRole"),
         *_of(
-            "iam", "groups",
-            "CreateGroup", "GetGroup", "ListGroups", "UpdateGroup", "DeleteGroup", "AddUserToGroup",
-            "RemoveUserFromGroup",
-        ),
-        *_of(
-            "iam", "roles",
-            "CreateRole", "GetRole", "ListRoles", "UpdateRole", "UpdateRoleDescription", "UpdateAssumeRolePolicy",
-            "DeleteRole", "ListInstanceProfilesForRole",
-        ),
-        *_of(
-            "iam", "policies",
-            "CreatePolicy", "GetPolicy", "ListPolicies", "DeletePolicy", "CreatePolicyVersion", "GetPolicyVersion",
-            "ListPolicyVersions", "SetDefaultPolicyVersion", "DeletePolicyVersion", "ListEntitiesForPolicy",
+            "iam", "roles", Effect.WRITE,
+            "CreateRole", "UpdateRole", "UpdateRoleDescription", "UpdateAssumeRolePolicy", "DeleteRole",
         ),
         *_of(
-            "iam", "attachments",
+            "iam", "policies", Effect.READ,
+            "GetPolicy", "ListPolicies", "GetPolicyVersion", "ListPolicyVersions", "ListEntitiesForPolicy",
+        ),
+        *_of(
+            "iam", "policies", Effect.WRITE,
+            "CreatePolicy", "DeletePolicy", "CreatePolicyVersion", "SetDefaultPolicyVersion", "DeletePolicyVersion",
+        ),
+        *_of(
+            "iam", "attachments", Effect.READ,
+            "ListAttachedUserPolicies", "ListAttachedGroupPolicies", "ListAttachedRolePolicies", "GetUserPolicy",
+            "GetGroupPolicy", "GetRolePolicy", "ListUserPolicies", "ListGroupPolicies", "ListRolePolicies",
+        ),
+        *_of(
+            "iam", "attachments", Effect.WRITE,
             "AttachUserPolicy", "AttachGroupPolicy", "AttachRolePolicy", "DetachUserPolicy", "DetachGroupPolicy",
-            "DetachRolePolicy", "ListAttachedUserPolicies", "ListAttachedGroupPolicies", "ListAttachedRolePolicies",
-            "PutUserPolicy", "PutGroupPolicy", "PutRolePolicy", "GetUserPolicy", "GetGroupPolicy", "GetRolePolicy",
-            "DeleteUserPolicy", "DeleteGroupPolicy", "DeleteRolePolicy", "ListUserPolicies", "ListGroupPolicies",
-            "ListRolePolicies", "PutUserPermissionsBoundary", "PutRolePermissionsBoundary",
+            "DetachRolePolicy", "PutUserPolicy", "PutGroupPolicy", "PutRolePolicy", "DeleteUserPolicy",
+            "DeleteGroupPolicy", "DeleteRolePolicy", "PutUserPermissionsBoundary", "PutRolePermissionsBoundary",
             "DeleteUserPermissionsBoundary", "DeleteRolePermissionsBoundary",
         ),
         *_of(
-            "iam", "tags",
-            "TagUser", "TagRole", "TagPolicy", "TagOpenIDConnectProvider", "UntagUser", "UntagRole", "UntagPolicy",
-            "UntagOpenIDConnectProvider", "ListUserTags", "ListRoleTags", "ListPolicyTags",
-            "ListOpenIDConnectProviderTags",
+            "iam", "tags", Effect.READ,
+            "ListUserTags", "ListRoleTags", "ListPolicyTags", "ListOpenIDConnectProviderTags",
         ),
         *_of(
-            "iam", "providers",
-            "CreateOpenIDConnectProvider", "GetOpenIDConnectProvider", "ListOpenIDConnectProviders",
-            "DeleteOpenIDConnectProvider", "AddClientIDToOpenIDConnectProvider",
+            "iam", "tags", Effect.WRITE,
+            "TagUser", "TagRole", "TagPolicy", "TagOpenIDConnectProvider", "UntagUser", "UntagRole", "UntagPolicy",
+            "UntagOpenIDConnectProvider",
+        ),
+        *_of("iam", "providers", Effect.READ, "GetOpenIDConnectProvider", "ListOpenIDConnectProviders"),
+        *_of(
+            "iam", "providers", Effect.WRITE,
+            "CreateOpenIDConnectProvider", "DeleteOpenIDConnectProvider", "AddClientIDToOpenIDConnectProvider",
             "RemoveClientIDFromOpenIDConnectProvider", "UpdateOpenIDConnectProviderThumbprint",
         ),
-        *_of("iam", "account", "GetAccountSummary", "GetAccountAuthorizationDetails"),
-        *_of("iam", "simulation", "SimulatePrincipalPolicy", "SimulateCustomPolicy"),
+        *_of("iam", "account", Effect.READ, "GetAccountSummary", "GetAccountAuthorizationDetails"),
+        *_of("iam", "simulation", Effect.READ, "SimulatePrincipalPolicy", "SimulateCustomPolicy"),
         *_of(
-            "iam", "empty_lists",
+            "iam", "empty_lists", Effect.READ,
             "ListAccountAliases", "GetAccountPasswordPolicy", "ListInstanceProfiles", "ListVirtualMFADevices",
             "ListMFADevices", "ListSSHPublicKeys", "ListSigningCertificates", "ListServiceSpecificCredentials",
-            "GetLoginProfile", "DeleteLoginProfile", "ListServerCertificates", "ListSAMLProviders",
+            "GetLoginProfile", "ListServerCertificates", "ListSAMLProviders",
         ),
+        *_of("iam", "empty_lists", Effect.WRITE, "DeleteLoginProfile"),
     ]
 )
 # fmt: on

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error, S3NotImplemented
 from bleepstore.domain.identity_errors import SessionMayNotCallIam
 from bleepstore.domain.names import shown
@@ -29,6 +30,7 @@ from bleepstore.s3.request import S3Request, S3Response, Target
 from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.s3.routing.rule import Level, Needs, Rule
 from bleepstore.s3.routing.target import parse_query
+from bleepstore.s3.writes import call_writing
 
 BODY_MAX_BYTES: Final = 256 << 10
 NAMESPACES: Final = {
@@ -43,7 +45,16 @@ _UNSUPPORTED_PARAMETERS: Final = frozenset({"ContextProvider", "IdentityCenterIn
 
 def route(incoming: Incoming) -> Routed:
     raw_path, _, raw_query = incoming.raw_target.partition("?")
-    rule = Rule("IAM", incoming.method, Level.SERVICE, "", _dispatch, needs=Needs.NOTHING, judges=True)
+    rule = Rule(
+        operation="IAM",
+        method=incoming.method,
+        level=Level.SERVICE,
+        action="",
+        effect=Effect.NONE,
+        view=_dispatch,
+        needs=Needs.NOTHING,
+        judges=True,
+    )
     return Routed(Target(raw_path, raw_query, None, None), parse_query(raw_query), rule, services=tuple(NAMESPACES))
 
 
@@ -81,11 +92,8 @@ def _dispatch(request: S3Request) -> S3Response:
     if action.service == "iam" and not request.principal.origin.may_call_iam:
         call.identities.log(call.by, name, "", SessionMayNotCallIam.code)
         raise SessionMayNotCallIam
-    if action.service == "iam" or name.startswith("Assume"):
-        request.store.require_rebuilt()
-    if not name.startswith(("Assume", "Get", "List", "Simulate")):
-        request.store.require_writable()
-    result = action.view(call)
+    request.store.mode.admit(action.effect)
+    result = call_writing(request, lambda _: action.view(call)) if action.effect & Effect.CHANGE else action.view(call)
     text = (
         f'<{name}Response xmlns="{NAMESPACES[action.service]}">'
         f"{'' if result is None else f'<{name}Result>{result}</{name}Result>'}"

@@ -13,10 +13,12 @@ from bleepstore.config import Config
 from bleepstore.config.paths.description import origin_location
 from bleepstore.config.values.origins import Origin
 from bleepstore.core import bodies, lookup
+from bleepstore.core.hooks import L, OriginAccess
 from bleepstore.core.integrity.expected import expected_of
 from bleepstore.core.integrity.readers import verifying
+from bleepstore.core.mode import Effect
 from bleepstore.core.objects.read import Chunks
-from bleepstore.core.store import L, Store
+from bleepstore.core.store import Store
 from bleepstore.domain.config.origins import attachment_of, findings_of, origin_and_token
 from bleepstore.domain.errors import DamagedData, S3Error, SlowDown
 from bleepstore.domain.special_buckets import rules_of
@@ -33,7 +35,7 @@ UPDATES_AT_ONCE: Final = 16
 
 
 class Origins:
-    """Implements `core.store.OriginAccess`."""
+    """Implements `core.hooks.OriginAccess`."""
 
     def __init__(self, config: Config, *, is_command: bool = False) -> None:
         self._is_command = is_command
@@ -164,7 +166,7 @@ class Origins:
             return
         if not (attachment.is_scanned and isinstance(error, ObjectChanged)):
             status.report_unreadable(store, bucket, row.key, error)
-        elif attachment.location == self.location(attachment.origin) and not store.why_read_only():
+        elif attachment.location == self.location(attachment.origin) and not store.mode.refusal(Effect.CHANGE):
             refresh(store, bucket, attachment, self.source(store, attachment.origin), row)
 
     def _settings(self, name: str) -> Origin:
@@ -197,6 +199,6 @@ def has_changed(source: Source, version: Version) -> bool:
 
 
 def origins_of(store: Store) -> Origins:
-    origins = store.origins()
+    origins = store.features[OriginAccess]
     assert isinstance(origins, Origins)
     return origins

@@ -13,6 +13,7 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.core.encryption.selection import choose_encryption
 from bleepstore.core.maintenance.move_copy import SURE_S
+from bleepstore.core.mode import Effect
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.copies import SourcePayload
 from bleepstore.core.store import Store
@@ -32,7 +33,7 @@ SETTLE_S: Final = 2.0  # file times can be this coarse, so a newer file could ch
 
 def copy_in(store: Store, version: Version) -> None:
     """Copy and verify a version's bytes, and point its row at the copy, unless the row has changed. Raises: S3Error."""
-    store.require_writable()
+    store.mode.admit(Effect.CHANGE)
     require_unencrypted(store, store.metadata.bucket(version.bucket), repr(version.key))
     if abs(runtime.now_ms() - version.modified_ms) < SETTLE_S * 1_000:
         runtime.sleep(SETTLE_S)

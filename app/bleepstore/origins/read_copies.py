@@ -6,6 +6,7 @@ from itertools import islice
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config.origins import Copy, attachment_of
 from bleepstore.domain.errors import S3Error
@@ -41,7 +42,7 @@ class ReadCopies:
     def _copy(self, store: Store, ref: BlobRef, version: Version) -> None:
         try:
             attachment = attachment_of(store.metadata.bucket(version.bucket))
-            if attachment is None or attachment.copy is Copy.NEVER or store.why_read_only():
+            if attachment is None or attachment.copy is Copy.NEVER or store.mode.refusal(Effect.CHANGE):
                 self._refused_until_s[version.bucket] = store.monotonic() + REFUSAL_KEPT_S
             elif fill.is_uncopied(store, version):
                 fill.copy_in(store, version)

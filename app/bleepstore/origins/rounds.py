@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final, Literal
 
 from bleepstore.core.durable_jobs.rounds import Round, Superseded
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import ORIGIN, ORIGIN_FINDINGS
 from bleepstore.domain.config.origins import Attachment, attachment_of, findings_of
@@ -41,7 +42,7 @@ class OriginRound(Round[Status]):
         The bucket is read before the round's number is checked. If a later round changes the bucket, those guards
         therefore fail.
         """
-        self.store.require_writable()
+        self.store.mode.admit(Effect.CHANGE)
         bucket = self.store.metadata.bucket(self.bucket.name)
         attachment = attachment_of(bucket)
         if attachment is None or bucket.id != self.bucket.id:

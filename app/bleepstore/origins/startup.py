@@ -13,8 +13,10 @@ from bleepstore.config import Config, ConfigError
 from bleepstore.config.minio.data_dir import why_no_origin
 from bleepstore.config.values.origins import Origin
 from bleepstore.core.buckets.crud import BucketSpec
+from bleepstore.core.buckets.defaults import StartupOrigins
 from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.buckets.policy import canned
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config.origins import attachment_of
 from bleepstore.domain.errors import NoSuchBucket, S3Error
@@ -40,7 +42,7 @@ def check(config: Config, store: Store) -> Iterator[str]:
         bucket = _find(store, origin.attach_as) if origin.attach_as else None
         if bucket:
             _check_existing(origin, bucket)
-        elif origin.attach_as and store.why_read_only():
+        elif origin.attach_as and store.mode.refusal(Effect.CHANGE):
             yield (
                 f"the bucket {origin.attach_as} is not attached, because the store is read-only. A bucket that follows "
                 "an origin refuses writes even without server.read_only"
@@ -64,7 +66,7 @@ def probe(config: Config) -> Iterator[str]:
 def attach_missing(config: Config, store: Store, owner_id: str) -> None:
     """Create the missing buckets. Raises: S3Error."""
     access = {each.name: each.access for each in config.server.default_buckets}
-    for name, origin in store.startup_origins.items():
+    for name, origin in store.features[StartupOrigins].items():
         if _find(store, name) is None:
             policy = canned(access[name], name) if access.get(name) else None
             commands.attach(store, BucketSpec(name, owner_id, policy=policy), origin)
@@ -73,7 +75,7 @@ def attach_missing(config: Config, store: Store, owner_id: str) -> None:
 def attach_in_cluster(config: Config, store: Store, owner_id: str) -> None:
     """Attach the configured buckets once the cluster can store them."""
     logged = ""
-    while not (store.why_read_only() or store.retirement.has_begun):
+    while not (store.mode.refusal(Effect.CHANGE) or store.mode.is_retired):
         try:
             attach_missing(config, store, owner_id)
             return

@@ -7,6 +7,7 @@ import logging
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config.origins import Attachment, Fingerprint, State
 from bleepstore.domain.errors import S3Error
@@ -109,7 +110,7 @@ def report_unreadable(store: Store, bucket: Bucket, key: str, error: S3Error) ->
         is_known = any(each.key == key for each in old.unreadable)
         return old if is_known else old._replace(unreadable=(*old.unreadable, problem)[:EXAMPLES_MAX])
 
-    if not store.why_read_only():
+    if not store.mode.refusal(Effect.CHANGE):
         change(store, bucket, edit)
 
 

@@ -10,8 +10,9 @@ from functools import partial
 from typing import Final, TypeVar
 
 from bleepstore import runtime
-from bleepstore.core import lookup, replication_progress as progress, restore_hold
+from bleepstore.core import lookup, replication_progress as progress
 from bleepstore.core.lifecycle.rules import versions_of
+from bleepstore.core.mode import Effect
 from bleepstore.core.replication_progress import Counts, Pause, Witness
 from bleepstore.core.store import Store
 from bleepstore.domain.config.replication import MINIO_ARN, S3_ARN, Rule, rules_of
@@ -468,7 +469,7 @@ def replicate_version(store: Store, bucket: Bucket, version: Version) -> None:
     """
     if not is_eligible(bucket, version):
         raise InvalidRequest("No enabled replication rule selects this version.")
-    restore_hold.require_confirmed(store.metadata)
+    store.mode.admit(Effect.SEND)
     failure = ""
     for destination_id in rules_of(bucket).enabled:
         with closing(Sender(store, bucket, destination_id)) as sender:

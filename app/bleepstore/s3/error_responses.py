@@ -6,9 +6,11 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from bleepstore.core import lookup
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import (
+    InvalidAccessKeyId,
     InvalidRequest,
     MethodNotAllowed,
     NoSuchBucket,
@@ -20,7 +22,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.names import ERROR_HEADER, HOST_ID
 from bleepstore.domain.principals import Principal
-from bleepstore.s3 import awaited_rebuild, xml
+from bleepstore.s3 import xml
 from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.request import Headers, S3Response
 from bleepstore.s3.routing.routed import Api, Incoming
@@ -61,7 +63,7 @@ class ErrorResponder:
         record_signer(error, outcome)
         if self._failures is not None:
             error = self._failures.judge(error, outcome.remote_address)
-        error = awaited_rebuild.instead_of(error, self._store)
+        error = unless_unknown(error, self._store)
         outcome.code = error.code
         if api is not None:
             return api.wire.rejection(error, incoming, outcome.request_id)
@@ -153,3 +155,13 @@ def add_context(error: S3Error, headers: Headers, outcome: Outcome) -> None:
         named = next((name for name in _WRITE_CONDITIONS if name.lower() in headers), None)
         if named is not None:
             error.fields.setdefault("Condition", named)
+
+
+def unless_unknown(error: S3Error, store: Store) -> S3Error:
+    """Return the error to send: `error`, unless it denies the existence of something that a rebuild may bring."""
+    if isinstance(error, NoSuchBucket | NoSuchKey | InvalidAccessKeyId):
+        try:
+            store.mode.admit(Effect.READ)
+        except S3Error as reason:
+            return reason
+    return error

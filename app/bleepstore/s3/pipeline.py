@@ -1,7 +1,7 @@
 """The request pipeline, which handles every S3 request, whether the HTTP server calls it directly or through WSGI.
 
-The steps are: parse, route, authenticate, look up the bucket and version, authorise, and call the view. An S3 error at
-any step becomes the response.
+The steps are: parse, route, authenticate, look up the bucket and version, authorise, ask the store's mode, and call the
+view. An S3 error at any step becomes the response.
 
 The pipeline does not read the body or send "100 Continue" until the caller is authorised. There is one exception: if a
 signed request omits x-amz-content-sha256, its body must be hashed before the signature can be verified. Only small
@@ -19,8 +19,8 @@ from bleepstore.auth import payload_mode
 from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.auth.public_secret import PublicSecret
-from bleepstore.core.feed.describe import REQUEST
 from bleepstore.core.lookup import NEEDS_CURRENT, last_seen_bucket, require_writable, store_id, version_at_once
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import (
@@ -35,8 +35,8 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import READER_HEADER, bucket_of_host, check_key, new_request_id
 from bleepstore.domain.slashes import DOCUMENT as SLASHES
 from bleepstore.domain.types import Bucket, Lookup
-from bleepstore.s3 import awaited_rebuild, slashes
-from bleepstore.s3.access.authorize import authorise, look_up_target, require_served
+from bleepstore.s3 import slashes
+from bleepstore.s3.access.authorize import authorise, look_up_target
 from bleepstore.s3.error_responses import ErrorResponder, with_admin_hint
 from bleepstore.s3.outcome import Counts, Outcome, Recorder, RequestTracker
 from bleepstore.s3.parsing.body import RequestPayload
@@ -49,6 +49,7 @@ from bleepstore.s3.routing.rule import Needs, Rule
 from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS
 from bleepstore.s3.routing.target import ACCOUNT_ID, is_control, parse_target
 from bleepstore.s3.settings import Settings
+from bleepstore.s3.writes import call_writing
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -73,6 +74,7 @@ _CONTROL = Api(
 
 _WITH_BYTES = {Needs.VERSION: False, Needs.CONTENT: True}
 _READS = ("GET", "HEAD")
+_READ = Effect.READ
 
 _log = logging.getLogger("bleepstore.s3")
 
@@ -317,10 +319,8 @@ class Pipeline:
             _admit(request)
         else:
             _admit_and_report(request, incoming.on_authorised)
-        # IAM accepts any action as a GET.
-        is_read = request.method in _READS and (routed is None or "iam" not in routed.services)
         try:
-            response: S3Response = rule.view(request) if is_read else _write(request)
+            response: S3Response = rule.view(request) if rule.effect <= _READ else _write(request)
         finally:
             outcome.bytes_in, outcome.object_bytes = request.received_bytes, request.object_bytes
             outcome.operation = request.operation or rule.operation
@@ -354,7 +354,7 @@ class Pipeline:
         authenticated = None if parsed_signature is None else self._authenticator.verify(parsed_signature)
         authenticated = authenticated or self._authenticate(method, target, headers, services)
         principal = authenticated.principal
-        require_served(self._store, principal)
+        self._store.mode.admit_caller(principal)
         outcome.principal = principal
         if self._public_secret is not None:
             self._public_secret.require_direct(principal, headers.values)
@@ -438,13 +438,12 @@ def _may_have_slashes(request: S3Request) -> bool:
 
 
 def _admit(request: S3Request) -> None:
-    """Authorise a request, and reject the headers that its operation cannot honour."""
+    """Authorise a request, ask the store's mode, and reject the headers that its operation cannot honour."""
     is_ordinary = request.headers.is_ordinary
     if not is_ordinary and request.headers.beginning_with(MINIO_HEADERS):
         minio_headers.reject_unsupported(request)  # first, or a file inside a ZIP would be reported as missing
     authorise(request)
-    if request.store.tiered is not None:
-        awaited_rebuild.check(request)
+    request.store.mode.admit(request.rule.effect, tolerates_outage=True)  # weakly consistent reads need no quorum
     if not is_ordinary and request.target.key is not None and request.rule.operation != "PutObject":
         reject_write_offset(request.headers)
 
@@ -462,25 +461,8 @@ def _admit_and_report(request: S3Request, on_authorised: Callable[[S3Request], N
 
 
 def _write(request: S3Request) -> S3Response:
-    """Call a view that may write. `core` needs the request to describe its writes in the change feed."""
-    store, target = request.store, request.target
-    if request.rule.operation != "IAM" and not _only_reads(request):  # IAM checks once it knows the action
-        store.require_writable()
-        changes_objects = target.key is not None or request.rule.operation == "DeleteObjects"
-        if changes_objects and request.looked_up is not None and not request.rule.judges:
-            require_writable(request.looked_up.bucket)
-    acknowledge = None if store.tiered is None else store.tiered.begin_write(target.bucket, target.key)
-    token = REQUEST.set(request)
-    try:
-        response: S3Response = request.rule.view(request)
-        if acknowledge is not None and not _only_reads(request):
-            acknowledge()
-        return response
-    finally:
-        REQUEST.reset(token)
-
-
-def _only_reads(request: S3Request) -> bool:
-    """Return whether a request changes nothing, as with S3 Select, STS and many calls of IAM."""
-    is_query = (request.operation or "").startswith(("Assume", "Get", "List", "Simulate"))
-    return is_query or request.rule.action == "s3:GetObject"
+    changes_objects = request.target.key is not None or request.rule.operation == "DeleteObjects"
+    if changes_objects and request.looked_up is not None and not request.rule.judges:
+        require_writable(request.looked_up.bucket)
+    response: S3Response = call_writing(request, request.rule.view)
+    return response

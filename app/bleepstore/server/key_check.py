@@ -10,8 +10,10 @@ import os
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.bootstrap.store_factory import build_store, check_master_keys, check_state_file
+from bleepstore.bootstrap import features
+from bleepstore.bootstrap.store_factory import build_store, check_master_keys
 from bleepstore.config.kinds import ConfigError
+from bleepstore.core.feature import Start
 from bleepstore.core.identities.sealing_key import IdentityKeyUnknown
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataUnavailable
@@ -57,7 +59,7 @@ def _check(config: Config, has_new_keys: bool) -> str:
             if has_new_keys:
                 # Keep the check short: the master cannot replace workers while it waits for the result.
                 check_master_keys(config, store, may_read_all=False)
-            check_state_file(config, store)
+            features.check(config, Start(store, warn=lambda _: None, is_whole=False))
     except (IdentityKeyUnknown, ConfigError) as error:
         return str(error)
     except MetadataUnavailable as error:

@@ -16,6 +16,7 @@ from functools import partial
 from logging import getLogger
 from typing import TYPE_CHECKING, Any
 
+from bleepstore.bootstrap.declared_state import declared_state_of
 from bleepstore.bootstrap.extensions import front_of
 from bleepstore.config.kinds import ConfigError
 from bleepstore.observe import logging
@@ -228,8 +229,7 @@ def _setup_keeping_listeners(server: Any, setup: Callable[[Any], None], app: Any
 def _keep_the_only_worker(server: Any, reason: str) -> None:
     """Refuse the signals that would start a second worker. SIGHUP can still make the first apply the state file."""
     server.handle_hup, server.handle_ttin = _ignoring_handler("hup", reason), _ignoring_handler("ttin", reason)
-    lifecycle = getattr(front_of(server.app.wsgi()), "lifecycle", None)
-    if provisioner := getattr(lifecycle, "provisioner", None):
+    if provisioner := declared_state_of(front_of(server.app.wsgi())):
 
         def apply_state_file() -> None:
             _log.warning("reload.state_file_only", extra={"reason": reason})

@@ -12,6 +12,7 @@ from logging import getLogger
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Final
 
+from bleepstore.bootstrap.declared_state import declared_state_of
 from bleepstore.config.kinds import walk
 
 if TYPE_CHECKING:
@@ -88,7 +89,7 @@ class OldWorkers:
 def _grants(server: Any, config: Config) -> dict[str, object]:
     """Return everything in the configuration that may grant access, by the name of its setting."""
     grants = {each.path: each.default for each in walk(config) if not each.path.startswith(_HARMLESS)}
-    provisioner = getattr(getattr(server.app.wsgi(), "lifecycle", None), "provisioner", None)
+    provisioner = declared_state_of(server.app.wsgi())
     return grants | {
         "auth.users": frozenset(config.auth.users),
         "server.tls.cert_file": bool(config.server.tls.cert_file),

@@ -16,9 +16,7 @@ if TYPE_CHECKING:
 PRELOADED_MODULES = (
     "bleepstore.server.worker",
     "bleepstore.core.lifecycle.worker",
-    "bleepstore.core.gc.holds",
     "bleepstore.core.gc.sweep",
-    "bleepstore.core.tasks",
     "gevent.lock",
 )
 # Modules that building the application imports under any settings.

@@ -14,24 +14,22 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING
 
+from bleepstore.bootstrap import features
 from bleepstore.bootstrap.lost_database import check_database
 from bleepstore.bootstrap.minio_policies import warn_of_unrestricted
 from bleepstore.bootstrap.policy_review import review_if_few
 from bleepstore.bootstrap.store_factory import (
     build_store,
     check_master_keys,
-    check_origins,
-    check_state_file,
     check_tiered,
     ensure_default_buckets,
 )
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.buckets import slashes
+from bleepstore.core.feature import Start
 from bleepstore.core.import_state import require_finished
 from bleepstore.core.ownership.check import PlaceForeign
-from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
-from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.runtime.data_lock import DataLock, DataLocked
 from bleepstore.runtime.fork import fork, wait_for_exit
@@ -42,7 +40,6 @@ from bleepstore.storage.base import MAIN, PlaceUnavailable
 if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.core.store import Store
-    from bleepstore.tiering.tier import Tier
 
 EXIT_REFUSED = 1
 SHARED_OBJECTS_ADVICE = (
@@ -69,14 +66,9 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
 
     _refuse_data_of_node(config)
     store = build_store(config)
-    tier = None
-    if store.tiered is not None:
-        from bleepstore.tiering.rebuild import rebuild_if_missing
-        from bleepstore.tiering.tier import Tier
-
-        tier = Tier.of(store)
-        if tier.settings.auto_rebuild:
-            rebuild_if_missing(tier.cold, config.metadata.path, _print)
+    start, enabled = Start(store, _print, master_pid is not None, checks_cold_tier), features.enabled(config)
+    for feature in enabled:
+        feature.create_metadata(start)
     _migrate(store.metadata, master_pid)
     _refuse_weak_service(config, master_pid)
     store.metadata.open()
@@ -87,23 +79,11 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
             from bleepstore.backup.restore_marker import require_no_restore
 
             require_no_restore(store.metadata)
-        if config.manages_rqlite and isinstance(store.delete_gate, OwnershipMonitor):
-            from bleepstore.cluster.recovery import flag as recovery_flag
-
-            recovery_flag.suspend_deletes(config, store.delete_gate)
-        if config.is_cluster:
-            from bleepstore.cluster.membership.moving import record_address
-
-            record_address(config, store.metadata)
-            _prepare_cold_tier(config, store, tier)
+        for feature in enabled:
+            feature.prepare(start)
         _warn_of_unread_sqlite(config, store.metadata)
-        # This comes first, because a fenced store must not take over its further backends.
-        if tier is not None and (
-            problem := tier.log.why_unused() or (tier.ownership.check_at_start() if checks_cold_tier else "")
-        ):
-            _print(problem)
         slashes.adopt_at_start(config, store)
-        unavailable = store.delete_gate.start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
+        unavailable = store.ownership.start()
         for text in backend_warnings(unavailable):
             _print(text)
         check_master_keys(config, store, requires_all=master_pid is not None)  # a restore needs no master keys
@@ -111,10 +91,9 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
         warn_of_unrestricted(config, store, _print)
         if store.metadata.identities("policy", "", 1):
             _warn_of_replaced_policies(store)
-        if master_pid is not None:  # a restore must succeed on a machine without the origins and the tenants
-            check_origins(config, store, _print)
+        if start.is_whole:  # a restore must succeed on a machine without the tenants
             review_if_few(store, _print)
-        check_state_file(config, store)
+        features.check(config, start)
         main = store.storage.members()[MAIN]
         if main.cleans_at_start and MAIN not in unavailable:
             main.open()
@@ -135,15 +114,6 @@ def backend_warnings(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[st
         if name == MAIN and isinstance(error, PlaceForeign):
             raise error
         yield f"the storage backend {name} cannot be used: {error.advice}"
-
-
-def _prepare_cold_tier(config: Config, store: Store, tier: Tier | None) -> None:
-    if tier is not None:
-        from bleepstore.cluster.status import cold_tier
-
-        cold_tier.prepare(config, tier)
-    else:
-        properties.COLD_TIER.update(store.metadata, lambda _: "")  # after `tier detach`, tiering may now begin again
 
 
 def _refuse_data_of_node(config: Config) -> None:

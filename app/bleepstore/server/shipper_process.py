@@ -19,7 +19,6 @@ from typing import Final
 
 from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.config import Config
-from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.observe import logging
 from bleepstore.runtime.data_lock import DataLock
 from bleepstore.server.child_process import ChildProcess
@@ -74,8 +73,7 @@ def main() -> None:
     _after(lambda: os.read(0, 1), finishing.set)
     DataLock(config.data_dir).share(server_id)
     store = build_store(config)
-    assert isinstance(store.delete_gate, OwnershipMonitor)
-    store.delete_gate.forbid_takeover()
+    store.ownership.forbid_takeover()
     store.metadata.open()
     store.storage.open()
     tier = Tier.of(store)

@@ -34,7 +34,7 @@ from bleepstore import runtime
 from bleepstore.bootstrap.extensions import front_of
 from bleepstore.bootstrap.policy_review import review_if_many
 from bleepstore.bootstrap.worker_hooks import Lifecycle
-from bleepstore.core.ownership.monitor import OwnershipMonitor
+from bleepstore.core.mode import Effect
 from bleepstore.runtime.data_lock import DataLock
 from bleepstore.runtime.fork import exit_now
 from bleepstore.s3.routing.service_paths import CONSOLE, WEBSITE
@@ -139,7 +139,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         if (lifecycle := getattr(self._front or self.wsgi, "lifecycle", None)) is not None:
             lifecycle.open()
         if self.age == 1 and isinstance(lifecycle, Lifecycle):
-            runtime.spawn(review_if_many, lifecycle.store)
+            lifecycle.store.tasks.run("policy_review", Effect.NONE, partial(review_if_many, lifecycle.store))
         gc.collect()
         gc.freeze()
         gc.set_threshold(YOUNG_OBJECTS_MAX, *gc.get_threshold()[1:])
@@ -174,8 +174,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             if services[S3].requests_served >= self.max_requests:
                 _log.info("worker.served_its_share", extra={"requests": services[S3].requests_served})
                 break
-            if lifecycle is not None and _is_outdated(lifecycle):
-                # Exit, so that the master starts a replacement without this worker's stale caches and connections.
+            if lifecycle is not None and lifecycle.store.ownership.is_outdated:
+                # The metadata was rolled back. The master starts a replacement without stale caches and connections.
                 _log.warning("worker.outdated", extra={"pid": os.getpid()})
                 break
             self._wake.wait(HEARTBEAT_S)
@@ -185,7 +185,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             lifecycle.store.feed.is_stopping = True
         if not self._is_retired:
             self._limit_drain()
-        releasing = gevent.spawn(lifecycle.store.retirement.begin) if lifecycle and self._is_retired else None
+        releasing = gevent.spawn(lifecycle.store.tasks.retire) if lifecycle and self._is_retired else None
         self._drain(list(services.values()), acceptors, lifecycle)
         if releasing is not None:
             releasing.join(RELEASE_MAX_S)
@@ -321,7 +321,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             unfinished = [service for service in services if service.connections]
             if not unfinished:
                 return
-            if lifecycle is not None and _is_outdated(lifecycle):
+            if lifecycle is not None and lifecycle.store.ownership.is_outdated:
                 self._limit_drain()
             unfinished[0].is_empty.wait(min(left_s, HEARTBEAT_S))
         connections = sum(service.connections for service in services)
@@ -365,12 +365,6 @@ def _lifecycle_of(application: object) -> Lifecycle | None:
     """Return the application's `lifecycle` attribute, or None for a plain WSGI application that has none."""
     lifecycle = getattr(application, "lifecycle", None)
     return lifecycle if isinstance(lifecycle, Lifecycle) else None
-
-
-def _is_outdated(lifecycle: Lifecycle) -> bool:
-    """Return whether the metadata was rolled back while this worker ran, for example by a restore from a backup."""
-    gate = lifecycle.store.delete_gate
-    return isinstance(gate, OwnershipMonitor) and gate.is_outdated
 
 
 def _follow_renewals(certificate: Certificate, services: dict[str, Service]) -> NoReturn:

@@ -155,6 +155,7 @@ class ObjectStorage(ABC):
       then never calls `read_at_once`.
     * `needs_scrub`: whether the blobs are on a local disk and have no checksums of the backend's own. The scrub then
       reads every blob.
+    * `heals`: whether the backend has redundant copies, and finds, repairs and reports their damage by itself.
     * `reads_ahead`: whether the server fetches the next chunk of a blob while it sends the current one.
     * `cleans_at_start`: whether the server calls `clean_up` at start-up. Set this to False if `clean_up` might have to
       wait for a remote service. The garbage collector then removes unfinished blobs later.
@@ -173,6 +174,7 @@ class ObjectStorage(ABC):
     has_checksums = False
     verifies_reads = False
     needs_scrub = False
+    heals = False
     reads_ahead = False
     cleans_at_start = True
     keeps_mark = False
@@ -188,6 +190,7 @@ class ObjectStorage(ABC):
         self.has_checksums = below.has_checksums
         self.verifies_reads = below.verifies_reads
         self.needs_scrub = below.needs_scrub
+        self.heals = below.heals
         self.reads_ahead = below.reads_ahead
         self.cleans_at_start = below.cleans_at_start
         self.keeps_mark = below.keeps_mark

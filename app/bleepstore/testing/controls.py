@@ -10,6 +10,7 @@ from bleepstore.bootstrap.store_factory import ensure_default_buckets, root
 from bleepstore.config import Config
 from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, object_lock
+from bleepstore.core.buckets.defaults import StartupOrigins
 from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.clock.store_clock import StoreClock
@@ -78,7 +79,7 @@ class Controls:
             for stage in state_file.stages(self._file, self._store):
                 stage()
         self._declared |= (self._buckets() - others) | {each.name for each in self._config.server.default_buckets}
-        self._declared |= self._store.startup_origins.keys()
+        self._declared |= self._store.features[StartupOrigins].keys()
         while self._config.storage.origins and self._is_indexing():
             runtime.sleep(INDEX_POLL_S)
 

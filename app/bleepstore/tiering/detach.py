@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import AbstractContextManager
 
 from bleepstore.config import Config
-from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.metadata.sqlite import commit_log
@@ -37,9 +36,7 @@ def detach(config: Config, opening: AbstractContextManager[Store], *, skips_dama
 
 def _fetch_all(tier: Tier) -> int:
     """Give the hot tier a verified copy of every blob, and return the number of those that neither tier can supply."""
-    backend, monitor = tier.store.tiered, tier.store.delete_gate
-    assert isinstance(backend, TwoTiers)
-    assert isinstance(monitor, OwnershipMonitor)
+    backend, monitor = tier.store.features[TwoTiers], tier.store.ownership
     monitor.recognise(MAIN)
     if not (health := tier.store.storage.members()[MAIN].check()).ok:
         raise ServiceUnavailable(health.detail)

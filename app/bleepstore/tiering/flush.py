@@ -21,8 +21,8 @@ TAKEOVERS_MAX: Final = 3  # by other nodes during one `flush`
 
 def flush(tier: Tier, timeout_s: float, report: Callable[[str], object], *, forces_checkpoint: bool) -> int:
     """Wait until the cold tier has every commit so far, and return its position. Raises: S3Error."""
-    if tier.is_read_only or tier.store.why_root_only():
-        raise ServiceUnavailable(tier.store.why_read_only())
+    if reason := tier.why_held():
+        raise ServiceUnavailable(reason)
     require_in_use(tier)
     for takeovers in range(TAKEOVERS_MAX + 1):
         try:

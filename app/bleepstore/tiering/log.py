@@ -17,10 +17,6 @@ if TYPE_CHECKING:
 
 PAGE_ROWS: Final = 1_000
 
-UNREAD: Final = (
-    "This store is new, and has not yet read its cold tier, which may hold an earlier store. It serves nothing until "
-    "the service answers. See `bleepstore tier status`."
-)
 
 REFS: Final = "ref IN (SELECT value FROM json_each(:refs))"
 _BLOBS: Final = """

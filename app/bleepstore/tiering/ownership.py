@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from typing import Final, NoReturn
 
+from bleepstore.core.mode import UNREAD
 from bleepstore.core.ownership.check import SCANNED, first_blobs, token_of
 from bleepstore.core.ownership.marker import FORMAT, OwnershipMarker, dump, load
 from bleepstore.core.ownership.monitor import FIRST_CONTACT_MAX_S
@@ -22,7 +23,7 @@ from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.tiering.cold import READS_MAX, ColdTier
 from bleepstore.tiering.history import FORK, LogFile, parse_name
-from bleepstore.tiering.log import UNREAD, CommitLog, State
+from bleepstore.tiering.log import CommitLog, State
 from bleepstore.tiering.timelines import followed, generation
 
 READ_ONLY: Final = "This store was rebuilt with --read-only."  # a fence that is never lifted
@@ -64,7 +65,7 @@ class Ownership:
         with suppress(S3Error):  # fenced, or the disk is full
             if seen:
                 self._accept(state, *seen[0])
-        return UNREAD if self._log.awaits_first_read() else self._log.state().fence
+        return UNREAD.message if self._log.awaits_first_read() else self._log.state().fence
 
     def check(self) -> None:
         """Set or lift the fence, without writing to the cold tier. Raises: Fenced, S3Error."""

@@ -47,8 +47,7 @@ class Lease:
 
 def run(tier: Tier, finishing: threading.Event, lease: Lease) -> None:
     """Run the three tasks until `finishing` is set. Then ship the remaining commits, unless an attempt fails."""
-    is_held = tier.is_read_only or tier.store.why_root_only()
-    if is_held or (not tier.log.is_shared and tier.log.state().fence == READ_ONLY):
+    if tier.why_held() or (not tier.log.is_shared and tier.log.state().fence == READ_ONLY):
         _read_once(tier, finishing)
         finishing.wait()
         return

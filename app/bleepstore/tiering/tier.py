@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Self, TypeVar
 
 from bleepstore.config.sections.tiered import Tiered
+from bleepstore.core.mode import READ_ONLY, SALVAGED
 from bleepstore.core.store import Store
 from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier
 from bleepstore.tiering.hot import HotTier
@@ -28,12 +29,10 @@ class Tier:
     cold: ColdTier
     ownership: Ownership
     transfers_max: int = TRANSFERS_MAX
-    is_read_only: bool = False  # `server.read_only`
 
     @classmethod
     def of(cls, store: Store) -> Self:
-        backend = store.tiered
-        assert isinstance(backend, TwoTiers)
+        backend = store.features[TwoTiers]
         assert backend.log is not None
         ownership = Ownership(backend.log, backend.cold, backend.seen_as, store.now_ms)
         return cls(
@@ -43,8 +42,11 @@ class Tier:
             backend.hot,
             backend.cold,
             ownership,
-            is_read_only=backend.is_read_only,
         )
+
+    def why_held(self) -> str:
+        """Return why nothing may be written to the cold tier, whoever owns it, or ""."""
+        return self.store.mode.why(READ_ONLY, SALVAGED)
 
     def concurrently(self, transfer: Callable[[T], R], items: Iterable[T]) -> list[R]:
         """Run `transfer` on the items in threads, and return the results in order. An error cancels those not begun."""

@@ -12,17 +12,18 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
 from bleepstore.config.paths.description import describe_locations
+from bleepstore.core.mode import AWAITS_REBUILD, FENCED, UNREAD, Mode
 from bleepstore.core.objects.read import chunks
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, FileSpan, Health
-from bleepstore.metadata.sqlite.commit_log import Fenced
+from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import MAIN, BlobInfo, BlobWriter, PlaceGone, Wrapper, name_in
 from bleepstore.storage.local import files
 from bleepstore.storage.remote.backend import RemoteStorage
 from bleepstore.tiering.acknowledgement import await_cold
 from bleepstore.tiering.cold import ColdTier, reason_of
 from bleepstore.tiering.hot import HotTier
-from bleepstore.tiering.log import PAGE_ROWS, UNREAD, Blob, CommitLog
+from bleepstore.tiering.log import PAGE_ROWS, Blob, CommitLog
 from bleepstore.tiering.refills import Refills
 
 if TYPE_CHECKING:
@@ -47,7 +48,6 @@ class TwoTiers(Wrapper):
         super().__init__(hot.storage)
         self.has_checksums = False  # even a pool may pass on damaged bytes of the cold tier
         self.settings = config.storage.tiered
-        self.is_read_only = config.server.read_only
         database = config.metadata.path or f"the cluster of {config.cluster.node_id}"
         self.seen_as = f"{database} on {socket.gethostname()}"  # in the errors that other servers show
         self.hot = hot
@@ -71,7 +71,7 @@ class TwoTiers(Wrapper):
         return self._below.is_current()
 
     def check(self) -> Health:
-        return Health(ok=False, detail=reason) if (reason := self.why_unread()) else self._below.check()
+        return Health(ok=False, detail=UNREAD.message) if self.is_unread() else self._below.check()
 
     def start_serving(self) -> None:
         def save_reads() -> None:
@@ -101,25 +101,35 @@ class TwoTiers(Wrapper):
 
         return acknowledge
 
-    def why_fenced(self) -> str:
-        """Return a message for clients, or "" if the store is not fenced and need not wait for its cold tier."""
+    def report_states(self, mode: Mode, metadata: MetadataStore) -> None:
+        """Tell the store's mode how to find out whether the cold tier is unread, or belongs to another store."""
+
+        def awaits_rebuild() -> bool:
+            # Buckets and users prove nothing: before 0.29, a state file made them while the cold tier was away.
+            return self._is_fenced_from_start() and not runtime.offload_scan(metadata.usage, 0).versions
+
+        mode.watch(UNREAD, self.is_unread)
+        mode.watch(AWAITS_REBUILD, awaits_rebuild)
+        mode.watch(FENCED, self._is_fenced)
+
+    def is_unread(self) -> bool:
+        """Return whether this is a new store that has yet to read its cold tier. Raises: S3Error."""
+        if not self._is_known and self.log is not None:
+            self._is_known = not self.log.awaits_first_read()
+            return not self._is_known
+        return False
+
+    def _is_fenced(self) -> bool | str:
+        """A store also counts as fenced until it has read its cold tier, because that read may set the fence."""
         try:
-            if reason := self.why_unread():
-                return reason
+            if self.is_unread():
+                return UNREAD.message
             log = self._active_log()
-            return Fenced.default if log and log.is_fenced() else ""
+            return log is not None and log.is_fenced()
         except S3Error as error:  # in doubt, change nothing
             return error.message
 
-    def why_unread(self) -> str:
-        if self._is_known or self.log is None:
-            return ""
-        if self.log.awaits_first_read():
-            return UNREAD
-        self._is_known = True
-        return ""
-
-    def is_fenced_from_start(self) -> bool:
+    def _is_fenced_from_start(self) -> bool:
         if self._has_timeline:
             return False
         log = self._active_log()

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from bleepstore.core.durable_jobs.rounds import Superseded
-from bleepstore.core.retirement import Retirement
+from bleepstore.core.mode import Mode
 from bleepstore.domain.config.forks import fork_of
 from bleepstore.domain.errors import NoSuchBucket, ServiceUnavailable
 from bleepstore.history import commands
@@ -124,8 +124,8 @@ def test_a_cancelled_job_can_be_repeated(bench, kind):
 
 @each_kind
 def test_a_retired_worker_leaves_its_job_to_another(bench, kind):
-    day, retired = BadDay(bench, kind), replace(bench.rows_only, retirement=Retirement())
-    retired.retirement.begin()
+    day, retired = BadDay(bench, kind), replace(bench.rows_only, mode=Mode())
+    retired.mode.retire()
     with pytest.raises(Superseded):
         bench.finish(day.job, retired)
     day.assert_undone()

@@ -14,7 +14,7 @@ from bleepstore.config import load_config
 from bleepstore.core import iterate
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket, delete_bucket, put_versioning
 from bleepstore.core.objects import annotations, multipart, read, write
-from bleepstore.core.store import Limits, Store
+from bleepstore.core.store import Limits
 from bleepstore.domain.payload import BytesPayload
 from bleepstore.domain.types import Versioning
 from bleepstore.history import batches, commands, jobs, task
@@ -24,6 +24,7 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.memory.backend import MemoryStorage
 from tests.support.databases import Redis, Rqlite
 from tests.support.faulty import Countdown, faulty
+from tests.support.stores import store_of
 from tests.unit.core.world import OWNER, START_MS
 
 INLINE_MAX_BYTES = 16
@@ -59,7 +60,7 @@ class Workbench:
 
     def __init__(self, metadata, identities):
         self.metadata, self.now_ms, self._numbers = metadata, START_MS, itertools.count()
-        self.store = Store(metadata, MemoryStorage(), lambda: self.now_ms, Limits(inline_max_bytes=INLINE_MAX_BYTES))
+        self.store = store_of(metadata, MemoryStorage(), lambda: self.now_ms, Limits(inline_max_bytes=INLINE_MAX_BYTES))
         self.store.storage.open()
         self.rows_only = replace(self.store, storage=None, identities=identities)
         self.bucket = ""

@@ -79,7 +79,7 @@ def test_a_doubtful_scan_adds_new_keys_and_removes_none(store, tmp_path):
 
 def test_a_retired_worker_leaves_its_round_to_another(store):
     round_ = OriginRound(store, store.metadata.bucket("photos"))
-    store.retirement.begin()
+    store.mode.retire()
     with pytest.raises(Superseded):
         actions.scan(round_, Request(Action.SCAN))
     assert status.read(store, round_.bucket).activity, "the next worker would not resume at once"

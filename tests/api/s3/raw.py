@@ -91,7 +91,8 @@ def signed(
 ) -> dict[str, str]:
     """Return the headers, signed with `keys`. They must include x-amz-content-sha256."""
     request = AWSRequest(method, f"{_origin(place)}{target}", headers)
-    _Signer(Credentials(*(keys or (place.access_key, place.secret_key))), "s3", region_of(place)).add_auth(request)
+    credentials = Credentials(*(keys or (place.access_key, place.secret_key)))
+    _Signer(credentials, getattr(place, "service", "s3"), region_of(place)).add_auth(request)
     return dict(request.headers.items())
 
 

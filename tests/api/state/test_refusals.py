@@ -13,6 +13,7 @@ from bleepstore.config.state_file.schema import BUCKET_MAX_CHARS, ENTRY_MAX_CHAR
 from bleepstore.core import background
 from bleepstore.domain.types import Versioning
 from bleepstore.metadata import properties
+from tests.support.stores import mode_in
 from tests.support.waiting import POLL_S, wait_until
 from tests.support.workspaces import declare_bucket, in_memory
 
@@ -57,7 +58,7 @@ def test_the_file_is_applied_once_a_fence_is_lifted(tmp_path, monkeypatch):
     (file := tmp_path / "state.yaml").write_text("buckets: [{name: abc}]")
     monkeypatch.setattr(background, "READ_ONLY_POLL_S", POLL_S)
     fence = "fenced"
-    with in_memory({}, why_read_only=lambda: fence) as space:
+    with in_memory({}, mode=mode_in(test=lambda: fence)) as space:
         worker_hooks._provision(space.store, state_file.Provisioner(str(file), space.store, unrecorded), waits=True)
         fence = ""
         wait_until(lambda: space.store.metadata.note(properties.STATE_FILE.name), "the state file")

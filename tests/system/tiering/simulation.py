@@ -19,7 +19,7 @@ from pathlib import Path
 from bleepstore.config import Config
 from bleepstore.config.kinds import fill
 from bleepstore.core.clock.store_clock import StoreClock
-from bleepstore.core.store import Store
+from bleepstore.core.hooks import ColdCopies, Confirmation
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import Content, NewBucket, NewVersion, Removal
 from bleepstore.metadata.sqlite.store import SqliteStore
@@ -35,7 +35,9 @@ from bleepstore.tiering.log import CommitLog
 from bleepstore.tiering.rebuild import rebuild
 from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.tier import Tier
+from bleepstore.tiering.two_tiers import TwoTiers
 from tests.contract.storage_contract import FAR_FUTURE_MS, put, read_all
+from tests.support.stores import store_of
 from tests.unit.core.world import BUCKET, OWNER, START_MS, md5
 from tests.unit.storage.remote.service import Service, Stream, TestedStorage, VendorError
 
@@ -127,7 +129,8 @@ class Machine:
         self.storage.seen_as = directory.name  # a path or a port would decide which byte of the marker is spoiled
         self.storage.open()
         of_tasks, self.storage.refills = copy.copy(self.storage), True  # only workers refill
-        store = Store(self.metadata, of_tasks, clock, monotonic=lambda: clock.ms / 1_000, tiered=self.storage)
+        store = store_of(self.metadata, of_tasks, clock, monotonic=lambda: clock.ms / 1_000)
+        store.features.provide(self.storage, TwoTiers, ColdCopies, Confirmation)
         self.tier = replace(Tier.of(store), transfers_max=1)
         self.restart_tasks()
 

@@ -13,6 +13,7 @@ import pytest
 from bleepstore.core.background import Background, Step
 from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.leases import ExpiringLease
+from bleepstore.core.mode import Mode
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.metadata.sqlite.commit_log import Fenced
@@ -326,7 +327,8 @@ def test_writes_of_a_release_without_the_log_are_shipped_as_a_checkpoint(scene, 
 
 
 def test_background_work_pauses_for_as_long_as_the_store_is_fenced(scene, machine):
-    store, runs, pauses = replace(machine.tier.store, why_read_only=machine.storage.why_fenced), [], []
+    store, runs, pauses = replace(machine.tier.store, mode=Mode()), [], []
+    machine.storage.report_states(store.mode, store.metadata)
 
     def lift_fence(_):
         pauses.append(len(runs))

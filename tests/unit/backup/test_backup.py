@@ -25,7 +25,7 @@ from bleepstore.backup.restore import Restore, SnapshotReader, find
 from bleepstore.core.gc import pins
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.maintenance.fsck import fsck
-from bleepstore.core.store import Limits, Store
+from bleepstore.core.store import Limits
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata import properties
@@ -36,6 +36,7 @@ from bleepstore.storage.multi import MultiBackend
 from bleepstore.storage.sqlite.backend import SqliteStorage
 from tests.contract.storage_contract import read_all
 from tests.support.components import require_root
+from tests.support.stores import store_of
 from tests.unit.core.world import BUCKET, World
 
 MakeStorage = Callable[[Path], ObjectStorage]
@@ -71,7 +72,7 @@ class Site:
         self.metadata.migrate()
         self.metadata.open()
         self.world = World(self.metadata, make_storage(root))
-        self.store = Store(self.metadata, self.world.storage, self.world.now_ms, Limits(garbage_grace_s=0))
+        self.store = store_of(self.metadata, self.world.storage, self.world.now_ms, Limits(garbage_grace_s=0))
         self.place = root / "backups"
         self.scratches = 0
 
@@ -131,7 +132,7 @@ class Site:
         metadata.open()
         world = World.__new__(World)
         world.metadata, world.storage = metadata, storage
-        world.store = Store(metadata, storage, self.world.now_ms, Limits())
+        world.store = store_of(metadata, storage, self.world.now_ms, Limits())
         storage.open()
         try:
             report = fsck(world.store)
@@ -544,7 +545,7 @@ def test_a_restore_that_skips_damage_restores_intact_objects_and_fsck_reports_th
         assert good is not None
         assert good.content.blob is not None
         assert read_all(storage.read(good.content.blob)) == b"good"
-        (finding,) = fsck(Store(metadata, storage, site.world.now_ms, Limits())).findings
+        (finding,) = fsck(store_of(metadata, storage, site.world.now_ms, Limits())).findings
     assert finding.kind == "missing"
     assert f"{BUCKET}/bad" in finding.where
 

@@ -14,7 +14,7 @@ from bleepstore.core.feed.state import FeedState
 from bleepstore.core.feed.subscriptions import subscribe
 from bleepstore.core.feed.supervisor import Supervisor
 from bleepstore.core.leases import ExpiringLease, FileLease, HeartbeatLease
-from bleepstore.core.retirement import Retired
+from bleepstore.core.mode import Retired
 from bleepstore.metadata import properties
 from tests.unit.core.world import World
 
@@ -28,7 +28,7 @@ def test_a_task_releases_its_lease_as_soon_as_no_batch_runs(tmp_path: Path, kind
     )
 
     def retire() -> None:
-        world.store.retirement.begin()
+        world.store.mode.retire()
         was_free.append(other.take(StoreClock(world.store).read()))
 
     def batch(_: object) -> bool:
@@ -53,7 +53,7 @@ def test_a_heartbeat_lease_is_released_and_not_taken_again() -> None:
     lease = HeartbeatLease(store, "task")
     lease.keep()
     assert lease.is_held
-    store.retirement.begin()
+    store.mode.retire()
     for _ in range(2):
         lease.keep()
         assert not lease.is_held
@@ -62,7 +62,7 @@ def test_a_heartbeat_lease_is_released_and_not_taken_again() -> None:
 
 def test_a_retired_worker_runs_no_consumer_but_still_writes_to_the_feed() -> None:
     store = World().store
-    store.retirement.begin()
+    store.mode.retire()
     subscribe(replace(store, feed=FeedState()), "test")  # in another worker
     Supervisor(store, {"test": pytest.fail}, FeedObserver()).check()
     assert store.feed.is_on

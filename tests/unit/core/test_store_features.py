@@ -14,6 +14,7 @@ from bleepstore.core.store import Store
 from bleepstore.events.notifications import targets
 from bleepstore.replication.settings import ReplicationSettings
 from bleepstore.select.processes import Queries
+from tests.support.stores import store_of
 
 IN_MEMORY = {"metadata.engine": "memory", "storage.backend": "memory"}
 
@@ -31,7 +32,7 @@ def test_features_get_their_settings_from_the_configuration() -> None:
 
 
 def test_a_store_without_a_configuration_has_the_default_settings(store: Store) -> None:
-    bare = Store(store.metadata, store.storage, store.now_ms)
+    bare = store_of(store.metadata, store.storage, store.now_ms)
     assert bare.features[Queries].limits == Select()
     assert targets.configured(bare) == ()
     assert bare.features[ReplicationSettings] == ReplicationSettings(NO_CERTIFICATE, refills_replicas=True)
@@ -42,5 +43,5 @@ def test_copies_share_state_that_is_first_used_after_the_copy(store: Store) -> N
 
 
 def test_separate_stores_share_no_state(store: Store) -> None:
-    first, second = (Store(store.metadata, store.storage, store.now_ms) for _ in range(2))
+    first, second = (store_of(store.metadata, store.storage, store.now_ms) for _ in range(2))
     assert first.features[Queries].running is not second.features[Queries].running

@@ -15,7 +15,7 @@ from bleepstore.core.clock.store_clock import (
     dumped,
     loaded,
 )
-from bleepstore.core.store import Limits, Store
+from bleepstore.core.store import Limits
 from bleepstore.domain.digests import checksum_of, multipart_etag
 from bleepstore.domain.multipart import runs_of
 from bleepstore.domain.types import (
@@ -38,6 +38,7 @@ from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.memory.backend import MemoryStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, put, read_all
+from tests.support.stores import store_of
 
 OWNER = "a" * 64
 BUCKET = "bucket"
@@ -58,7 +59,7 @@ class World:
         self.metadata = metadata or MemoryStore()
         self.storage.open()
         self.seconds = 0.0  # the monotonic clock
-        self.store = Store(self.metadata, self.storage, self.now_ms, Limits(), monotonic=lambda: self.seconds)
+        self.store = store_of(self.metadata, self.storage, self.now_ms, Limits(), monotonic=lambda: self.seconds)
         StoreClock(self.store).read()
         self._numbers = itertools.count(1)
         self.metadata.create_bucket(NewBucket(BUCKET, OWNER, "us-east-1", self.clock_ms), self.op())

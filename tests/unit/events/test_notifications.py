@@ -17,6 +17,7 @@ from bleepstore.events.notifications.config import consumer_name, send_test
 from bleepstore.events.notifications.notifier import REFUSALS_MAX, Notifier
 from bleepstore.events.queue import dead_letters
 from tests.api.s3.notified import MINIO_ARN, rule, webhooks
+from tests.support.stores import mode_in
 from tests.support.webhooks import Receiver
 from tests.support.workspaces import declare_bucket, in_memory
 
@@ -89,5 +90,5 @@ def test_a_read_only_store_sends_no_test_event(store, hook):
     """The console asks for this event as a read, so the pipeline does not refuse it."""
     hook.requests.clear()
     with pytest.raises(ServiceUnavailable, match="read-only"):
-        send_test(replace(store, why_read_only=lambda: "read-only"), store.metadata.bucket("abc"), "all", "request")
+        send_test(replace(store, mode=mode_in()), store.metadata.bucket("abc"), "all", "request")
     assert hook.requests == []

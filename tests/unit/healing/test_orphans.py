@@ -29,7 +29,7 @@ def test_the_return_of_a_node_does_not_bring_deleted_blobs_back(new_rig) -> None
     rig.unplug(0)
     rig.sweep_away(ref)
     rig.plug(0)
-    store = replace(rig.world.store, delete_gate=JustStarted())
+    store = replace(rig.world.store, ownership=JustStarted())
     Process(rig).finish(Survey(Repairs(store, rig.pool, DiskCalls(rig.pool)), store.limits.orphan_grace_s))
     assert len(rig.codes(ref)) == 1
 

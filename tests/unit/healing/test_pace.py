@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from bleepstore.core.retirement import Retired
+from bleepstore.core.mode import Retired
 from bleepstore.healing import repairs
 from bleepstore.healing.pace import BATCH_S, BEAT_EVERY_S, BURST_S, Pace
 from bleepstore.runtime.may_hang import in_parallel

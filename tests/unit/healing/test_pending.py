@@ -114,7 +114,7 @@ def test_metadata_that_the_sweep_distrusts_only_reports_the_loss_of_its_own_blob
     rig.lose(0, ref)
     rig.lose(1, ref)
     rig.disk(2).add_pending(ref)
-    step = PendingBlobs(Repairs(replace(rig.world.store, delete_gate=Closed()), rig.pool, DiskCalls(rig.pool)))
+    step = PendingBlobs(Repairs(replace(rig.world.store, ownership=Closed()), rig.pool, DiskCalls(rig.pool)))
     for _ in range(2):
         Process(rig).finish(step)
         step.retry_now()

@@ -15,10 +15,10 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from bleepstore import build_store, credentials
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import sign_headers
 from bleepstore.auth.sigv4 import Authenticator
+from bleepstore.bootstrap.store_factory import build_store, credentials
 from bleepstore.config import Config, Metadata, Storage
 from bleepstore.config.model import Encryption
 from bleepstore.config.values.backends import Backend

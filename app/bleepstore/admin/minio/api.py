@@ -19,20 +19,31 @@ from typing import Final
 
 from bleepstore.admin.minio.call import Call, MinioError, NoSuchOperation, absent
 from bleepstore.admin.minio.operations import OPERATIONS, advice
-from bleepstore.domain.errors import AccessDenied, MethodNotAllowed, S3Error, ServiceUnavailable
+from bleepstore.core.mode import ContentsUnknown, Effect
+from bleepstore.domain.errors import AccessDenied, MethodNotAllowed, S3Error
 from bleepstore.domain.identity_errors import MalformedPolicyDocument, NoSuchEntity
 from bleepstore.domain.names import HOST_ID, shown
 from bleepstore.s3.request import S3Request, S3Response, Target
 from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.s3.routing.rule import Level, Needs, Rule
 from bleepstore.s3.routing.target import parse_query
+from bleepstore.s3.writes import call_writing
 
 _PATH: Final = re.compile(r"/minio/(?:admin/v[1-9]|kms/v[1-9])/(.+)")
 
 
 def route(incoming: Incoming) -> Routed:
     raw_path, _, raw_query = incoming.raw_target.partition("?")
-    rule = Rule("MinioAdmin", incoming.method, Level.SERVICE, "", _dispatch, needs=Needs.NOTHING, judges=True)
+    rule = Rule(
+        operation="MinioAdmin",
+        method=incoming.method,
+        level=Level.SERVICE,
+        action="",
+        effect=Effect.NONE,
+        view=_dispatch,
+        needs=Needs.NOTHING,
+        judges=True,
+    )
     return Routed(Target(raw_path, raw_query, None, None), parse_query(raw_query), rule, services=("s3",))
 
 
@@ -68,12 +79,13 @@ def _dispatch(request: S3Request) -> S3Response:
     if request.method != operation.method:
         raise MethodNotAllowed(headers=(("Allow", operation.method),))
     try:
-        if name != "info":
-            request.store.require_rebuilt(tolerates_outage=True)  # the view reports an outage, with 503
-    except ServiceUnavailable as error:
+        request.store.mode.admit(operation.effect, tolerates_outage=True)  # the view reports an outage, with 503
+    except ContentsUnknown as error:
         # mc would retry a 503 for minutes, without showing the message.
         raise MinioError("XMinioAdminConflict", 409, error.message) from None
     try:
+        if operation.effect & Effect.CHANGE:
+            return call_writing(request, lambda _: operation.view(call))
         return operation.view(call)
     except NoSuchEntity as error:
         raise absent(operation.absent, error.message) from None

@@ -10,6 +10,7 @@ from typing import Any, Final
 from bleepstore import runtime
 from bleepstore.admin.minio import space
 from bleepstore.admin.minio.call import Call, NoSuchOperation, json_response
+from bleepstore.cluster.status.reader import StatusReader
 from bleepstore.domain.names import shown
 from bleepstore.events.notifications import targets
 from bleepstore.observe.metrics.process_collector import server_start_s
@@ -25,7 +26,8 @@ _log = logging.getLogger("bleepstore.admin")
 def info(call: Call) -> S3Response:
     """Report the state and usage of the server, or of all nodes and disks if it has the `erasure` backend."""
     request, store = call.request, call.request.store
-    status = None if store.cluster_status is None else store.cluster_status()
+    read_status = store.features.get(StatusReader)
+    status = None if read_status is None else read_status()
     server = {
         "state": "online",
         "endpoint": request.headers.get("host") or "",

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import flask
 
 from bleepstore.admin.call import allowed, call
+from bleepstore.core.mode import Effect
 from bleepstore.metadata import properties
 
 if TYPE_CHECKING:
@@ -16,7 +17,7 @@ bp = flask.Blueprint("declared", __name__, url_prefix="/state")
 
 
 @bp.get("")
-@allowed("admin:ExportIAM")
+@allowed(Effect.READ, "admin:ExportIAM")
 def get_state() -> flask.Response:
     from bleepstore.admin.state_file import access, catalogue
 
@@ -29,7 +30,7 @@ def get_state() -> flask.Response:
 
 
 @bp.post("")
-@allowed("admin:GetPolicy", "admin:GetUser", "admin:ListServiceAccounts")
+@allowed(Effect.WRITE, "admin:GetPolicy", "admin:GetUser", "admin:ListServiceAccounts")
 def apply_state() -> flask.Response:
     from bleepstore.admin.state_file import access, bodies, plan
 
@@ -45,7 +46,7 @@ def apply_state() -> flask.Response:
 
 
 @bp.post("/seeds/<bucket>")
-@allowed("admin:ImportBucketMetadata")
+@allowed(Effect.WRITE, "admin:ImportBucketMetadata")
 def find_missing_seeds(bucket: str) -> dict[str, Any]:
     from bleepstore.admin.state_file import access, seeds
 
@@ -54,7 +55,7 @@ def find_missing_seeds(bucket: str) -> dict[str, Any]:
 
 
 @bp.put("/seeds/<bucket>")
-@allowed("admin:ImportBucketMetadata")
+@allowed(Effect.WRITE, "admin:ImportBucketMetadata")
 def put_seed(bucket: str) -> dict[str, Any]:
     from bleepstore.admin.state_file import access, seeds
 

@@ -10,9 +10,11 @@ from urllib.parse import quote, urlencode
 
 from bleepstore.auth.disabled import DisabledAuthenticator
 from bleepstore.core.feed.state import FeedState
+from bleepstore.core.hooks import Confirmation, NodeUpgrades
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.iterate import bucket_names
 from bleepstore.core.store import Store
+from bleepstore.core.task_runner import TaskRunner
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.identities import Actor, Kind
 from bleepstore.domain.names import new_op_id
@@ -82,10 +84,9 @@ class Workspace:
                 identities=lambda: identities,
                 directory=replace(store.directory, is_kept=identities.is_known),
                 feed=FeedState(),
-                unstarted_tasks={},
-                tiered=None,
-                # A starting node may not have heard from the others yet.
-                all_nodes=replace(store.all_nodes, know_accounts=lambda: True),
+                tasks=TaskRunner(),
+                # A starting node may not have heard from the others yet, so count them as upgraded.
+                features=store.features.without(Confirmation, NodeUpgrades),
             )
             yield Workspace(copied, self.by, unrecorded, is_rehearsal=True, prunes=self.prunes)
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import cache
 from typing import TYPE_CHECKING
 
 from bleepstore.healing.metrics import pool_metrics
-from bleepstore.observe.metrics.store_collector import Samples, ScrapeCollector, collect_or_skip, gauge
+from bleepstore.observe.metrics.store_collector import Samples, collect_or_skip, gauge
 from bleepstore.storage.erasure.pool import Pool
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from bleepstore.metadata.base import MetadataStore
 
 
-def cluster_collector(config: Config, metadata: MetadataStore) -> ScrapeCollector:
+def pool_gauges(config: Config, metadata: MetadataStore) -> Callable[[], list[Metric]]:
     """Return a collector that asks all nodes, voters and disks at each scrape. It runs in a thread."""
     pool = cache(lambda: Pool.from_config(config))  # built after the fork
 
@@ -46,7 +46,7 @@ def cluster_collector(config: Config, metadata: MetadataStore) -> ScrapeCollecto
             yield from _of_quorum(status.nodes)
 
     # The status cannot be read if no disk answers, and that is when an alert needs a value most.
-    return ScrapeCollector(erasure=lambda: collect_or_skip("erasure", lambda: list(read())) or [_available(False)])
+    return lambda: collect_or_skip("erasure", lambda: list(read())) or [_available(False)]
 
 
 def _available(is_available: bool) -> Metric:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore import runtime
 from bleepstore.observe.singleflight import SingleFlight
-from bleepstore.storage.erasure.pool import Pool
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -26,6 +25,8 @@ class StatusReader:
     """
 
     def __init__(self, config: Config, metadata: MetadataStore) -> None:
+        from bleepstore.storage.erasure.pool import Pool  # the administration API imports this module on any store
+
         self._config = config
         self._pool = cache(lambda: Pool.from_config(config))  # built after the fork
         self._metadata = metadata

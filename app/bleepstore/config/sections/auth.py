@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import field
-
 from bleepstore.config.kinds import Flag, FlagOr, Text, secret_setting, setting
 from bleepstore.config.paths.relative import FilePath
 from bleepstore.config.sections.storage import endpoint
@@ -82,7 +80,6 @@ class Auth:
         "previous identity_key or secret_key; set it for the first start after changing that key", passphrase
     )
     former_identity_key_file: str = setting("", FilePath(), "file to read former_identity_key from")
-    literal_identity_keys: tuple[str, ...] = field(default=(), compare=False, repr=False)
     spare_identity_key_file: str = setting(
         "",
         FilePath(),

@@ -21,7 +21,6 @@ from bleepstore.console.pages import render
 from bleepstore.domain.errors import S3Error, SignatureDoesNotMatch
 from bleepstore.domain.names import new_request_id
 from bleepstore.domain.principals import ANONYMOUS, Principal
-from bleepstore.s3.access.authorize import require_served
 from bleepstore.s3.outcome import Outcome
 
 bp = flask.Blueprint("login", __name__)
@@ -84,7 +83,7 @@ def login_page(problem: str = "", status: int = 200) -> Response:
 def welcome(credential: Credential, wanted: str, token: str | None = None) -> Response:
     """Begin a session, and go to the page that the visitor wanted if it is on this host."""
     try:
-        require_served(store(), credential.principal)
+        store().mode.admit_caller(credential.principal)
         store().features[PublicSecret].require_direct(credential.principal, browser_request().headers.values)
     except S3Error as error:
         _record("ConsoleLogin", credential.principal, error)

@@ -4,13 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
+from typing import Self
 
+from bleepstore.config.model import Config
 from bleepstore.config.values.buckets import DefaultBucket
 from bleepstore.core.buckets import policy as bucket_policy
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket, put_versioning
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou, InvalidBucketState, NoSuchBucket
 from bleepstore.domain.types import Versioning
+
+
+class StartupOrigins(dict[str, str]):
+    """The names of the origins that have `attach_as`, by bucket."""
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        return cls({each.attach_as: each.name for each in config.storage.origins if each.attach_as})
 
 
 def ensure(store: Store, specs: Iterable[DefaultBucket], owner_id: str) -> None:
@@ -26,7 +36,7 @@ def ensure(store: Store, specs: Iterable[DefaultBucket], owner_id: str) -> None:
     """
     for spec in specs:
         name = spec.name
-        if name in store.startup_origins:  # attaching creates it
+        if name in store.features[StartupOrigins]:  # attaching creates it
             continue
         try:
             versioning = store.metadata.bucket(name).versioning

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
+from bleepstore.core.hooks import OriginAccess
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.config.origins import Attachment, State, attachment_of
@@ -28,6 +29,6 @@ def attached_buckets(store: Store, after: str = "") -> Iterator[tuple[Bucket, At
 
 def copied_in(store: Store, version: Version) -> Version | None:
     """Fetch an uncopied version's bytes (I19). Return its new row, or None if it has changed. Raises: S3Error."""
-    store.origins().copy_in(store, version)
+    store.features[OriginAccess].copy_in(store, version)
     now = store.metadata.look_up(version.bucket, version.key, version.version_id).version
     return now if now and now.sequence == version.sequence and not now.content.origin_ref else None

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets import crud as buckets
 from bleepstore.core.buckets.version_grants import COUNTERPARTS
+from bleepstore.core.hooks import NodeUpgrades
 from bleepstore.core.store import Store
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import AccessDenied, MalformedPolicy, NoSuchBucketPolicy
@@ -59,7 +60,7 @@ def put_policy(store: Store, bucket: Bucket, document: bytes, *, keeps_principal
     policy = load(text)
     if block_of(bucket.documents).blocks_public_policy and policy.is_public:
         raise AccessDenied("The policy is public, and the bucket's public access block has BlockPublicPolicy set.")
-    if any(map(_WHOLE_ACCOUNT.fullmatch, policy.names - kept)) and not store.all_nodes.know_accounts():
+    if any(map(_WHOLE_ACCOUNT.fullmatch, policy.names - kept)) and not store.features[NodeUpgrades].know_accounts():
         raise MalformedPolicy(
             "A policy can name a user's own account number only once every node of the cluster has been upgraded. "
             "Until then, name the user's ARN."

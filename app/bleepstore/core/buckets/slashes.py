@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from bleepstore.config.model import Config
 from bleepstore.core import iterate
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import FORK, ORIGIN
 from bleepstore.domain.names import new_op_id
@@ -32,7 +33,7 @@ def adopt_if_new(store: Store) -> None:
     metadata = store.metadata
     if properties.SESSION.text(metadata) and metadata.name != "memory":
         return
-    if not (store.why_read_only() or any(iterate.bucket_names(metadata))):
+    if not (store.mode.refusal(Effect.CHANGE) or any(iterate.bucket_names(metadata))):
         properties.SLASHES.update(metadata, lambda _: MINIO)
 
 

@@ -7,6 +7,8 @@ from collections.abc import Callable
 from typing import Final, Generic, Protocol, TypeVar
 
 from bleepstore import runtime
+from bleepstore.core.hooks import Confirmation
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InvalidBucketState, ServiceUnavailable
 
@@ -38,16 +40,16 @@ class Round(ABC, Generic[R]):
         self.stored = self._change(begin)
 
     def record(self, edit: Callable[[R], R]) -> None:
-        self.store.require_writable()
+        self.store.mode.admit(Effect.CHANGE)
         self.stored = self._change(lambda old: edit(self._if_current(old)))
 
     def await_cold_tier(self) -> None:
         """Wait until the commits so far are as safe as a client's write. Call this before reporting a success."""
-        reason = ""
-        while self.store.tiered is not None:
+        reason, confirmation = "", self.store.features.get(Confirmation)
+        while confirmation is not None:
             self._waits_for_cold_tier(reason)
             try:
-                return self.store.tiered.acknowledge()
+                return confirmation.acknowledge()
             except ServiceUnavailable as error:
                 reason = error.message
                 runtime.sleep(COLD_TIER_RETRY_S)
@@ -62,6 +64,6 @@ class Round(ABC, Generic[R]):
         """Tell the operator through `record`, which also stops a superseded round. `reason` is empty at first."""
 
     def _if_current(self, found: R) -> R:
-        if found.round != self.stored.round or self.store.retirement.has_begun:
+        if found.round != self.stored.round or self.store.mode.is_retired:
             raise Superseded
         return found

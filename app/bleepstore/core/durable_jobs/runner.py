@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from bleepstore import runtime
 from bleepstore.core.durable_jobs.rounds import Superseded
 from bleepstore.core.leases import HeartbeatLease, renewing
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.system_property import Property
@@ -46,9 +47,9 @@ class DurableJob(ABC):
 
     def start_if_due(self) -> None:
         is_due = not self._is_running and self.store.monotonic() >= self.due_s
-        if is_due and not (self.store.retirement.has_begun or self.store.why_read_only()):
+        if is_due and not self.store.mode.refusal(Effect.CHANGE | Effect.TASK):
             self._is_running, self.due_s = True, inf
-            runtime.spawn(self._run)
+            self.store.tasks.run(self.lease_name, Effect.NONE, self._run)
 
     def step(self) -> float:
         """Run a round if one is due and the lease is free. Return the seconds until the next step."""
@@ -94,14 +95,14 @@ class Runner:
         self._look_s = 0.0
 
     def run_forever(self) -> None:
-        while not self._store.retirement.has_begun:
+        while not self._store.mode.is_retired:
             self.poll()
             runtime.sleep(POLL_EVERY_S)
 
     def poll(self) -> None:
         store, kind = self._store, self._kind
         # Each announcement of the task now causes a poll, so that this worker's new jobs start at once.
-        store.unstarted_tasks[kind.task] = self.poll
+        store.tasks.on_announcement[kind.task] = self.poll
         with suppress(S3Error):  # the metadata may be unavailable
             signal = kind.signal.text(store.metadata)
             if signal != self._seen or store.monotonic() >= self._look_s:

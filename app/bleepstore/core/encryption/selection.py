@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import lru_cache
 
+from bleepstore.core.hooks import NodeUpgrades
 from bleepstore.core.store import Store
 from bleepstore.domain import encryption
 from bleepstore.domain.encryption import DOCUMENT, SSE_KMS, SSE_S3, Configuration, Encryption, EncryptionSpec
@@ -45,7 +46,7 @@ def encrypts_by_default(store: Store, bucket: Bucket) -> bool:
     """
     keys = store.keys
     return keys.by_default or (
-        keys.implies_default and rules_of(bucket).attachment is None and store.all_nodes.have_master_key()
+        keys.implies_default and rules_of(bucket).attachment is None and store.features[NodeUpgrades].have_master_key()
     )
 
 

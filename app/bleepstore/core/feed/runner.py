@@ -8,12 +8,12 @@ from contextlib import suppress
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.core import restore_hold
 from bleepstore.core.feed import descriptions
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed, FeedObserver, NotConfigured
 from bleepstore.core.feed.subscriptions import HISTORY, dropped_up_to, last_subscription
 from bleepstore.core.feed.tail import Tail
 from bleepstore.core.leases import HeartbeatLease
+from bleepstore.core.mode import RESTORED, Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.runtime.back_off import pause_after
@@ -53,7 +53,7 @@ class Runner:
 
     def start(self) -> None:
         self.is_running = True
-        runtime.spawn(self._run)
+        self._store.tasks.run(self._name, Effect.NONE, self._run)
 
     def step(self) -> float:
         """Deliver one batch, and return the seconds to wait before the next. Any failure is retried after a pause."""
@@ -63,7 +63,7 @@ class Runner:
             return self._failed(error)
         if self._failures:
             _log.info("feed.recovered", extra={"consumer": self._name, "failures": self._failures})
-        self._failures, self.lease.error = 0, restore_hold.REASON if self._is_on_hold else ""
+        self._failures, self.lease.error = 0, RESTORED.message if self._is_on_hold else ""
         return wait_s
 
     def stop(self) -> None:
@@ -128,10 +128,10 @@ class Runner:
         """Learn whether deliveries must wait for `confirm-restore`. The backlog's limit applies meanwhile."""
         was_on_hold, self._is_on_hold = (
             self._is_on_hold,
-            self._name != HISTORY and restore_hold.is_on(self._store.metadata),
+            self._name != HISTORY and bool(self._store.mode.refusal(Effect.SEND)),
         )
         if self._is_on_hold and not was_on_hold:
-            _log.warning("feed.held", extra={"consumer": self._name, "reason": restore_hold.REASON})
+            _log.warning("feed.held", extra={"consumer": self._name, "reason": RESTORED.message})
 
     def _acknowledge(self) -> None:
         position = self._position

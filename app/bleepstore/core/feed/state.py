@@ -36,7 +36,7 @@ class FeedState:
     """
 
     __slots__ = (
-        "backlog_max", "is_on", "is_stopping", "keep_ms", "known", "listened_until_ms", "listeners", "on_stop",
+        "backlog_max", "factories", "is_on", "is_stopping", "keep_ms", "known", "listened_until_ms", "listeners",
         "required", "server",
     )  # fmt: skip
 
@@ -53,7 +53,7 @@ class FeedState:
         self.required = required
         self.known: frozenset[str] = frozenset()
         self.is_on = bool(required)
-        self.on_stop: Callable[[], object] | None = None  # set while this worker runs consumers
+        self.factories: dict[str, Callable[[str], Any]] = {}  # they build the consumers, by kind
         self.listeners: Any = None  # the `Listeners` of events/notifications, created for the first listener
         self.listened_until_ms = 0  # until then, some worker may have a listener
         self.is_stopping = False  # the worker is finishing its last requests, so listeners must end

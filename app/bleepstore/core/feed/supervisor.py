@@ -37,7 +37,7 @@ class Supervisor:
 
     def run_forever(self) -> None:
         feed = self._store.feed
-        feed.on_stop = self.stop
+        self._store.tasks.on_exit.append(self.stop)
         while not self._is_stopped:
             try:
                 self.check()
@@ -83,7 +83,7 @@ class Supervisor:
         runner = self._runners.get(name)
         if runner is None:
             runner = self._runners[name] = Runner(self._store, self._tail, name, build, self._observer)
-        if self._store.retirement.has_begun:  # the checks go on, because the last requests still write to the feed
+        if self._store.mode.is_retired:  # the checks go on, because the last requests still write to the feed
             runner.stop()
         runner.lease.keep()
         if runner.lease.is_held and not runner.is_running:

@@ -1,7 +1,7 @@
 """The checks that garbage collection (the sweep) must pass before it deletes blobs.
 
 * If a metadata import was started, it must have finished.
-* The store's `DeleteGate` must allow deletes on the blob's storage backend.
+* The store's `OwnershipMonitor` must allow deletes on the blob's storage backend.
 * To delete orphans (blobs that no metadata row refers to), the metadata must also be undamaged.
 """
 
@@ -42,7 +42,7 @@ class DeleteGuard:
     def __init__(self, store: Store) -> None:
         self.reasons: dict[str, str] = {}
         self._store = store
-        self._gate = store.delete_gate
+        self._gate = store.ownership
         self.is_metadata_intact = False  # True once a check has found the metadata undamaged
         self._checked_s: float | None = None
         self._backends = backends_of(store.storage)
@@ -55,7 +55,7 @@ class DeleteGuard:
 
         If a reason is returned, the caller must not mark blobs for deletion either.
 
-        Raises: any error that the store's `DeleteGate` raises.
+        Raises: any error that the store's `OwnershipMonitor` raises.
         """
         backend = self._backends.get(name)
         if backend is None:

@@ -11,6 +11,7 @@ import logging
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 
 RENEWALS: Final = 4  # in each grace period
@@ -24,7 +25,7 @@ def renew_holds(store: Store) -> float:
     """Postpone the garbage that long downloads are reading. Return the seconds until that is due again."""
     every_s = max(store.garbage_grace_s / RENEWALS, EVERY_MIN_S)
     held = store.downloads.held(store.monotonic(), every_s)
-    if held and not store.why_read_only():
+    if held and not store.mode.refusal(Effect.CHANGE):
         try:
             store.metadata.postpone_garbage(held, store.now_ms())
         except Exception as error:  # the loop must outlive any fault of the metadata

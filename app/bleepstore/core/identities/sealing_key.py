@@ -20,7 +20,7 @@ from __future__ import annotations
 
 import json
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from hashlib import pbkdf2_hmac, sha256
 from threading import Lock
@@ -91,7 +91,6 @@ class IdentityKey:
         metadata: MetadataStore,
         configured: str,
         former: str = "",
-        literal: Sequence[str] = (),
         spare: bytes = b"",
         *,
         spare_file: str = "",

@@ -6,6 +6,8 @@ from functools import partial
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.core.hooks import InheritedBlobs
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.blocks import BlockHasher
 from bleepstore.domain.types import BlobRef
@@ -17,7 +19,15 @@ WRITTEN_ABOVE_BYTES: Final = 4 << 20
 
 def lacks_checksums(store: Store, storage: ObjectStorage) -> bool:
     """Return whether a backend may return damaged bytes."""
-    return not storage.has_checksums or store.needs_scrub(storage)
+    return not storage.has_checksums or needs_scrub(store, storage)
+
+
+def needs_scrub(store: Store, storage: ObjectStorage) -> bool:
+    """Return whether a backend is on the store's own disks, and only the rows can reveal damage to its blobs."""
+    if not storage.heals:
+        return storage.needs_scrub
+    inherited = store.features.get(InheritedBlobs)
+    return storage.needs_scrub or (inherited is not None and inherited.is_possible)
 
 
 def hasher_for(store: Store, storage: ObjectStorage, size_bytes: int | None) -> BlockHasher | None:
@@ -28,7 +38,7 @@ def hasher_for(store: Store, storage: ObjectStorage, size_bytes: int | None) -> 
 
 def record(store: Store, ref: BlobRef, blocks: BlockHasher, *, is_new: bool = False) -> None:
     """Keep the block checksums of a blob that has matched its digest. A read-only store keeps them in memory."""
-    metadata = None if store.why_read_only() else store.metadata
+    metadata = None if store.mode.refusal(Effect.CHANGE) else store.metadata
     store.verified.records.save(metadata, ref, blocks.checksums(), is_new=is_new)
 
 

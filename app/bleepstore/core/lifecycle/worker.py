@@ -20,6 +20,7 @@ from bleepstore.core.clock.moment import JUMP_MIN_MS, Moment
 from bleepstore.core.leases import ExpiringLease
 from bleepstore.core.lifecycle.cursors import ScanCursors, scans_of
 from bleepstore.core.lifecycle.rules import LifecycleReport, configuration
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import (
     DOCUMENT,
@@ -65,7 +66,7 @@ class LifecycleRunner(Background):
         """
         if now.is_ahead:
             return False
-        if self._store.awaits_review():  # a deleted rule may be back, or a bucket's versioning lost (I17)
+        if self._store.mode.refusal(Effect.PURGE):  # a deleted rule may be back, or a bucket's versioning lost (I17)
             self._batches = None
             return False
         if self._batches is None or now.date_ms < self._date_ms - JUMP_MIN_MS:  # restart if the date went back

@@ -23,7 +23,6 @@ from bleepstore.core.integrity.expected import ExpectedContent, Problem, expecte
 from bleepstore.core.iterate import parts_of
 from bleepstore.core.maintenance import fsck_blobs
 from bleepstore.core.maintenance.uncopied import Uncopied
-from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
 from bleepstore.domain import digests, multipart
 from bleepstore.domain.errors import NoSuchBucket, NoSuchVersion, S3Error
@@ -258,9 +257,9 @@ class _Run:
             yield from self._blobs_on(name, storage)
 
     def _blobs_on(self, name: str, storage: ObjectStorage) -> Iterator[None]:
-        gate = self._store.delete_gate
+        gate = self._store.ownership
         doubted_until_ms = 0  # a blob from before this time may have lost its row
-        if isinstance(gate, OwnershipMonitor) and (why := gate.why_suspended(name)):
+        if why := gate.why_suspended(name):
             doubted_until_ms = gate.since_ms()
             detail = (
                 f"{why}. Blobs without an object may belong to newer metadata; fsck --adopt turns them into objects"

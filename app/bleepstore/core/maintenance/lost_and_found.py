@@ -22,7 +22,6 @@ from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.delete_guard import backends_of
 from bleepstore.core.gc.orphans import bare_ref, refs_under_other_names, take_batch
 from bleepstore.core.objects import read
-from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
 from bleepstore.domain.config import public_access
 from bleepstore.domain.config.names import RECOVERED
@@ -72,16 +71,16 @@ def adopt_orphans(
     look like orphans.
     """
     report = AdoptionReport()
-    monitor = store.delete_gate if isinstance(store.delete_gate, OwnershipMonitor) else None
+    monitor = store.ownership
     backends = backends_of(store.storage)
     for name in backends:
-        if monitor is not None and (other := monitor.in_dispute(name)):
+        if other := monitor.in_dispute(name):
             raise ServiceUnavailable(
                 f"{name}: {other}. Stop that server or give it its own storage location, then wait a few minutes. "
                 "After `bleepstore cluster recover`, it is usually this server's previous run: just wait two minutes"
             )
     for name, storage in backends.items():
-        since_ms = 0 if monitor is None else monitor.since_ms()
+        since_ms = monitor.since_ms()
         for orphans in _orphans(store, name, storage):
             for blob in orphans:
                 _adopt(store, owner_id, storage, blob, since_ms, report)

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from bleepstore.core.hooks import ColdCopies, InheritedBlobs
 from bleepstore.core.integrity import coverage, damage
 from bleepstore.core.integrity.damage import Cursor, Finding, Record
 from bleepstore.core.integrity.expected import expected_of, is_intact, seal_of
@@ -61,8 +62,9 @@ class Scrub:
         self._report = report
         self._on_finding = on_finding
         self.uncopied = Uncopied()
-        if store.converted is not None:
-            store.converted.check()
+        self._cold = store.features.get(ColdCopies)
+        if inherited := store.features.get(InheritedBlobs):
+            inherited.check()
         record = damage.update(store.metadata, lambda old: old if cursor else old._replace(scrubs=old.scrubs + 1))
         self.cursor = cursor or Cursor(record.scrubs)
         self._listed = record.findings
@@ -137,7 +139,7 @@ class Scrub:
         reason = self._verdicts.get(ref)
         if reason is None:
             reason = yield from self._examine(ref, row)
-        if reason and self._store.tiered is not None and self._store.tiered.repair(ref):
+        if reason and self._cold is not None and self._cold.repair(ref):
             self._report.blobs_repaired += 1
             reason = ""
         if reason:
@@ -163,7 +165,7 @@ class Scrub:
         except InternalError as error:
             return error.message
         except ServiceUnavailable as error:
-            if self._store.storage.holder(ref).name == "erasure":  # the pool's own status reports missing fragments
+            if self._store.storage.holder(ref).heals:  # the backend's own status reports what it has lost
                 return error.message if ref in self._listed else ""
             # One file that the disk cannot open must not stop the scrub for good.
             if getattr(error.__cause__, "errno", None) not in (errno.EIO, errno.EBADMSG):
@@ -179,12 +181,12 @@ class Scrub:
 
     def _open(self, ref: BlobRef) -> Body | None:
         """Open a blob, or return None if the scrub skips it. A blob that was reported as damaged is never skipped."""
-        storage, tiered = self._store.storage.holder(ref), self._store.tiered
+        storage = self._store.storage.holder(ref)
         if ref in self._listed:
             return storage.read(ref)
-        if tiered is not None and name_in(ref) == MAIN:
-            return tiered.read_hot(ref)
-        return storage.read(ref) if self._store.needs_scrub(storage) else None
+        if self._cold is not None and name_in(ref) == MAIN:
+            return self._cold.read_hot(ref)
+        return storage.read(ref) if coverage.needs_scrub(self._store, storage) else None
 
     def _read(self, reader: VerifyingReader) -> Iterator[None]:
         reader.bypass_cache()

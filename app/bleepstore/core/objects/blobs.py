@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core import bodies
+from bleepstore.core.hooks import ColdCopies
 from bleepstore.core.integrity import coverage, damage
 from bleepstore.core.integrity.block_reader import BlockReader
 from bleepstore.core.integrity.expected import expected_of, seal_of
@@ -153,7 +154,7 @@ class StoredBlob:
         found = store.verified.records.load(store.metadata, self._ref, 0, size_bytes)
         if found is not None or is_copy:
             return found
-        is_local = store.needs_scrub(storage) and threads is storage.threads
+        is_local = coverage.needs_scrub(store, storage) and threads is storage.threads
         return self._checksums(0, size_bytes) if is_local or damage.is_listed(store.metadata, self._ref) else None
 
     def _checksums(self, start: int, end: int) -> BlockChecksums:
@@ -185,15 +186,17 @@ class StoredBlob:
 
     def _is_repairable(self) -> bool:
         """Return whether the cold tier can replace damage. It can do so only until the first byte has been sent."""
-        tiered = self._store.tiered
+        cold = self._store.features.get(ColdCopies)
         return (
-            tiered is not None and self._store.needs_scrub(self._storage) and runtime.offload(tiered.is_hot, self._ref)
+            cold is not None
+            and coverage.needs_scrub(self._store, self._storage)
+            and runtime.offload(cold.is_hot, self._ref)
         )
 
     def _repair_or_report(self, error: DamagedData) -> bool:
         """Return whether the blob has been repaired."""
         store = self._store
-        if store.tiered is not None and store.tiered.repair(self._ref):
+        if (cold := store.features.get(ColdCopies)) and cold.repair(self._ref):
             return True
         damage.report(store.metadata, damage.Finding.of(self._version, self._ref, error.message))
         return False

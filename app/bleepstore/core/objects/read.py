@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 from bleepstore import runtime
 from bleepstore.core.bodies import close, close_iterator
 from bleepstore.core.downloads import Hold
+from bleepstore.core.hooks import OriginAccess
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.iterate import parts_of
@@ -58,7 +59,7 @@ def open_content(
     if length == 0:
         return b""
     if ref := content.origin_ref:
-        return store.origins().open(store, version, ref, start, length, is_copy)
+        return store.features[OriginAccess].open(store, version, ref, start, length, is_copy)
     if content.blob is not None:
         opened = StoredBlob(store, version, content.blob, version).open(start, length, data_key, is_copy)
         return _held(store, content, _body_of(opened))

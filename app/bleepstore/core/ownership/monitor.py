@@ -61,7 +61,7 @@ _log = getLogger("bleepstore.places")
 class OwnershipMonitor:
     """Checks that this store owns the locations that hold its blobs, and suspends deletes if ownership is in doubt.
 
-    Each process has its own monitor, which implements `DeleteGate`. Only `add()` and `forbid_takeover()` may be called
+    Each process has its own monitor. Only `add()` and `forbid_takeover()` may be called
     before the metadata is open.
 
     The constructor's parameters include:
@@ -70,7 +70,7 @@ class OwnershipMonitor:
     * `seen_as`: a description of where this store's metadata is. If another server finds that this store uses one of
       its locations, it shows this text to its operator.
     * `adopt`: the token that the operator passed to `--storage.adopt` to accept a location, or "".
-    * `why_read_only`: as in `Store`. A read-only store runs no heartbeats, and deletes nothing (I13).
+    * `why_read_only`: returns why the store may change nothing, or "". A read-only store runs no heartbeats, and deletes nothing (I13).
 
     The attribute `is_outdated` becomes True if the metadata is rolled back while this process runs. The process should
     then be replaced, because its caches and connections reflect the metadata before the rollback.

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
-from bleepstore.core import restore_hold
 from bleepstore.core.feed import subscriptions
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config import notifications
 from bleepstore.domain.config.names import NOTIFICATION
@@ -59,7 +59,7 @@ def put_configuration(store: Store, bucket: Bucket, rules: Sequence[Rule], reque
         stored.append(rule._replace(target=target_id, id=rule.id or str(uuid.uuid4())))
     if validates and unchecked:
         test_event = records.test_event(bucket.name, request_id, store.now_ms())
-        is_held = restore_hold.is_on(store.metadata)
+        is_held = store.mode.refusal(Effect.SEND)
         for rule, target in unchecked.values():
             _THREADS.offload(_validate, rule, target, test_event if _gets_test_event(rule) and not is_held else None)
     for target_id in dict.fromkeys(rule.target for rule in stored):
@@ -69,8 +69,7 @@ def put_configuration(store: Store, bucket: Bucket, rules: Sequence[Rule], reque
 
 def send_test(store: Store, bucket: Bucket, rule_id: str, request_id: str) -> None:
     """Send a test event to the target of one of the bucket's rules. Raises: InvalidArgument, SlowDown."""
-    store.require_writable()
-    restore_hold.require_confirmed(store.metadata)
+    store.mode.admit(Effect.CHANGE | Effect.SEND)
     rule = next((each for each in configuration(bucket) if each.id == rule_id), None)
     if rule is None:
         raise InvalidArgument("The bucket no longer has this notification rule.")

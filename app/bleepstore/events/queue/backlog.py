@@ -45,7 +45,7 @@ def limit_forever(store: Store, observer: FeedObserver) -> None:
 
     Such a node does not compete for the queue's lease, because that would delay the nodes that can publish.
     """
-    while not store.retirement.has_begun:
+    while not store.mode.is_retired:
         with suppress(S3Error):  # the next round may succeed
             if CONSUMER in store.feed.known:
                 _limit(store, observer)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from bleepstore.observe.metrics import families, worker_files
@@ -26,6 +26,7 @@ from bleepstore.observe.metrics.instruments import (
 )
 from bleepstore.observe.metrics.mmap_values import MmapValues
 from bleepstore.observe.metrics.requests import RequestCounts
+from bleepstore.observe.metrics.store_collector import ScrapeCollector
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -112,6 +113,10 @@ class Metrics:
 
     def sqlite(self) -> SqliteMetrics:
         return SqliteMetrics(self.mmap_values)
+
+    def add_gauges(self, reads: Mapping[str, Callable[[], list[Metric]]]) -> None:
+        """Call each function at every scrape, and skip those that fail."""
+        self.register(ScrapeCollector(**reads))
 
     def background(self, task: str) -> BackgroundMetrics:
         return BackgroundMetrics(self.mmap_values, task)

@@ -18,7 +18,6 @@ from bleepstore.domain.errors import (
     NoSuchKey,
     NoSuchVersion,
     S3Error,
-    ServiceUnavailable,
 )
 from bleepstore.domain.names import ACCOUNT_ID, account_id_of, is_version_id
 from bleepstore.domain.types import Bucket, Lookup, Version
@@ -29,9 +28,7 @@ from bleepstore.s3.routing.rule import Needs
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.core.store import Store
     from bleepstore.domain.policy.patterns import Values
-    from bleepstore.domain.principals import Principal
     from bleepstore.s3.access import policy_context
 else:
     policy_context = LazyModule("bleepstore.s3.access.policy_context")
@@ -76,15 +73,6 @@ class PolicyContext:
 
     def bucket_name(self) -> str:
         return self._request.target.bucket or ""
-
-
-def require_served(store: Store, principal: Principal) -> None:
-    """Reject every caller but root's configured key while a salvage is not accepted. Raises: ServiceUnavailable.
-
-    The rows that restricted a caller may be lost. That includes the revocation of root's own sessions.
-    """
-    if (reason := store.why_root_only()) and principal.access_key != store.identities().root.access_key:
-        raise ServiceUnavailable(reason)
 
 
 def look_up_target(request: S3Request) -> Lookup | None:

@@ -12,6 +12,7 @@ from urllib.parse import quote
 
 from bleepstore.auth.disabled import DisabledAuthenticator
 from bleepstore.core import lookup
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.batch import REPLICATE, Job, JobFailed, Location, Report, Task, TaskResult
 from bleepstore.domain.errors import NoSuchKey, NoSuchVersion, S3Error
@@ -93,7 +94,14 @@ class RoleSession:
 
     def require(self, action: str, bucket: str, key: str | None, expected_owner: str | None) -> None:
         level = Level.BUCKET if key is None else Level.OBJECT
-        rule = Rule("CheckJobPermission", "GET", level, action, lambda _: S3Response())
+        rule = Rule(
+            operation="CheckJobPermission",
+            method="GET",
+            level=level,
+            action=action,
+            effect=Effect.READ,
+            view=lambda _: S3Response(),
+        )
         self._send("GET", _target(bucket, key or ""), _owner_header(expected_owner), rule=rule)
 
     def _precondition(self, task: Task) -> list[Header]:
@@ -139,11 +147,12 @@ def _initiate_replication(request: S3Request) -> S3Response:
 
 
 _REPLICATE: Final = Rule(
-    "InitiateReplication",
-    "POST",
-    Level.OBJECT,
-    "s3:InitiateReplication",
-    _initiate_replication,
+    operation="InitiateReplication",
+    method="POST",
+    level=Level.OBJECT,
+    action="s3:InitiateReplication",
+    effect=Effect.WRITE,
+    view=_initiate_replication,
     parameters=frozenset({"versionId"}),
 )
 

@@ -13,8 +13,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from bleepstore.core.mode import Effect
 from bleepstore.s3.routing.router import View
 from bleepstore.s3.routing.rule import Level, Needs, Rule
+
+_EFFECTS = {"GET": Effect.READ, "HEAD": Effect.READ, "PUT": Effect.WRITE, "POST": Effect.WRITE, "DELETE": Effect.WRITE}
 
 
 class S3Blueprint:
@@ -28,6 +31,7 @@ class S3Blueprint:
         path: str,
         *,
         action: str,
+        effect: Effect | None = None,
         subresource: str = "",
         version_action: str = "",
         needs: Needs | None = None,
@@ -40,7 +44,8 @@ class S3Blueprint:
         """Return a decorator that registers a view for an S3 operation.
 
         `needs` specifies which metadata is looked up before the view is called. The default is `Needs.BUCKET`, or
-        `Needs.NOTHING` for operations whose path has no bucket.
+        `Needs.NOTHING` for operations whose path has no bucket. An operation that does not have its method's usual
+        `effect`, such as a query by POST, must name its own.
         """
         level = Level.OBJECT if "<key:" in path else Level.BUCKET if "<bucket>" in path else Level.SERVICE
 
@@ -52,6 +57,7 @@ class S3Blueprint:
                     method=method,
                     level=level,
                     action=action,
+                    effect=_EFFECTS[method] if effect is None else effect,
                     view=view,
                     subresource=subresource,
                     needs=needs or (Needs.NOTHING if level is Level.SERVICE else Needs.BUCKET),

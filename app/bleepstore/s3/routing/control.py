@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import InvalidRequest, S3Error, S3NotImplemented
 from bleepstore.domain.names import HOST_ID, shown
 from bleepstore.s3.request import S3Request, S3Response, Target
@@ -76,4 +77,12 @@ def _rejecting_rule(method: str, error: S3Error) -> Rule:
     def reject(_: S3Request) -> S3Response:
         raise error
 
-    return Rule("Unknown", method, Level.SERVICE, "s3:ListAllMyBuckets", reject, needs=Needs.NOTHING)
+    return Rule(
+        operation="Unknown",
+        method=method,
+        level=Level.SERVICE,
+        action="s3:ListAllMyBuckets",
+        effect=Effect.NONE,
+        view=reject,
+        needs=Needs.NOTHING,
+    )

@@ -7,6 +7,7 @@ from collections.abc import Callable, Container
 from dataclasses import field
 from typing import Any
 
+from bleepstore.core.mode import Effect
 from bleepstore.util.frozen import frozen_dataclass
 
 
@@ -30,6 +31,7 @@ class Rule:
     """The routing rule for one S3 operation. The less obvious fields are:
 
     * `action`: the IAM action that the caller needs.
+    * `effect`: what the store's mode must admit. With NONE, the view may ask the mode itself.
     * `version_action`: the IAM action that is needed instead if the request has a `versionId`.
     * `copies`: if true, the rule matches only requests with x-amz-copy-source, and takes precedence over rules
       without this flag.
@@ -45,6 +47,7 @@ class Rule:
     method: str
     level: Level
     action: str
+    effect: Effect
     view: Callable[[Any], Any] = field(repr=False)  # `router.View`
     subresource: str = ""
     needs: Needs = Needs.BUCKET

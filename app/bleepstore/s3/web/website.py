@@ -34,8 +34,9 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import bucket_of_host, check_key, new_request_id
 from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.domain.types import Bucket
-from bleepstore.s3 import access_logs, awaited_rebuild, request_filters
-from bleepstore.s3.access.authorize import authorise, require_served
+from bleepstore.s3 import access_logs, request_filters
+from bleepstore.s3.access.authorize import authorise
+from bleepstore.s3.error_responses import unless_unknown
 from bleepstore.s3.outcome import PLAIN, Counts, Outcome, Protocols, Recorder, RequestTracker
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.response import VARY, finalise
@@ -135,7 +136,7 @@ class Websites:
             try:
                 response = self._dispatch(environ, outcome, page, on_authorised, is_secure=is_secure)
             except S3Error as error:
-                response = _error_response(awaited_rebuild.instead_of(error, self._store), outcome)
+                response = _error_response(unless_unknown(error, self._store), outcome)
         except Exception:
             _log.exception("request.failed", extra={"request_id": outcome.request_id})
             response = _error_response(InternalError(), outcome)
@@ -155,7 +156,7 @@ class Websites:
         is_secure: bool,
     ) -> S3Response:
         method, bucket_name, raw_target = outcome.method, outcome.bucket, environ["bleepstore.target"]
-        require_served(self._store, ANONYMOUS)
+        self._store.mode.admit_caller(ANONYMOUS)
         if method not in _READS:
             raise MethodNotAllowed(headers=(("Allow", "GET, HEAD"),), Method=method, ResourceType="WEBSITE")
         if not bucket_name:

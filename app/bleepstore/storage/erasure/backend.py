@@ -42,6 +42,7 @@ class ErasureStorage(ObjectStorage):
 
     name = "erasure"
     has_checksums = True
+    heals = True
     shared = True
     reads_ahead = True
     keeps_mark = True

@@ -6,11 +6,11 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
 from logging import getLogger
 from typing import Final
 
 from bleepstore.core.leases import HeartbeatLease
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
 from bleepstore.tiering import tasks
@@ -36,7 +36,7 @@ class NodeLease(tasks.Lease):
         self._node = node
         self._is_announced = False
         self._prepare = prepare
-        self._lease = HeartbeatLease(replace(tier.store, why_read_only=str), LEASE)  # the holder also lifts the fence
+        self._lease = HeartbeatLease(tier.store, LEASE, Effect.NONE)  # the holder also lifts the fence
         self._lock = threading.Lock()
 
     def is_held(self) -> bool:
@@ -67,7 +67,7 @@ class NodeLease(tasks.Lease):
 def run(tier: Tier, finishing: threading.Event, node: str, prepare: Callable[[], object]) -> None:
     lease = NodeLease(tier, node, prepare)
     threading.Thread(target=read_check.run, args=(tier,), daemon=True).start()
-    if not tier.is_read_only:
+    if not tier.why_held():
         for step in (lease.keep, _Recounts(tier, lease).step):
             threading.Thread(target=_repeat, args=(step,), daemon=True).start()
     tasks.run(tier, finishing, lease)

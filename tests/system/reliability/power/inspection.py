@@ -15,7 +15,6 @@ from bleepstore import build_store
 from bleepstore.config import load_config
 from bleepstore.core.maintenance.fsck import Severity, fsck
 from bleepstore.core.objects.read import chunks, open_content
-from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.server.recovery import run_recovery
@@ -59,7 +58,7 @@ def complaints(
         try:
             found = [_complaint(store, target, complain) for target in targets]
             report = fsck(store, verify_bytes=False)
-            doubts = [store.delete_gate.why_suspended(MAIN)] if isinstance(store.delete_gate, OwnershipMonitor) else []
+            doubts = [store.ownership.why_suspended(MAIN)]
         finally:
             store.storage.close()
     finally:

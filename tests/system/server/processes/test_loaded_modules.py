@@ -25,7 +25,8 @@ NEVER = {
 NOT_FOR_ORDINARY_USE = {
     "awscrt", "cryptography", "flask", "http.client", "importlib.metadata", "locale", "pprint", "prometheus_client",
     "werkzeug",
-    "bleepstore.admin", "bleepstore.backup", "bleepstore.cluster", "bleepstore.console", "bleepstore.core.identities",
+    "bleepstore.admin", "bleepstore.backup.schedule", "bleepstore.cluster", "bleepstore.console",
+    "bleepstore.core.identities",
     "bleepstore.domain.policy", "bleepstore.events", "bleepstore.grpc_api", "bleepstore.healing", "bleepstore.iam",
     "bleepstore.jobs", "bleepstore.keys", "bleepstore.replication", "bleepstore.select", "bleepstore.tiering",
 }  # fmt: skip

@@ -20,7 +20,7 @@ from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.objects import write as objects
 from bleepstore.core.objects.write import DeleteTarget, NewObject
-from bleepstore.core.store import Limits, Store
+from bleepstore.core.store import Limits
 from bleepstore.domain.config.lifecycle import Configuration, Rule
 from bleepstore.domain.errors import ObjectLocked
 from bleepstore.domain.object_lock import COMPLIANCE, Configuration as LockConfiguration, Lock, Retention
@@ -29,6 +29,7 @@ from bleepstore.metadata import properties
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.memory.backend import MemoryStorage
 from tests.contract.storage_contract import put
+from tests.support.stores import store_of
 from tests.unit.core.world import BUCKET, OWNER, START_MS, md5
 
 MINUTE_S, HOUR_S, DAY_S = 60, 3_600, 86_400
@@ -85,7 +86,7 @@ class Machine:
     def __init__(self, site: Site, boot: str, wrong_s: int) -> None:
         self.wrong_s, booted_s = wrong_s, site.true_s
         local = LocalClock(lambda: site.true_ms() + self.wrong_s * 1_000, lambda: site.true_s - booted_s)
-        self.store = Store(
+        self.store = store_of(
             site.metadata, site.storage, local.stamp_ms, Limits(garbage_grace_s=1_800), local_clock=local
         )
         self.clock = StoreClock(self.store, boot=boot)

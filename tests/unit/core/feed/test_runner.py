@@ -10,6 +10,7 @@ from bleepstore.core.feed import descriptions, runner, tail
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed, FeedObserver, NotConfigured
 from bleepstore.core.feed.history import History
 from bleepstore.core.feed.subscriptions import HISTORY, drop_backlog, subscribe
+from bleepstore.core.mode import RESTORED
 from bleepstore.core.objects import write
 from bleepstore.domain.payload import BytesPayload
 from bleepstore.metadata import properties
@@ -81,7 +82,7 @@ def test_a_restored_store_keeps_its_backlog_within_the_limit_until_it_is_confirm
     put(world, "b")
     run(world, running, 2 * int(runner.RETIRE_AFTER_S))
     assert (consumer.keys, len(consumer.gaps)) == ([], 1)
-    assert leases.last_error(world.store, NAME) == restore_hold.REASON
+    assert leases.last_error(world.store, NAME) == RESTORED.message
     assert restore_hold.confirm(world.metadata)
     run(world, running, 5)
     assert (consumer.keys, leases.last_error(world.store, NAME)) == (["b"], "")

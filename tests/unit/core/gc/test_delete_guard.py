@@ -45,7 +45,7 @@ class Doubts:
 
 def doubtful(town: Town, *names: str) -> Doubts:
     delete_gate = Doubts(*names)
-    town.store = dataclasses.replace(town.store, delete_gate=delete_gate)
+    town.store = dataclasses.replace(town.store, ownership=delete_gate)
     return delete_gate
 
 
@@ -109,7 +109,7 @@ def asks_nobody_about_orphans(patch: pytest.MonkeyPatch) -> None:
 
     def trusting(self: OrphanScanner, *args: object) -> None:
         init(self, *args)  # type: ignore[arg-type]
-        self._guard = DeleteGuard(dataclasses.replace(self._store, delete_gate=Doubts()))
+        self._guard = DeleteGuard(dataclasses.replace(self._store, ownership=Doubts()))
 
     patch.setattr(OrphanScanner, "__init__", trusting)
 
@@ -181,7 +181,7 @@ def test_temporary_files_are_kept_while_deletes_are_suspended(tmp_path: Path) ->
     dead.mkdir()
     (dead / ("e" * 32)).write_bytes(SHORT)
     delete_gate = Doubts(MAIN)
-    store = dataclasses.replace(world.store, delete_gate=delete_gate)
+    store = dataclasses.replace(world.store, ownership=delete_gate)
     with pytest.raises(ServiceUnavailable, match=f"backend main: {REASON}"):
         Sweeper(store, "test").run_once()
     assert (dead / ("e" * 32)).exists()

@@ -59,7 +59,7 @@ def what_an_older_backup_needs_stays(kind: str, patch: pytest.MonkeyPatch) -> No
         rejection=lambda name: "The metadata are older than its blobs." if refuses[0] else None
     )
     storage = Stopping(world, patch, lambda: refuses.__setitem__(0, True))
-    store = dataclasses.replace(world.store, storage=storage, delete_gate=delete_gate)  # type: ignore[arg-type]
+    store = dataclasses.replace(world.store, storage=storage, ownership=delete_gate)  # type: ignore[arg-type]
     before = len(world.blobs())
     with suppress(ServiceUnavailable):
         Sweeper(store, "test").run_once()

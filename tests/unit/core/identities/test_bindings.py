@@ -14,8 +14,8 @@ from bleepstore.admin.state_file.workspace import Workspace
 from bleepstore.auth.authz.resource import POLICY_DOCUMENT, POLICY_IDS_DOCUMENT, permits
 from bleepstore.config.state_file.schema import conformed
 from bleepstore.core.buckets.policy import delete_policy, put_policy
+from bleepstore.core.hooks import NodeUpgrades
 from bleepstore.core.identities import bindings, roles, users
-from bleepstore.core.store import NodeUpgrades
 from bleepstore.domain.errors import MalformedPolicy, ServiceUnavailable
 from bleepstore.domain.identities import Kind, Role
 from bleepstore.domain.names import new_op_id
@@ -133,7 +133,8 @@ def test_a_state_file_binds_again(space):
 
 
 def test_a_tenants_number_is_refused_while_a_node_would_take_it_for_root():
-    with in_memory(TENANTS, all_nodes=NodeUpgrades(know_accounts=lambda: False)) as space:
+    with in_memory(TENANTS) as space:
+        space.store.features.provide(NodeUpgrades(know_accounts=lambda: False))
         declare_bucket(space, "wages")
         with pytest.raises(MalformedPolicy, match="every node"):
             put(space, listing("Allow", SHOP_NUMBER))

@@ -19,9 +19,10 @@ from bleepstore.config import Config
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.lifecycle.worker import LifecycleRunner
+from bleepstore.core.mode import Mode
 from bleepstore.core.ownership.monitor import OwnershipMonitor
-from bleepstore.core.retirement import Retirement
-from bleepstore.core.tasks import start_when_announced
+from bleepstore.core.task_runner import TaskRunner
+from bleepstore.core.tasks import watch_announcements
 from bleepstore.healing import healer
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.features.upkeep_engines import upkeep_tables
@@ -65,11 +66,12 @@ class Site(Rig):
 
     def start_worker(self, name: str, *, heals: bool = True) -> OwnershipMonitor:
         monitor = self.monitor()
-        store = replace(self.world.store, delete_gate=monitor, retirement=Retirement(), unstarted_tasks={})
+        store = replace(self.world.store, ownership=monitor, upkeep=monitor.upkeep, mode=Mode(), tasks=TaskRunner())
         tasks = [each(store, name, monotonic=store.monotonic) for each in (Sweeper, LifecycleRunner)]
         healers = healer.tasks(Config(), store, self.another_pool(), name) if heals else []
         self.spawn(monitor.watch_forever, name, worker=name)
-        self.spawn(start_when_announced, store, {"late": lambda: self.started.append(name)}, worker=name)
+        store.tasks.on_announcement["late"] = lambda: self.started.append(name)
+        self.spawn(watch_announcements, store, worker=name)
         for task in (*tasks, *healers):
             self.spawn(task.run_forever, worker=name)
         return monitor

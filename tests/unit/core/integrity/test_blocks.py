@@ -31,6 +31,7 @@ from bleepstore.metadata.features.identities import BLOCKS_KIND, IDENTITY_EDITS_
 from bleepstore.storage.local.backend import LocalStorage
 from tests.contract.storage_contract import iter_span
 from tests.support.damage import flip
+from tests.support.stores import mode_in
 from tests.unit.core.world import BUCKET, OWNER, World
 
 DATA = random.Random(0).randbytes(STEP_BYTES + 3 * BLOCK_BYTES + 5)
@@ -168,7 +169,7 @@ def test_the_scrub_adds_missing_checksums_and_corrects_wrong_ones(world):
 
 
 def test_a_read_only_store_verifies_ranges_and_writes_nothing(world):
-    world.store = replace(world.store, why_read_only=lambda: "read-only")
+    world.store = replace(world.store, mode=mode_in())
     path = file_of(world, "key")
     assert (read(world, "key", 0, 1), recorded(world)) == (SHORT[:1], set())
     flip(path)

@@ -6,13 +6,13 @@ import random
 from contextlib import closing
 from dataclasses import replace
 from json import JSONDecodeError
-from types import SimpleNamespace
 
 import apsw
 import pytest
 
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.lifecycle.worker import LifecycleRunner
+from bleepstore.core.mode import DELETES_SUSPENDED
 from bleepstore.core.objects import replicas
 from bleepstore.core.objects.rename_prefix import PrefixRenamer
 from bleepstore.core.objects.versions import put_tags
@@ -21,6 +21,7 @@ from bleepstore.domain.config.replication import rules_of
 from bleepstore.domain.replication_state import COMPLETED, Copy
 from bleepstore.domain.types import NewBucket, Upload, Version, Versioning
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.support.stores import mode_in
 from tests.unit.core.lifecycle.rules import DAY_S, expire, keys, remove, rows, rules, run, world
 from tests.unit.core.world import BUCKET, OWNER, START_MS, World
 
@@ -67,7 +68,7 @@ def test_no_rule_runs_while_deletes_are_suspended(world: World) -> None:
     rules(world, expire())
     world.put_inline("k", b"overdue")
     world.later(3 * DAY_S)
-    suspended = replace(world.store, delete_gate=SimpleNamespace(why_suspended=lambda _: "it was salvaged"))
+    suspended = replace(world.store, mode=mode_in(DELETES_SUSPENDED))
     run(world, LifecycleRunner(suspended, "test"))
     assert keys(world) == ["k"]
     run(world)

@@ -7,9 +7,10 @@ from collections.abc import Sequence
 
 import pytest
 
+from bleepstore.core.feature_states import FeatureStates
 from bleepstore.core.objects import appends, copies
 from bleepstore.core.objects.write import NewObject
-from bleepstore.core.store import Features, Store
+from bleepstore.core.store import Store
 from bleepstore.domain.appends import RUNS_MAX
 from bleepstore.domain.digests import multipart_etag
 from bleepstore.domain.errors import TooManyParts
@@ -39,7 +40,7 @@ def append(world: World, data: bytes, store: Store | None = None) -> str:
 
 
 def another_worker(world: World) -> Store:
-    return dataclasses.replace(world.store, features=Features())
+    return dataclasses.replace(world.store, features=FeatureStates())
 
 
 def lines(count: int, *, are_equal: bool = False) -> list[bytes]:

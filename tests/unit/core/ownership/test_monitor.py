@@ -15,9 +15,8 @@ from bleepstore import runtime
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.maintenance.lost_and_found import adopt_orphans
 from bleepstore.core.ownership.check import PlaceForeign, PlaceMissing
-from bleepstore.core.ownership.delete_gate import OpenDeleteGate
-from bleepstore.core.ownership.monitor import HEARTBEATS_MIN
-from bleepstore.core.store import Limits, Store
+from bleepstore.core.ownership.monitor import HEARTBEATS_MIN, OwnershipMonitor
+from bleepstore.core.store import Limits
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BlobRef, Content, NewVersion
 from bleepstore.metadata.engines.memory import MemoryStore
@@ -26,6 +25,7 @@ from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import MAIN
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.multi import MultiBackend
+from tests.support.stores import store_of
 from tests.unit.core.ownership.servers import OWNER, Server, token_in
 
 
@@ -318,7 +318,7 @@ def test_a_dispute_over_one_backend_refuses_the_adoption_on_all(databases, blobs
     other.write_mark(json.dumps(json.loads(other.read_mark() or b"") | {"session": "another"}).encode())
     storage = MultiBackend(server.storage, {"other": other})
     with pytest.raises(S3Error, match="another server uses"):
-        adopt_orphans(Store(server.metadata, storage, runtime.now_ms, Limits(), delete_gate=server.monitor), OWNER)
+        adopt_orphans(store_of(server.metadata, storage, runtime.now_ms, Limits(), ownership=server.monitor), OWNER)
     assert server.monitor.why_suspended(MAIN) == "a recovery"
 
 
@@ -366,9 +366,9 @@ def test_a_foreign_blob_survives_the_sweep_only_with_the_ownership_monitor(
     """The mutant trusts every storage location, so its sweep mistakes the blob for an orphan."""
     server, blob = scene(databases, blobs, tmp_path)
     server.start()
-    delete_gate = OpenDeleteGate() if is_trusting else server.monitor
+    delete_gate = OwnershipMonitor(server.metadata) if is_trusting else server.monitor
     now_ms = runtime.now_ms()
-    store = Store(server.metadata, server.storage, lambda: now_ms, Limits(), delete_gate=delete_gate)
+    store = store_of(server.metadata, server.storage, lambda: now_ms, Limits(), ownership=delete_gate)
     store = dataclasses.replace(store, monotonic=lambda: now_ms / 1_000)
     for _ in range(4):
         with contextlib.suppress(S3Error):  # the sweep raises if deletes are suspended

@@ -17,7 +17,6 @@ from bleepstore.core.clock.moment import Moment
 from bleepstore.core.iterate import versions_of
 from bleepstore.core.objects.read import chunks, open_content
 from bleepstore.core.objects.write import NewObject, delete_object, put_object
-from bleepstore.core.store import Store
 from bleepstore.domain.config.reports import Configuration, Destination, Filter, Kind
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.payload import BytesPayload
@@ -28,6 +27,7 @@ from bleepstore.jobs.reports.runner import ReportRunner
 from bleepstore.jobs.reports.status import Status, Statuses
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.memory.backend import MemoryStorage
+from tests.support.stores import store_of
 
 HOUR_MS, DAY_MS, MIB = 3_600_000, 86_400_000, 1 << 20
 WEDNESDAY_NOON_MS = int(datetime(2026, 2, 18, 12, tzinfo=UTC).timestamp() * 1_000)
@@ -41,7 +41,7 @@ class World:
         self.now_ms = WEDNESDAY_NOON_MS
         storage = MemoryStorage()
         storage.open()
-        self.store = Store(metadata, storage, lambda: self.now_ms)
+        self.store = store_of(metadata, storage, lambda: self.now_ms)
         self.create("source")
         self.create("reports")
         self.restart()

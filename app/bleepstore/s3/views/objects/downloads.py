@@ -16,6 +16,7 @@ from urllib.parse import quote
 
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets.slashes import resolve_all
+from bleepstore.core.mode import Effect
 from bleepstore.core.objects import versions
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, BlobMissing, InvalidArgument, InvalidRequest, NoSuchKey
@@ -63,7 +64,7 @@ def download_objects(request: S3Request) -> S3Response:
     return _archive(request, finder.find(_keys_below(request)), finder)
 
 
-@bp.post("/<bucket>", subresource=ARCHIVE, action="s3:GetObject", parameters=(_UNREADABLE,))
+@bp.post("/<bucket>", subresource=ARCHIVE, action="s3:GetObject", effect=Effect.READ, parameters=(_UNREADABLE,))
 def download_listed_objects(request: S3Request) -> S3Response:
     keys = _keys_in(read_all(request.payload, LIST_MAX_BYTES))
     if changed := resolve_all(request.store, request.bucket, keys):

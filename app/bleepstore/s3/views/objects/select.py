@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from bleepstore.core.mode import Effect
 from bleepstore.core.objects.read import Chunks, hold_of, open_content
 from bleepstore.domain.errors import BlobMissing
 from bleepstore.domain.types import Version
@@ -21,6 +22,7 @@ bp = S3Blueprint("select")
     "/<bucket>/<key:key>",
     subresource="select",
     action="s3:GetObject",
+    effect=Effect.READ,
     version_action="s3:GetObjectVersion",
     needs=Needs.CONTENT,
     parameters=("select-type", "versionId"),

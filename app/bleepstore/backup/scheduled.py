@@ -1,4 +1,4 @@
-"""Starts the tasks for scheduled backups and safety copies. This module is imported only when one of them starts."""
+"""The tasks for scheduled backups and safety copies, and their gauges."""
 
 from __future__ import annotations
 
