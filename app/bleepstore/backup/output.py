@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.backup.format import Manifest
+from bleepstore.backup.prune import Pruned
+from bleepstore.backup.workers import BackupReport
 from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.observe.terminal import printable
 from bleepstore.util.sizes import decimal_size
-
-if TYPE_CHECKING:
-    from bleepstore.backup.format import Manifest
-    from bleepstore.backup.prune import Pruned
-    from bleepstore.backup.workers import BackupReport
 
 _SNAPSHOT_FIELDS: Final = (
     *("id", "version", "engine", "has_objects", "blobs", "blobs_bytes", "metadata_bytes"),

@@ -15,7 +15,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import runtime
 from bleepstore.backup import format as backup_format
@@ -24,11 +24,9 @@ from bleepstore.backup.repositories.opening import open_repository
 from bleepstore.backup.repository import BackupError, Repository
 from bleepstore.bootstrap.failures import print_error
 from bleepstore.bootstrap.make_backup import NICE, Order, back_up
+from bleepstore.config import Config
 from bleepstore.util.child_python import offer_to_oom_killer
 from bleepstore.util.file_modes import nearest_existing
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 HEARTBEAT_EVERY_S: Final = 10.0
 

@@ -13,7 +13,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap import features
 from bleepstore.bootstrap.app_factory import create_app
@@ -27,11 +26,13 @@ from bleepstore.bootstrap.store_factory import (
 )
 from bleepstore.cli import config_show
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.values.queue_target import target_of
 from bleepstore.core.feature import Start
 from bleepstore.core.import_state import require_finished
 from bleepstore.core.mode import SALVAGED
+from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.events.targets.base import TargetError
 from bleepstore.events.targets.factory import build_target
@@ -44,10 +45,6 @@ from bleepstore.server import bind_errors, durability, permission_errors, startu
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.recovery import backend_warnings
 from bleepstore.util.sqlite_files import is_marked_damaged
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.core.store import Store
 
 
 def add_command(commands: Commands, text: str) -> None:

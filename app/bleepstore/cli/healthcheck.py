@@ -6,17 +6,14 @@ import http.client
 import ssl
 import sys
 from contextlib import closing
-from typing import TYPE_CHECKING
 
 from bleepstore.admin_client.endpoint import LOOPBACK_FOR_WILDCARD
+from bleepstore.cli.invocation import Commands, Invocation
+from bleepstore.config import Config
+from bleepstore.config.sections.client import ClientCertificate
 from bleepstore.minio import roles
 from bleepstore.server.local_probe import QUERY
 from bleepstore.util.tls_client import tls_context
-
-if TYPE_CHECKING:
-    from bleepstore.cli.invocation import Commands, Invocation
-    from bleepstore.config import Config
-    from bleepstore.config.sections.client import ClientCertificate
 
 TIMEOUT_S = 4.0  # shorter than the usual timeout of a health check
 _SPEAKS_HTTPS = "This port speaks HTTPS"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap.app_factory import read_lifecycle_rules
 from bleepstore.bootstrap.command_store import opened
@@ -14,13 +13,10 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.lifecycle.preview import next_actions
 from bleepstore.core.mode import Effect
-from bleepstore.domain.config.lifecycle import Verdict, check
+from bleepstore.domain.config.lifecycle import Configuration, Verdict, check
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe.terminal import printable
 from bleepstore.util.text_files import read_bytes
-
-if TYPE_CHECKING:
-    from bleepstore.domain.config.lifecycle import Configuration
 
 
 def add_command(commands: Commands, text: str) -> None:

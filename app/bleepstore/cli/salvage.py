@@ -10,7 +10,7 @@ import secrets
 import sys
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import apsw
 
@@ -21,6 +21,7 @@ from bleepstore.bootstrap.failures import print_error
 from bleepstore.bootstrap.lost_database import require_database
 from bleepstore.bootstrap.store_factory import DEFAULT_REGION
 from bleepstore.cli.invocation import OK, Commands, Invocation
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.ownership.marker import OwnershipRecord, ServerRun, dump, load
@@ -32,9 +33,6 @@ from bleepstore.metadata.system_property import Transfer
 from bleepstore.runtime.data_lock import DataLocked
 from bleepstore.storage.base import MAIN
 from bleepstore.util.sqlite_files import has_log
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 LINES_SHOWN: Final = 20
 

@@ -14,16 +14,14 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.minio.options import CERT_FILE, KEY_FILE
 from bleepstore.server.certificate import FILE_MAX_BYTES, Certificate, names_in
 from bleepstore.util import pem, syscalls
 from bleepstore.util.text_files import read_bytes
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 AUTHORITIES: Final = "CAs"
 PAIRS_MAX: Final = 64  # each process reads every pair once a second

@@ -13,15 +13,13 @@ import stat
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from itertools import islice
-from typing import TYPE_CHECKING, Final, TypedDict
+from typing import Final, TypedDict
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import walk
 from bleepstore.config.model import all_settings
 from bleepstore.config.sources.readers import config_file, data_dir
 from bleepstore.util import syscalls
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 PREFIX: Final = "bleepstore-server-"
 RECORDS_MAX: Final = 4_096

@@ -43,7 +43,7 @@ def children(server: RunningServer) -> list[int]:
     found = []
     for pid in process_tree.tree(server.pid):
         with suppress(OSError):
-            found += [pid] if b"backup.child" in Path(f"/proc/{pid}/cmdline").read_bytes() else []
+            found += [pid] if b"backup_child" in Path(f"/proc/{pid}/cmdline").read_bytes() else []
     return found
 
 
@@ -143,7 +143,7 @@ def test_the_child_shows_no_secret_and_ends_with_the_server(start_server: StartS
     server = start_server("--auth.identity_key", "a-secret-in-a-flag-0123456789", environ=scheduled(disk), workers=2)
     wait_until(lambda: len(list(disk.glob("running/*"))) > 1, "the child's lock")
     (child,) = children(server)
-    assert Path(f"/proc/{child}/cmdline").read_bytes().endswith(b"backup.child\0backup\0")
+    assert Path(f"/proc/{child}/cmdline").read_bytes().endswith(b"backup_child\0backup\0")
     os.kill(server.pid, number)
 
     def has_ended() -> bool:

@@ -6,15 +6,12 @@ import os
 import sys
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.backup.export.file_reader import GZIP_MAGIC
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
-from bleepstore.util import syscalls
-from bleepstore.util.durable_files import sync_directory
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
+from bleepstore.util.durable_files import replacing
 
 EXPORT_STARTS: Final = (b'{"kind":"metadata"', GZIP_MAGIC)  # the first bytes of a plain and a compressed export
 SQLITE_START: Final = b"SQLite format 3\0"
@@ -60,13 +57,8 @@ def write_file(lines: Iterable[str], scratch: str, path: str) -> None:
     Only the file's owner may read it, because an export includes the contents of small objects.
     """
     temporary = os.path.join(scratch, ".whole")  # cannot collide with a bucket name
-    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-    with open(fd, "w", encoding="utf-8", newline="\n") as file:
-        file.writelines(lines)
-        file.flush()
-        syscalls.fsync(fd)
-    os.replace(temporary, path)
-    sync_directory(os.path.dirname(path))
+    with replacing(path, temporary, 0o600) as file:
+        file.writelines(line.encode() for line in lines)
 
 
 def _is_store_file(config: Config, path: str) -> bool:

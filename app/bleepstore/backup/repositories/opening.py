@@ -7,17 +7,14 @@ import secrets
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
-from typing import TYPE_CHECKING
 
 from bleepstore.backup.repo_lock import RepositoryLock
 from bleepstore.backup.repository import Repository, RepositoryError
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.sections.client import ClientCertificate
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.metadata.base import MetadataStore
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 
 @contextmanager

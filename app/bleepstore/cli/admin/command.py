@@ -114,7 +114,7 @@ def _status(client: AdminClient, options: Options) -> None:
     uptime = f"{minutes // 1440} d {minutes // 60 % 24} h {minutes % 60} min"
     general = {name: found[name] for name in ("status", "version", "region", "started")}
     general |= {"uptime": uptime, "workers": len(found["workers"])}
-    if integrity := found.get("integrity"):  # an older server does not report it
+    if integrity := found["integrity"]:  # None while the metadata does not answer
         running = " (in progress now)" if integrity["is_scrubbing"] else ""
         advice = " (`bleepstore scrub` and the log event object.damaged name them)" if integrity["damaged"] else ""
         general["scrub"] = f"{integrity['last_scrub'] or 'never'}{running}"

@@ -209,7 +209,7 @@ def _list_policies(client: AdminClient, options: Options) -> None:
     found = list(client.all("policies"))
     print_rows(found, ("name", "source", "description"), options)
     for each in found:
-        if each.get("replaces_built_in"):  # older servers omit this field
+        if each["replaces_built_in"]:
             from bleepstore.domain.identities import replacement_warning  # imported lazily: it slows every command
 
             print(f"bleepstore: {replacement_warning(each['name'])}", file=sys.stderr)

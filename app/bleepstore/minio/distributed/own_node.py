@@ -6,15 +6,13 @@ import socket
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config import Config
 from bleepstore.config.checks.cluster import WILDCARDS
 from bleepstore.config.kinds import ConfigError
 from bleepstore.minio.distributed.urls import Endpoint
 from bleepstore.observe.terminal import notify
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 RESOLVE_MAX_S: Final = 60.0  # an orchestrator may publish a container's name only after it has started
 RESOLVE_EVERY_S: Final = 1.0

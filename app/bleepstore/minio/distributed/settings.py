@@ -10,10 +10,11 @@ import os
 import secrets
 import socket
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.cluster.greetings import derived_secret
 from bleepstore.cluster.node import state
+from bleepstore.config import Config
 from bleepstore.config.checks.cluster import DISKS, WILDCARDS
 from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port, walk
 from bleepstore.config.minio.data_dir import check_minio_data
@@ -24,9 +25,6 @@ from bleepstore.managed_rqlite import joined
 from bleepstore.minio.distributed import own_node, urls
 from bleepstore.observe.terminal import notify
 from bleepstore.util import file_modes
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 # In the image, root reads the record, which the server's user can write. So no setting here may name a file to read.
 RECORDED: Final = (

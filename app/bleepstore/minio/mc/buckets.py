@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 from functools import partial
-from html import escape
 from typing import Final
 
+from bleepstore.domain.xml_text import element
 from bleepstore.minio.mc import aliases
 from bleepstore.minio.mc.call import OK, Call, Failed, Unsupported, warn
 from bleepstore.minio.mc.remote import Target, resolve
@@ -90,7 +90,7 @@ def _make(call: Call, target: Target) -> None:
             raise Failed("the bucket already exists. To accept that, add --ignore-existing")
     region, body = call.flags.get("region"), ""
     if region and region != "us-east-1":
-        constraint = f"<LocationConstraint>{escape(region)}</LocationConstraint>"
+        constraint = element("LocationConstraint", region)
         body = f"<CreateBucketConfiguration {_NAMESPACE}>{constraint}</CreateBucketConfiguration>"
     headers = [("x-amz-bucket-object-lock-enabled", "true")] if call.has("with-lock") else []
     try:

@@ -15,7 +15,7 @@ from bleepstore.minio.mc.call import Call, Failed, Unsupported
 from bleepstore.runtime.back_off import every, retry
 from bleepstore.s3_client.client import Client, Pairs, Response, Stream
 from bleepstore.s3_client.errors import Rejected, Unavailable
-from bleepstore.s3_client.listing import ENCODED, NO_CONTINUATION, OBJECTS, ListingPage
+from bleepstore.s3_client.listing import ENCODED, OBJECTS, ListingPage, all_pages
 from bleepstore.util import logins
 from bleepstore.util.tls_client import tls_context
 from bleepstore.util.xml_reader import parse
@@ -57,16 +57,8 @@ class Target:
 
     def pages(self, prefix: str, *query: tuple[str, str]) -> Iterator[ListingPage]:
         """Yield all pages of a listing. Raises: ValueError if it is malformed or repeats a page."""
-        markers: Pairs = ()
-        seen = set[int]()
-        while hash(markers) not in seen:
-            seen.add(hash(markers))
-            page = ListingPage(parse(self.send("GET", "", [("prefix", prefix), ENCODED, *query, *markers]).body))
-            yield page
-            if page.is_last:
-                return
-            markers = page.markers
-        raise ValueError(f"the listing cannot be read: {NO_CONTINUATION}")
+        asked = [("prefix", prefix), ENCODED, *query]
+        return all_pages(lambda markers: parse(self.send("GET", "", [*asked, *markers]).body))
 
     def is_folder(self) -> bool:
         """Return whether any key is below this one. A user who may not list the bucket sees no folders."""
