@@ -46,7 +46,7 @@ def opened(config: Config) -> Iterator[Store]:
         raise ConfigError(f"{setting}: {path} does not exist; specify the data directory with --data-dir")
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     store = build_store(config, is_command=True)
-    store.ownership.forbid_takeover()
+    store.ownership.forbid_claims()
     in_memory = [name for name, backend in store.storage.members().items() if not backend.shared]
     if in_memory:
         # This process sees the objects' rows but not their bytes, so all objects would seem damaged.

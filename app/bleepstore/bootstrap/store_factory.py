@@ -140,7 +140,7 @@ def check_master_keys(
 
 def ensure_default_buckets(config: Config, store: Store) -> None:
     """Create the missing buckets of `server.default_buckets` and `attach_as`, in open metadata. Raises: S3Error."""
-    if config.is_like_minio and store.metadata.name == "memory":  # what recovery stores in this engine is lost
+    if config.is_like_minio and store.metadata.is_volatile:  # what recovery stores in this engine is lost
         from bleepstore.core.buckets import slashes
 
         slashes.adopt_if_new(store)

@@ -73,7 +73,7 @@ def main() -> None:
     _after(lambda: os.read(0, 1), finishing.set)
     DataLock(config.data_dir).share(server_id)
     store = build_store(config)
-    store.ownership.forbid_takeover()
+    store.ownership.forbid_claims()
     store.metadata.open()
     store.storage.open()
     tier = Tier.of(store)

@@ -16,7 +16,7 @@ from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.tier import Tier
 
 POLL_S: Final = 0.05
-TAKEOVERS_MAX: Final = 3  # by other nodes during one `flush`
+CLAIMS_MAX: Final = 3  # by other nodes during one `flush`
 
 
 def flush(tier: Tier, timeout_s: float, report: Callable[[str], object], *, forces_checkpoint: bool) -> int:
@@ -24,12 +24,12 @@ def flush(tier: Tier, timeout_s: float, report: Callable[[str], object], *, forc
     if reason := tier.why_held():
         raise ServiceUnavailable(reason)
     require_in_use(tier)
-    for takeovers in range(TAKEOVERS_MAX + 1):
+    for claims in range(CLAIMS_MAX + 1):
         try:
             hwm = _ship_and_audit(tier, timeout_s, report, forces_checkpoint=forces_checkpoint)
             break
         except Overtaken:
-            if takeovers == TAKEOVERS_MAX or not tier.log.is_shared:
+            if claims == CLAIMS_MAX or not tier.log.is_shared:
                 raise
     if lost := tier.log.count_lost():
         raise ServiceUnavailable(

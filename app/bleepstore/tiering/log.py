@@ -39,11 +39,11 @@ class State(NamedTuple):
     lag_bytes: int
     lag_max_bytes: int
     timeline: str  # the timeline in which the cold tier has `hwm`
-    next_timeline: str  # set while a takeover is under way
+    next_timeline: str  # set while a claim is under way
     is_owner: bool  # whether this database began `timeline`, and is not a rebuilt copy
     fence: str  # why the store must not use the cold tier, or ""
     token: str  # the value of `storage.adopt` that lifts the fence
-    approved_token: str  # identifies the state of the cold tier that this store may take over
+    approved_token: str  # identifies the state of the cold tier that this store may claim
     shipping_error: str
     compaction_error: str
 

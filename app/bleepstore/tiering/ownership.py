@@ -75,16 +75,16 @@ class Ownership:
     def _accept(self, state: State, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> None:
         self._judge(state, marker, files)
         if not (state.timeline or state.next_timeline):
-            # This records that a new store has read the tier. It must not outlive a takeover, which clears it.
-            self._log.swap(state, approved_token=takeover_token(self._cold, marker, files))
+            # This records that a new store has read the tier. It must not outlive a claim, which clears it.
+            self._log.swap(state, approved_token=claim_token(self._cold, marker, files))
         self._log.update(fence="", token="", shipping_error="")
 
     def approve(self) -> None:
-        """Let a database that has shipped nothing take over the cold tier as it is now."""
-        token = takeover_token(self._cold, *self._read_cold_tier(self._log.state()))
+        """Let a database that has shipped nothing claim the cold tier as it is now."""
+        token = claim_token(self._cold, *self._read_cold_tier(self._log.state()))
         self._log.update(approved_token=token, fence="", token="")
 
-    def take_over(self) -> None:
+    def claim(self) -> None:
         """Begin a new timeline at the high-water mark. Can be killed and repeated. Raises: Fenced, Overtaken."""
         state = self._log.state()
         marker, files = self._read_cold_tier(state)
@@ -107,7 +107,7 @@ class Ownership:
             raise Overtaken
 
     def _give_way_if_late(self, state: State, ours: OwnershipMarker) -> None:
-        """Abort the takeover and return the marker to the previous owner, if that has shipped more in the meantime.
+        """Abort the claim and return the marker to the previous owner, if that has shipped more in the meantime.
 
         The previous owner may already have acknowledged those writes to its clients.
         """
@@ -120,7 +120,7 @@ class Ownership:
         if newest.timeline == ours.timeline or (newest.timeline == state.timeline and is_logged):
             return
         current = self._log.state().timeline
-        if current != ours.timeline:  # otherwise a second shipper has finished this takeover
+        if current != ours.timeline:  # otherwise a second shipper has finished this claim
             store = ours.store if current else ""  # if this store is new, the other owner has a different store id
             theirs = OwnershipMarker("", store, newest.timeline, FORMAT + 1, metadata="another database")
             self._cold.storage.write_mark(dump(theirs._replace(timeline=newest.timeline)).encode())
@@ -134,7 +134,7 @@ class Ownership:
         return marker, files
 
     def _is_late(self, state: State, marker: OwnershipMarker, files: Sequence[LogFile]) -> bool:
-        """Return whether the marker is a delayed write by one of this cluster's nodes, from an earlier takeover."""
+        """Return whether the marker is a delayed write by one of this cluster's nodes, from an earlier claim."""
         own = generation(state.timeline)
         is_older = 0 < generation(marker.timeline) < own
         if not (self._log.is_shared and state.is_owner and is_older):
@@ -148,7 +148,7 @@ class Ownership:
         """Fence the store and raise Fenced, unless this database may continue the cold tier's history."""
         if state.fence == READ_ONLY:
             raise Fenced(READ_ONLY)
-        token = takeover_token(self._cold, marker, files)
+        token = claim_token(self._cold, marker, files)
         if token == state.approved_token:
             return
         if reason := self._objection(state, marker, files):
@@ -210,7 +210,7 @@ def read_marker(cold: ColdTier, expected: Collection[str] = ()) -> OwnershipMark
     return marker
 
 
-def takeover_token(cold: ColdTier, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> str:
+def claim_token(cold: ColdTier, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> str:
     """Return a token for the cold tier's current state. It changes whenever a server ships to that tier."""
     newest = (f"{file.timeline} {file.last}" for file in followed(marker, files)[-1:])
     return token_of(cold.address, "" if marker is None else marker.session, *newest)

@@ -21,7 +21,7 @@ from bleepstore.metadata.system_property import Transfer
 from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier, reason_of, rereading
 from bleepstore.tiering.history import CHECKPOINT, SEGMENT, Gap, LogFile, Replay, route
 from bleepstore.tiering.log import Commit
-from bleepstore.tiering.ownership import READ_ONLY, read_marker, takeover_token
+from bleepstore.tiering.ownership import READ_ONLY, read_marker, claim_token
 from bleepstore.tiering.timelines import followed
 
 DETOURS_MAX: Final = 10  # a rebuild gives up after this many damaged or missing files
@@ -56,12 +56,12 @@ def rebuild(
 ) -> Point:
     """Create the database `path` with the state at `time_ms`, or with the newest state. Raises: S3Error.
 
-    The database appears only when it is complete. Unless `is_read_only`, its first server takes over the cold tier,
+    The database appears only when it is complete. Unless `is_read_only`, its first server claims the cold tier,
     provided that nothing has been shipped there in the meantime. `is_held` is as for `restored_notes`.
     """
     marker = read_marker(cold)
     files = cold.files()
-    token = "" if is_read_only else takeover_token(cold, marker, files)
+    token = "" if is_read_only else claim_token(cold, marker, files)
     timeline, position = _target(cold, followed(marker, files), time_ms)
     if marker is None or all(file.timeline != marker.timeline for file in files):
         report(f"identity.json names no timeline that has files, so this is the state of the timeline {timeline}")

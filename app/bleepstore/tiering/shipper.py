@@ -32,7 +32,7 @@ class Shipper:
         try:
             if not self.is_owner:
                 self._shipped.clear()
-                tier.ownership.take_over()
+                tier.ownership.claim()
                 self.is_owner = True
             state = tier.log.state()
             if state.next_timeline or state.fence:
@@ -82,7 +82,7 @@ class Shipper:
             self._shipped.add(blob.ref)
 
     def _advance(self, state: State, hwm: int) -> None:
-        # This check follows the upload. Otherwise a server could take over in between, and never see the file.
+        # This check follows the upload. Otherwise a server could claim it in between, and never see the file.
         self._tier.ownership.require(state.timeline)
         if not self._tier.log.swap(state, hwm=hwm):
             raise Overtaken

@@ -67,7 +67,7 @@ def run(tier: Tier, finishing: threading.Event, lease: Lease) -> None:
 
 
 def _read_once(tier: Tier, finishing: threading.Event) -> None:
-    """End a new store's wait for its cold tier. On a server that ships, the shipper's takeover does that."""
+    """End a new store's wait for its cold tier. On a server that ships, the shipper's claim does that."""
     failures = 0
     while not finishing.is_set():
         try:

@@ -31,7 +31,7 @@ def adopt_at_start(config: Config, store: Store) -> None:
 def adopt_if_new(store: Store) -> None:
     """Give the rule to a store that has no buckets and has never been served. Call this before its session begins."""
     metadata = store.metadata
-    if properties.SESSION.text(metadata) and metadata.name != "memory":
+    if properties.SESSION.text(metadata) and not metadata.is_volatile:
         return
     if not (store.mode.refusal(Effect.CHANGE) or any(iterate.bucket_names(metadata))):
         properties.SLASHES.update(metadata, lambda _: MINIO)

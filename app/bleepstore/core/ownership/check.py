@@ -238,7 +238,7 @@ class OwnershipCheck:
         return self._adopted(location, token_of(marker.place, marker.store), marker.place, _last_seen(marker))
 
     def _adopted(self, location: StorageLocation, token: str, location_id: str, last_seen: str) -> Claim:
-        """Allow this store to take over a storage location that holds unknown blobs, if the operator has approved.
+        """Allow this store to claim a storage location that holds unknown blobs, if the operator has approved.
 
         The operator approves by starting the server with `--storage.adopt` set to the value of `token`.
 

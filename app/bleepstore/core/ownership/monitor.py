@@ -14,7 +14,7 @@ heartbeat at startup and then every 20 s (every five minutes on a storage servic
 In both cases the location is still served, but deletes are suspended until the operator resumes them. Log events and
 stored fields call such a location "unsettled".
 
-When a server takes over a location, the previous server may still be running and would then overwrite the marker. The
+When a server claims a location, the previous server may still be running and would then overwrite the marker. The
 new server therefore deletes nothing until HEARTBEATS_MIN heartbeats have shown that its marker was not overwritten.
 
 Metadata in a database server can also be rolled back while BleepStore runs. Every worker checks for that in `tick()`.
@@ -61,7 +61,7 @@ _log = getLogger("bleepstore.places")
 class OwnershipMonitor:
     """Checks that this store owns the locations that hold its blobs, and suspends deletes if ownership is in doubt.
 
-    Each process has its own monitor. Only `add()` and `forbid_takeover()` may be called
+    Each process has its own monitor. Only `add()` and `forbid_claims()` may be called
     before the metadata is open.
 
     The constructor's parameters include:
@@ -97,7 +97,7 @@ class OwnershipMonitor:
         self._adopt = adopt
         self._now_ms = now_ms
         self._monotonic = monotonic
-        self._may_take_over = True
+        self._may_claim = True
         self._locations: dict[str, StorageLocation] = {}
         self._results: dict[str, tuple[float, str | None]] = {}  # by backend: expiry time and result of `rejection`
         self._due_s: dict[str, float] = {}  # when each location's next heartbeat is due
@@ -112,13 +112,13 @@ class OwnershipMonitor:
         """
         self._locations[name] = StorageLocation(name, storage, location, why_read_only)
 
-    def forbid_takeover(self) -> None:
+    def forbid_claims(self) -> None:
         """Prevent this process from taking ownership of any storage location.
 
         Commands that run alongside the server call this method. Their configuration may differ from the server's, so
-        they could otherwise take over a location that the server does not use.
+        they could otherwise claim a location that the server does not use.
         """
-        self._may_take_over = False
+        self._may_claim = False
 
     # -- startup ---------------------------------------------------------------------------------------------------
 
@@ -127,7 +127,7 @@ class OwnershipMonitor:
 
         Return the error for each unusable location, by backend name.
 
-        Local locations are taken over immediately. Remote ones are usually taken over later, by `heartbeat()`.
+        Local locations are claimed immediately. Remote ones are usually claimed later, by `heartbeat()`.
 
         Raises: PlaceForeign if another running server uses the same metadata but not this server's blob directories.
         """
@@ -164,7 +164,7 @@ class OwnershipMonitor:
 
         def attempt(name: str) -> None:
             try:
-                self.take_over(name)
+                self.claim(name)
             except PlaceUnavailable as error:
                 errors[name] = error
             except S3Error as error:
@@ -174,7 +174,7 @@ class OwnershipMonitor:
             if location.storage.threads is runtime.DISK:
                 attempt(name)
             elif self._markers.record(name) is None:
-                # Contact a remote backend now only if the metadata has no record of it yet. `heartbeat()` takes over
+                # Contact a remote backend now only if the metadata has no record of it yet. `heartbeat()` claims
                 # the other remote backends once they respond.
                 run_all([Job(partial(attempt, name))], FIRST_CONTACT_MAX_S)
         return dict(errors)  # a copy, because a slow service's thread may still add to the original
@@ -190,7 +190,7 @@ class OwnershipMonitor:
                     errors[name] = error
         return errors
 
-    def take_over(self, name: str) -> None:
+    def claim(self, name: str) -> None:
         """Check that a backend's storage belongs to this store, and record that this server is now using it.
 
         The server's session id is written to the ownership marker, a small document that is kept with the blobs.
@@ -216,9 +216,9 @@ class OwnershipMonitor:
         claim = self._decide(location, record)
         if claim is None or location.why_read_only():
             return
-        if record is not None and claim.location_id == record.place and not self._may_take_over:
+        if record is not None and claim.location_id == record.place and not self._may_claim:
             return
-        if not self._may_take_over:
+        if not self._may_claim:
             raise PlaceUnavailable(
                 f"The storage backend {name} is not the one that the server uses.",
                 f"no server has used {location.address} as the backend {name} with this metadata. After an import or a "
@@ -331,7 +331,7 @@ class OwnershipMonitor:
                 if not self.why_read_only() and self.upkeep.keep(lease, 1.5 * LEASE_EVERY_S).is_held:
                     self.heartbeat()
             except Exception as error:
-                # This loop must not end. If another server takes over a location meanwhile, the next heartbeat detects
+                # This loop must not end. If another server claims a location meanwhile, the next heartbeat detects
                 # it.
                 _log.warning("places.failed", extra={"error": type(error).__name__}, exc_info=True)
             self._sleep(LEASE_EVERY_S)
@@ -400,7 +400,7 @@ class OwnershipMonitor:
     def _heartbeat(self, location: StorageLocation) -> None:
         record, marker = self._markers.record(location.name), self._markers.read_marker(location)
         if record is None or marker is None or record.session != self._markers.run().session:
-            self.take_over(location.name)
+            self.claim(location.name)
             return
         is_ours = (marker.place, marker.store) == (record.place, self._markers.store_id())
         is_last = is_ours and marker.session == record.session  # this session was the last to write the marker
@@ -424,7 +424,7 @@ class OwnershipMonitor:
         with self._renewals.writing(location.name, record.session) as ticks:
             self._markers.write(location, record, beats=beats, is_disputed=is_disputed, ticks=ticks)
 
-    # -- taking over locations -------------------------------------------------------------------------------------
+    # -- claiming locations ----------------------------------------------------------------------------------------
 
     def _claim(self, location: StorageLocation, old: OwnershipRecord | None, claim: Claim) -> None:
         if old is not None and claim.location_id == old.place and not claim.suspension:

@@ -75,7 +75,7 @@ def run(tier: Tier, finishing: threading.Event, node: str, prepare: Callable[[],
 
 
 class _Recounts:
-    """Compares the disks with the list of hot blobs: after a takeover, when a disk returns, and from time to time."""
+    """Compares the disks with the list of hot blobs: after a claim, when a disk returns, and from time to time."""
 
     def __init__(self, tier: Tier, lease: NodeLease) -> None:
         assert isinstance(tier.hot, HotPool)
