@@ -10,6 +10,7 @@ import importlib
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol, cast, runtime_checkable
 
+from bleepstore.config.checks.backends import config_of
 from bleepstore.config.kinds import ConfigError
 from bleepstore.util.frozen import frozen_dataclass
 
@@ -115,8 +116,6 @@ def object_storages(
 
 
 def _named(backend: Backend, config: Config) -> ObjectStorage:
-    from bleepstore.config.checks.backends import config_of
-
     setting = f"storage.backends: {backend.name}"
     plugin = _load(setting, STORAGE_GROUP, OBJECT_STORAGES, backend.kind)
     try:

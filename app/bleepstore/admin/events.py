@@ -10,13 +10,18 @@ import flask
 
 from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.errors import NotFound
+from bleepstore.config.values.queue_target import target_of
 from bleepstore.core.feed import descriptions, status, subscriptions
 from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import shown
+from bleepstore.events.notifications import config, targets
+from bleepstore.events.notifications.refused import messages_of
 from bleepstore.events.queue import CONSUMER, backlog, dead_letters
+from bleepstore.events.queue.broker import Broker
 from bleepstore.events.queue.envelope import envelopes, source_of
+from bleepstore.events.targets.base import TargetError
 
 if TYPE_CHECKING:
     from bleepstore.config.values.targets import TargetSettings
@@ -117,10 +122,6 @@ def list_dead_letters() -> dict[str, Any]:
 @bp.post("/dead-letters/<position>/resend")
 @allowed(Effect.WRITE | Effect.SEND, "admin:ResendEvents")
 def resend_dead_letter(position: str) -> tuple[str, int]:
-    from bleepstore.events.notifications.refused import messages_of
-    from bleepstore.events.queue.broker import Broker
-    from bleepstore.events.targets.base import TargetError
-
     consumer, letter = _letter(position)
     try:
         with closing(Broker(_target_of(consumer))) as broker:
@@ -159,9 +160,6 @@ def _letter(text: str) -> tuple[str, dead_letters.DeadLetter]:
 
 
 def _target_of(consumer: str) -> TargetSettings:
-    from bleepstore.config.values.queue_target import target_of
-    from bleepstore.events.notifications import config, targets
-
     if consumer == CONSUMER:
         if not (queue := call().server.config.queue).enabled:
             raise NotFound("This server has no broker: queue.enabled is off.")

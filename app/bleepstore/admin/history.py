@@ -15,13 +15,13 @@ from bleepstore.core.mode import Effect
 from bleepstore.domain import past_times
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.identity_errors import ValidationError
+from bleepstore.history import jobs
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.history import commands, jobs
+    from bleepstore.history import commands
 else:
     commands = LazyModule("bleepstore.history.commands")
-    jobs = LazyModule("bleepstore.history.jobs")
 
 bp = flask.Blueprint("history", __name__)
 

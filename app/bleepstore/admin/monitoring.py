@@ -17,6 +17,7 @@ from bleepstore.admin import origins
 from bleepstore.admin.call import allowed, call, date
 from bleepstore.admin.errors import NotFound
 from bleepstore.backup import schedule
+from bleepstore.cluster.node.state import Refusal
 from bleepstore.cluster.status.reader import StatusReader
 from bleepstore.config.display import shown
 from bleepstore.config.paths.description import describe_locations
@@ -98,8 +99,6 @@ def get_storage_status() -> dict[str, Any]:
     store = call().store
     status = {"parts": parts, "metadata_files": dict(store.metadata.file_bytes())}
     if read_status := store.features.get(StatusReader):
-        from bleepstore.cluster.node.state import Refusal
-
         with suppress(Refusal, ServiceUnavailable):  # `parts` reports the outage
             status["pool"] = read_status()["storage"]
     return status

@@ -12,23 +12,16 @@ from bleepstore.config.paths.description import origin_location
 from bleepstore.core import lookup
 from bleepstore.core.buckets.crud import BucketSpec
 from bleepstore.core.mode import Effect
+from bleepstore.domain.config import origins as attachments
 from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.errors import NoSuchBucket
-from bleepstore.util.lazy_import import LazyModule
+from bleepstore.origins import commands, report, status
+from bleepstore.s3.access import denials
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from bleepstore.domain.config import origins as attachments
     from bleepstore.domain.types import Bucket
-    from bleepstore.origins import commands, report, status
-    from bleepstore.s3.access import denials
-else:
-    attachments = LazyModule("bleepstore.domain.config.origins")
-    commands = LazyModule("bleepstore.origins.commands")
-    denials = LazyModule("bleepstore.s3.access.denials")
-    report = LazyModule("bleepstore.origins.report")
-    status = LazyModule("bleepstore.origins.status")
 
 bp = flask.Blueprint("origins", __name__)
 

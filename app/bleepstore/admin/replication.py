@@ -9,14 +9,10 @@ import flask
 from bleepstore.admin.call import allowed, call, date
 from bleepstore.core import lookup
 from bleepstore.core.mode import Effect
-from bleepstore.util.lazy_import import LazyModule
+from bleepstore.replication import status, targets
 
 if TYPE_CHECKING:
     from bleepstore.core.replication_progress import Scan
-    from bleepstore.replication import status, targets
-else:
-    status = LazyModule("bleepstore.replication.status")
-    targets = LazyModule("bleepstore.replication.targets")
 
 bp = flask.Blueprint("replication", __name__)
 

@@ -14,6 +14,7 @@ from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import shown
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Tags
+from bleepstore.s3.access import policy_context
 from bleepstore.s3.request import S3Request
 
 PARAMETERS_MAX = 1_000
@@ -144,8 +145,6 @@ class Call:
             return caller.is_root
 
         def values(name: str) -> tuple[str, ...] | None:
-            from bleepstore.s3.access import policy_context
-
             return keys.get(name.lower()) or policy_context.value(self.request, name, None)
 
         return bool(caller.member.may(caller, action, arn, values))

@@ -19,6 +19,7 @@ from bleepstore.domain.identity_errors import ExpiredIdentityToken, IDPCommunica
 from bleepstore.domain.openid import WELL_KNOWN, OpenId
 from bleepstore.domain.policy.model import PROVIDER
 from bleepstore.runtime import paced
+from bleepstore.util import extras
 
 TOKEN_MAX_CHARS: Final = 100_000  # AWS allows 20,000, which is too few for 200 groups with long names
 REASON_MAX_CHARS: Final = 300  # limits the logged rejection reason, which may quote the token's header
@@ -103,8 +104,6 @@ def verify(token: str, identities: Identities) -> WebIdentity:
     try:
         from joserfc.errors import ExpiredTokenError, JoseError
     except ImportError:
-        from bleepstore.util import extras
-
         raise S3NotImplemented(extras.report_to_client("Single sign-on", "oidc")) from None
     token = token.strip()  # SDKs send the token file including its trailing newline
     if len(token) > TOKEN_MAX_CHARS:

@@ -8,13 +8,14 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.domain.errors import AccessDenied, S3Error
 from bleepstore.domain.identities import SESSION_ARN_PREFIX, Role
 from bleepstore.domain.identity_errors import InvalidIdentityToken, ValidationError
 from bleepstore.domain.names import ACCOUNT_ID, account_id_of
 from bleepstore.domain.xml_text import element
+from bleepstore.iam import openid
 from bleepstore.iam.call import Call
 from bleepstore.iam.sts_sessions import (
     DAY_S,
@@ -32,12 +33,6 @@ from bleepstore.iam.sts_sessions import (
     tags_of_token,
 )
 from bleepstore.iam.sts_trust import log_denial, may_assume, may_federate, warn_of_useless_session
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.iam import openid
-else:
-    openid = LazyModule("bleepstore.iam.openid")
 
 _ROLE_ARN = re.compile(r"arn:aws[a-z-]*:iam::([0-9]*):role/(?:[!-~]*/)?([\w+=,.@-]+)", re.ASCII)
 _SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)

@@ -25,6 +25,7 @@ from bleepstore.domain.names import shown
 from bleepstore.domain.xml_text import element
 from bleepstore.iam.actions import ACTIONS
 from bleepstore.iam.call import Call, InvalidAction, MissingAuthenticationToken, read_parameters
+from bleepstore.iam.unsupported import UNSUPPORTED
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, Target
 from bleepstore.s3.routing.routed import Incoming, Routed
@@ -76,8 +77,6 @@ def _dispatch(request: S3Request) -> S3Response:
     name = parameters.get("Action", "")
     action = ACTIONS.get(name)
     if action is None:
-        from bleepstore.iam.unsupported import UNSUPPORTED
-
         if name in UNSUPPORTED:
             raise S3NotImplemented(f"This server does not have the action {name}.")
         raise InvalidAction(f"Could not find operation {shown(name)} for this service.")

@@ -20,6 +20,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from bleepstore.config.kinds import ConfigError
+from bleepstore.util import extras
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:
@@ -54,8 +55,6 @@ class Traces:
             import opentelemetry.exporter.otlp.proto.http.trace_exporter
             import opentelemetry.sdk.trace.export  # noqa: F401
         except ImportError:
-            from bleepstore.util import extras
-
             raise ConfigError(extras.needs("observability.traces_endpoint_url", "traces")) from None
         self._endpoint = endpoint
         self._sample_ratio = sample_ratio

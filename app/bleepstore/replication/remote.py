@@ -7,7 +7,7 @@ from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.auth.canonical import encode_path
 from bleepstore.core.store import Store
@@ -19,18 +19,12 @@ from bleepstore.domain.errors import NoSuchUpload
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import NULL_VERSION, Bucket, Tags, Version
 from bleepstore.metadata import properties
-from bleepstore.replication import headers, pieces
+from bleepstore.replication import headers, origin_check, pieces
 from bleepstore.replication.destination import Destination, Found, lock_for
 from bleepstore.replication.headers import Headers
 from bleepstore.replication.pieces import Piece
 from bleepstore.s3_client.client import Client, Pairs, Response
 from bleepstore.s3_client.errors import Rejected, Unavailable
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.replication import origin_check
-else:
-    origin_check = LazyModule("bleepstore.replication.origin_check")
 
 ORIGINS_CHECKED_EVERY_S: Final = 30.0  # and after each of the operator's commands for an origin
 VERSION_ID: Final = "x-amz-version-id"

@@ -23,6 +23,7 @@ from bleepstore.domain.types import Bucket
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import attempts_at
+from bleepstore.replication import origin_check
 from bleepstore.replication.remote import probe
 from bleepstore.replication.settings import ReplicationSettings
 from bleepstore.s3_client.client import Client
@@ -87,8 +88,6 @@ def check_rule(target: Target, rule: Rule) -> None:
 def require_no_origin(store: Store, target: Target) -> None:
     """Check a target's address, without calling it. Raises: InvalidRequest."""
     if properties.ORIGINS_CHANGED.text(store.metadata):
-        from bleepstore.replication import origin_check
-
         try:
             origin_check.require_no_origin(store, target.endpoint, target.bucket)
         except Rejected as error:

@@ -19,6 +19,7 @@ from bleepstore.select import processes
 from bleepstore.select.processes import Queries
 from bleepstore.select.protocol import HEADER, PAYLOAD_MAX_BYTES, RANGE, Frame
 from bleepstore.select.query import Query
+from bleepstore.util import extras
 
 SLOT_WAIT_MAX_S: Final = 10.0
 STATUS_WAIT_MAX_S: Final = 15.0  # the response begins after the first batch, or after this time
@@ -52,8 +53,6 @@ def run(
     Raises: S3NotImplemented, SlowDown, the errors of S3 Select, and those of the two callbacks.
     """
     if not _is_installed():
-        from bleepstore.util import extras
-
         raise errors.S3NotImplemented(extras.report_to_client("S3 Select", "select"))
     with _slot(store), closing(_Object(open_range)) as content:
         timeout_s = store.features[Queries].limits.timeout_s

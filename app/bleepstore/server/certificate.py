@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import ConfigError, errors_in
 from bleepstore.server.listeners import METRICS
+from bleepstore.util import pem
 from bleepstore.util.text_files import read_bytes
 
 if TYPE_CHECKING:
@@ -118,8 +119,6 @@ class Certificate:
     def _load(self, *, is_open: bool) -> SSLContext:
         import ssl
 
-        from bleepstore.util import pem
-
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.options |= ssl.OP_NO_RENEGOTIATION  # so that a read never has to wait for a write, or the reverse
         # A client that has shut down its sending side still gets its response. HTTP's framing reveals truncation.
@@ -142,8 +141,6 @@ def names_in(content: bytes) -> list[str]:
     """Return the DNS names of a file's first certificate, in lower case. An unreadable certificate has none."""
     from cryptography import x509
 
-    from bleepstore.util import pem
-
     try:
         extensions = x509.load_pem_x509_certificate(pem.certificates(content).encode()).extensions
         names = extensions.get_extension_for_class(x509.SubjectAlternativeName).value
@@ -154,8 +151,6 @@ def names_in(content: bytes) -> list[str]:
 
 def client_cas(content: bytes, path: str = "the file") -> str:
     """Return the certificates in the content of `server.tls.client_ca_file`, as PEM. Raises: ConfigError."""
-    from bleepstore.util import pem
-
     subject = f"server.tls.client_ca_file: {path}"
     try:
         text = pem.certificates(content)

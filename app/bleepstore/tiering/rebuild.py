@@ -21,7 +21,7 @@ from bleepstore.metadata.system_property import Transfer
 from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier, reason_of, rereading
 from bleepstore.tiering.history import CHECKPOINT, SEGMENT, Gap, LogFile, Replay, route
 from bleepstore.tiering.log import Commit
-from bleepstore.tiering.ownership import READ_ONLY, read_marker, claim_token
+from bleepstore.tiering.ownership import READ_ONLY, claim_token, read_marker
 from bleepstore.tiering.timelines import followed
 
 DETOURS_MAX: Final = 10  # a rebuild gives up after this many damaged or missing files

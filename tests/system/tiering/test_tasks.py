@@ -107,7 +107,7 @@ def test_a_rebuild_follows_the_marker_past_a_rival_that_sorts_later(scene, machi
         early.flush()
     time_ms = scene.clock()
     if moment != "running":
-        machine.tier.ownership.take_over()
+        machine.tier.ownership.claim()
     if moment == "killed in a restart":
         del scene.service.objects[scene.names(".fork")[0]]
     assert scene.rebuilt().contents() == scene.rebuilt("by time", time_ms).contents() == {"a": b"confirmed"}

@@ -2,18 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from bleepstore.admin.minio.call import BadRequest, Call, Fields, NoSuchOperation, json_response, no_content
 from bleepstore.core import lookup
+from bleepstore.replication import status, targets
 from bleepstore.s3.request import S3Response
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.replication import status, targets
-else:
-    status = LazyModule("bleepstore.replication.status")
-    targets = LazyModule("bleepstore.replication.targets")
 
 
 def put(call: Call) -> S3Response:

@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.admin.state_file.sections import Field, InvalidState, Omitted
 from bleepstore.admin.state_file.workspace import Workspace
 from bleepstore.config.state_file.schema import Entry
 from bleepstore.core.buckets.crud import BucketSpec
 from bleepstore.domain.config.origins import Copy, State, attachment_of
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.origins import commands
-else:
-    commands = LazyModule("bleepstore.origins.commands")
+from bleepstore.origins import commands
 
 
 def attach(space: Workspace, spec: BucketSpec, value: Entry) -> None:

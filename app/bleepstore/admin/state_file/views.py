@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import flask
 
 from bleepstore.admin.call import allowed, call
+from bleepstore.admin.state_file import bodies
 from bleepstore.core.mode import Effect
 from bleepstore.metadata import properties
 
@@ -71,6 +72,4 @@ def _workspace() -> Workspace:
 
 def _unsorted(document: object) -> flask.Response:
     """Flask would sort the keys, but an entry is easier to read if it begins with its name."""
-    from bleepstore.admin.state_file import bodies
-
     return flask.Response(bodies.offload(bodies.encoded, document), mimetype="application/json")

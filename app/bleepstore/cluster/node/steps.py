@@ -37,6 +37,7 @@ from bleepstore.storage.local import files
 from bleepstore.storage.peers.errors import PeerUnavailable, RemoteError
 from bleepstore.storage.peers.handshake import Identity
 from bleepstore.storage.peers.server import PeerServer
+from bleepstore.tiering.raft.read_check import last_error
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:
@@ -158,8 +159,6 @@ class ClusterNode:
         return may_skip and voter is not None and voter.is_skipping()
 
     def _read_cold_tier_error(self) -> None:
-        from bleepstore.tiering.raft.read_check import last_error
-
         self._cold_tier_error = last_error(self._directory)
 
     def _withdraw(self) -> None:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from bleepstore.healing.metrics import pool_metrics
 from bleepstore.observe.metrics.store_collector import Samples, collect_or_skip, gauge
 from bleepstore.storage.erasure.pool import Pool
+from bleepstore.storage.erasure.writer import plan_for
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -56,8 +57,6 @@ def _available(is_available: bool) -> Metric:
 
 def _accepts_blobs(pool: PoolStatus) -> bool:
     """Return whether enough disks answer for a write. Full disks count, because they have their own metrics."""
-    from bleepstore.storage.erasure.writer import plan_for
-
     usable = {each.member.id for each in pool.disks if each.state is not None and each.condition != "draining"}
     members = {each for each in pool.layout.disks if each.id in usable}
     return any(plan_for(pool.layout, number, members) for number in range(len(pool.layout.sets)))

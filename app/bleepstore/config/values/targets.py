@@ -27,6 +27,7 @@ from bleepstore.config.kinds import (
     without_logins,
 )
 from bleepstore.config.paths.relative import FilePath
+from bleepstore.util import extras
 from bleepstore.util.text_files import read_bytes, read_secret
 from bleepstore.util.tls_client import tls_context
 
@@ -292,8 +293,6 @@ def missing_package(type_name: str) -> str | None:
     _, _, module, extra = TYPES[type_name]
     if not module or find_spec(module):
         return None
-    from bleepstore.util import extras
-
     return extras.needs(type_name, extra)
 
 

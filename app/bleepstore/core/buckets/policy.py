@@ -16,6 +16,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import AccessDenied, MalformedPolicy, NoSuchBucketPolicy
 from bleepstore.domain.names import new_op_id
+from bleepstore.domain.policy.conditions import Malformed
 from bleepstore.domain.types import Bucket
 from bleepstore.runtime import Yielder
 from bleepstore.util.text_files import decoded
@@ -49,7 +50,6 @@ def put_policy(store: Store, bucket: Bucket, document: bytes, *, keeps_principal
     Raises: MalformedPolicy, NoSuchBucket, AccessDenied (the policy is public and the bucket blocks public policies).
     """
     from bleepstore.core.identities import bindings  # imported here because most servers have no policy
-    from bleepstore.domain.policy.conditions import Malformed
     from bleepstore.domain.policy.parser import load
 
     old = None
@@ -77,7 +77,6 @@ def put_policy(store: Store, bucket: Bucket, document: bytes, *, keeps_principal
 
 def check_policy(store: Store, bucket: Bucket, document: bytes, kept: frozenset[str] = frozenset()) -> str:
     """Return the text to store. The names in `kept` need not exist. Raises: MalformedPolicy."""
-    from bleepstore.domain.policy.conditions import Malformed
     from bleepstore.domain.policy.parser import check_syntax, parse
 
     def is_known(name: str) -> bool:

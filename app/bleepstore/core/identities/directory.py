@@ -11,12 +11,13 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property
 from sys import getsizeof
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final, TypeVar
 
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.auth.credentials import Credential
-from bleepstore.core.identities import sessions
+from bleepstore.core.identities import sessions, stamps
+from bleepstore.core.identities.issuers import Issuers
 from bleepstore.core.identities.records import Records
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.core.identities.sessions import Session, Ties
@@ -45,14 +46,7 @@ from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.observe.identity_log import IdentityLog, log_identity
 from bleepstore.runtime import paced
-from bleepstore.util.lazy_import import LazyModule
 from bleepstore.util.sized_cache import PARSED_BYTES_PER_CHAR, Shared, SizedCache
-
-if TYPE_CHECKING:
-    from bleepstore.core.identities import stamps
-    from bleepstore.core.identities.issuers import Issuers
-else:
-    stamps = LazyModule("bleepstore.core.identities.stamps")
 
 CACHED_MAX_BYTES: Final = 128 << 20  # the cached credentials of a process, with their policies
 CREDENTIAL_BYTES: Final = 4_096  # one of them, without its session token and its policies
@@ -97,8 +91,6 @@ class Identities(Records):
     @cached_property
     def issuers(self) -> Issuers:
         """The cache of identity providers' public keys."""
-        from bleepstore.core.identities.issuers import Issuers
-
         return Issuers(configured=self.openid)
 
     def prepare(self) -> None:

@@ -6,8 +6,9 @@ import json
 import zlib
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, field, replace
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
+from bleepstore.core.identities import memberships
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.errors import InvalidToken
 from bleepstore.domain.identities import SESSION_KEY_PREFIX, AccessKey, frozen, new_secret, random_id
@@ -16,12 +17,6 @@ from bleepstore.domain.principals import PolicyLimits
 from bleepstore.domain.types import Tags
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.core.identities import memberships
-else:
-    memberships = LazyModule("bleepstore.core.identities.memberships")
 
 TOKEN_MAX_CHARS: Final = 8_168  # together with "X-Amz-Security-Token: ", this reaches the header limit of 8,190 bytes
 PLAIN_MAX_CHARS: Final = 6_000  # a longer token is compressed, to leave room in a presigned URL

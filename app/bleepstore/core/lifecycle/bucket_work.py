@@ -10,14 +10,18 @@ import logging
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from bleepstore import runtime
-from bleepstore.core import iterate
+from bleepstore.core import iterate, replication_progress as progress
+from bleepstore.core.access_logs import config as access_logs
 from bleepstore.core.feed.describe import op_id, removal_op_id
+from bleepstore.core.lifecycle import transitions
 from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS, Scan
 from bleepstore.core.lifecycle.rules import Evaluation, LifecycleReport, evaluate, versions_of, written_here_ms
+from bleepstore.core.maintenance import move_copy
 from bleepstore.core.store import Store
+from bleepstore.domain.config import replication
 from bleepstore.domain.config.lifecycle import (
     DOCUMENT,
     Action,
@@ -40,20 +44,6 @@ from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Premise, Removal, Removed, Version, Versioning
 from bleepstore.metadata import properties
 from bleepstore.metadata.features.lifecycle import Reminder
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.core import replication_progress as progress
-    from bleepstore.core.access_logs import config as access_logs
-    from bleepstore.core.lifecycle import transitions
-    from bleepstore.core.maintenance import move_copy
-    from bleepstore.domain.config import replication
-else:
-    transitions = LazyModule("bleepstore.core.lifecycle.transitions")
-    move_copy = LazyModule("bleepstore.core.maintenance.move_copy")
-    progress = LazyModule("bleepstore.core.replication_progress")
-    access_logs = LazyModule("bleepstore.core.access_logs.config")
-    replication = LazyModule("bleepstore.domain.config.replication")
 
 VERSIONS_PAGE: Final = 1_000
 REMOVALS_MAX: Final = 30  # per batch

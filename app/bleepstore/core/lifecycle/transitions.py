@@ -19,6 +19,7 @@ from bleepstore.core.integrity.expected import Problem
 from bleepstore.core.lookup import origin_rules
 from bleepstore.core.maintenance.move_copy import WrongBytes, copy_blob
 from bleepstore.core.maintenance.move_rows import Rows
+from bleepstore.core.maintenance.own_parts import with_own_parts
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import due_after
 from bleepstore.domain.errors import (
@@ -118,8 +119,6 @@ def _move(store: Store, version: Version, target: ObjectStorage, attributes: Att
 
     Raises: VersionChanged if the version has changed since the lifecycle rules were evaluated.
     """
-    from bleepstore.core.maintenance.own_parts import with_own_parts  # imported lazily: most servers move nothing
-
     if version.content.origin_ref:
         version = _copied_in(store, version)
     version = with_own_parts(store, version, target)

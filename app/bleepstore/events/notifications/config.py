@@ -19,6 +19,7 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
 from bleepstore.events.notifications import records, targets
 from bleepstore.events.targets.base import Message, TargetError
+from bleepstore.events.targets.factory import build_target
 
 if TYPE_CHECKING:
     from bleepstore.config.values.targets import TargetSettings
@@ -102,8 +103,6 @@ def _gets_test_event(rule: Rule) -> bool:
 
 
 def _validate(rule: Rule, settings: TargetSettings, test_event: Message | None) -> None:
-    from bleepstore.events.targets.factory import build_target  # imports the settings of all types of target
-
     target = build_target(settings)
     try:
         if test_event is not None:

@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from bleepstore.config.values.targets import parse_target
 from bleepstore.core.store import Store
 from bleepstore.domain.identity_errors import LimitExceeded
 from bleepstore.keys.sealing import WrongKey
@@ -42,8 +43,6 @@ def configured(store: Store) -> Sequence[TargetSettings]:
 
 def available(store: Store) -> list[TargetSettings]:
     """Return the targets of the configuration, and those declared ones that this machine can use."""
-    from bleepstore.config.values.targets import parse_target
-
     found = {each.id: each for each in configured(store)}
     for name, entry in declared(store).items():
         try:

@@ -28,6 +28,7 @@ from bleepstore.domain.names import check_key, new_op_id
 from bleepstore.domain.slashes import require_exact
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.jobs.reports import destinations, status
+from bleepstore.util import extras
 
 BUCKETS_PAGE: Final = 1_000
 ATTEMPTS_MAX: Final = 50  # tools such as Terraform change many configurations of one bucket at the same time
@@ -103,8 +104,6 @@ def request_run(store: Store, bucket: Bucket, kind: Kind, id_: str) -> status.St
 
 def _require_support(destination: Destination) -> None:
     if destination.format == reports.PARQUET and not (find_spec("arro3") and find_spec("arro3.io")):
-        from bleepstore.util import extras
-
         raise S3NotImplemented(extras.report_to_client("Unlike CSV, Parquet", "parquet"))
 
 

@@ -29,7 +29,7 @@ from bleepstore.metadata.rqlite.cache import LIFETIME_S, CachedReads, RecentRead
 from bleepstore.metadata.rqlite.client import Query, RqliteClient, StatementFailed, rows_in
 from bleepstore.metadata.rqlite.keys import recover_keys
 from bleepstore.metadata.rqlite.machine import MachineReads, is_shared
-from bleepstore.metadata.sql import scans, triggers
+from bleepstore.metadata.sql import scans, triggers, verify
 from bleepstore.metadata.sql.constraint_errors import rejection_in
 from bleepstore.metadata.sql.execution import PublishRequest, Request
 from bleepstore.metadata.sql.generations import COUNTERS
@@ -370,8 +370,6 @@ class RqliteStore(RemoteSqlStore):
         return rows
 
     def verify(self) -> Sequence[str]:
-        from bleepstore.metadata.sql import verify
-
         self.suspect_damage()  # the rows below come only from the leader
         return verify.problems_of_rows(self.query)
 

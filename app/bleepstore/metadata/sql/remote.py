@@ -38,6 +38,7 @@ from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
 from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Mutation, Outcome, Params, Step
 from bleepstore.metadata.sql.operations import Done, Refused, Statement
 from bleepstore.metadata.sql.params import Named
+from bleepstore.metadata.sql.schema import MIGRATIONS
 from bleepstore.metadata.sql.store import SqlStore
 from bleepstore.metadata.sql.triggers import View
 from bleepstore.metadata.threads import THREADS_MAX, WAIT_MAX_S
@@ -282,8 +283,6 @@ def _width(sql: str) -> int:
     """Return the number of columns of a query."""
     import apsw
     import apsw.ext
-
-    from bleepstore.metadata.sql.schema import MIGRATIONS
 
     connection = apsw.Connection(":memory:")
     for migration in MIGRATIONS:

@@ -15,6 +15,7 @@ from time import monotonic
 
 from bleepstore.domain.errors import BadRequest
 from bleepstore.s3.outcome import over_tls
+from bleepstore.server import local_probe
 from bleepstore.server.http.connection import READABLE, WRITABLE, Connection
 from bleepstore.server.http.tls_transport import TlsTransport
 from bleepstore.server.http.transport import Transport
@@ -96,8 +97,6 @@ class SecureConnection(Connection):
     # -- in a pooled greenlet ------------------------------------------------------------------------------------
 
     def _answer_plain_http(self) -> None:
-        from bleepstore.server import local_probe
-
         if not local_probe.answer(self._sock, self._service.application, self._base_environ):
             self._reject(BadRequest("This port speaks HTTPS."), "", "/")
         self._linger()

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 from bleepstore.config.kinds import ConfigError
 from bleepstore.storage.erasure import isa_l, memory
 from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
-from bleepstore.util import syscalls
+from bleepstore.util import extras, syscalls
 
 if TYPE_CHECKING:
     from pyeclib.ec_iface import ECDriver
@@ -144,8 +144,6 @@ def _driver(code: Code) -> ECDriver:
     try:
         from pyeclib.ec_iface import ECDriver, ECDriverError
     except ImportError as error:
-        from bleepstore.util import extras
-
         if not syscalls.IS_LINUX:
             raise ConfigError(f"storage.erasure: the code {code} needs Linux") from error
         raise ConfigError(extras.needs(f"storage.erasure: the code {code}", "erasure")) from error

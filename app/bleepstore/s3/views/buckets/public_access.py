@@ -2,18 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from bleepstore.core.buckets import public_access
 from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.core.buckets import public_access
-else:
-    public_access = LazyModule("bleepstore.core.buckets.public_access")
 
 bp = S3Blueprint("public_access")
 

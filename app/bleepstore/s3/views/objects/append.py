@@ -20,6 +20,7 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Condition, Version
+from bleepstore.s3.access import stored_headers
 from bleepstore.s3.access.authorize import may, may_compare, policies_apply
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.parsing.encryption import PREFIX, key_of, written_headers
@@ -34,9 +35,7 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.objects import appends
-    from bleepstore.s3.access import stored_headers
 else:
-    stored_headers = LazyModule("bleepstore.s3.access.stored_headers")
     appends = LazyModule("bleepstore.core.objects.appends")
 
 _OFFSET_DIGITS_MAX = 18
