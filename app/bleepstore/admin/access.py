@@ -99,7 +99,10 @@ def _version(bucket: Bucket, key: str) -> Version:
     found = lookup.version(call().store, bucket.name, key, None).version
     if found is not None and not found.is_delete_marker:
         return found
-    return Version(bucket.name, key, "null", 0, True, False, bucket.owner_id, 0)
+    return Version(
+        bucket=bucket.name, key=key, version_id="null", sequence=0, is_current=True, is_delete_marker=False,
+        owner_id=bucket.owner_id, modified_ms=0,
+    )  # fmt: skip
 
 
 def _sources(user: User, bucket: Bucket) -> Iterator[_Source]:

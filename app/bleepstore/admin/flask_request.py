@@ -29,20 +29,12 @@ def current_request(store: Store, proxies: TrustedProxies | None, caller: Princi
     headers, peer, is_secure = request.environ["bleepstore.fields"], request.remote_addr or "", request.is_secure
     raw_path, _, raw_query = request.environ["bleepstore.target"].partition("?")
     return S3Request(
-        request.method,
-        Target(raw_path, raw_query, None, None),
-        parse_query(raw_query),
-        headers,
-        _unavailable,
-        caller,
-        "",
-        _RULE,
-        store,
+        method=request.method, target=Target(raw_path, raw_query, None, None), query=parse_query(raw_query),
+        headers=headers, make_payload=_unavailable, principal=caller, request_id="", rule=_RULE, store=store,
         remote_address=peer if proxies is None else proxies.client(headers, peer),
         is_secure=is_secure if proxies is None else proxies.is_secure(headers, peer, is_secure=is_secure),
-        is_signed=True,
-        protocols=request.environ.get("bleepstore.protocols", PLAIN[1]),
-    )
+        is_signed=True, protocols=request.environ.get("bleepstore.protocols", PLAIN[1]),
+    )  # fmt: skip
 
 
 def _unavailable(*_: object) -> NoReturn:

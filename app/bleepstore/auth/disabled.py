@@ -51,7 +51,13 @@ class DisabledAuthenticator:
         Raises: the same errors as `authenticate()`.
         """
         _, payload, seed, in_query = self.authenticate(method, raw_path, raw_query, headers)
-        return ParsedSignature(None, b"", payload, -math.inf, math.inf, in_query) if seed is None else None
+        return (
+            ParsedSignature(
+                claim=None, text=b"", payload=payload, since_s=-math.inf, until_s=math.inf, is_presigned=in_query
+            )
+            if seed is None
+            else None
+        )
 
     def signature_template(self, _method: str, _headers: Mapping[str, str], _parsed_signature: ParsedSignature) -> None:
         """Return None, because this authenticator parses no signatures.

@@ -98,7 +98,10 @@ class Backup:
                     self._begin("saving the metadata")
                     writer = SnapshotWriter(self._repository, self._scratch, self.report, self.tick)
                     engine = copy.engine or self._store.metadata.name
-                    origin = Origin(owner, engine, moment_ms, self.repository_lock.suffix, run, uncopied, is_scheduled)
+                    origin = Origin(
+                        store=owner, engine=engine, now_ms=moment_ms, suffix=self.repository_lock.suffix, run=run,
+                        uncopied=uncopied, is_scheduled=is_scheduled,
+                    )  # fmt: skip
                     return writer.write(copy, origin, damaged.keys(), has_objects=has_objects)
             finally:
                 self._pin.end()

@@ -124,7 +124,10 @@ def assemble_app(
         from bleepstore.admin.server import Server
 
         health = probes or health_checks(config, store)
-        return Server(config, store, pipeline.authenticator, record, health, proxies, metrics, pipeline.failures)
+        return Server(
+            config=config, store=store, authenticator=pipeline.authenticator, record=record, health=health,
+            proxies=proxies, metrics=metrics, failures=pipeline.failures,
+        )  # fmt: skip
 
     def make_administration() -> Flask:
         from flask import Flask

@@ -152,7 +152,10 @@ def _signed(method: str, path: str, body: bytes | Wire, fields: Fields, service:
         )
     headers += [each for each in request.environ["bleepstore.fields"] if each[0] in _PASSED_ON]
     protocols = request.environ.get("bleepstore.protocols", PLAIN[1])
-    return Incoming(method, path, Headers(headers), body, request.remote_addr or "", request.is_secure, protocols)
+    return Incoming(
+        method=method, raw_target=path, headers=Headers(headers), wire=body, remote_address=request.remote_addr or "",
+        is_secure=request.is_secure, protocols=protocols,
+    )  # fmt: skip
 
 
 def _handle(incoming: Incoming, routed: Routed | None) -> Stream:

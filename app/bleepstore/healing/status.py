@@ -146,7 +146,10 @@ def pool_status(pool: Pool, metadata: MetadataStore | None) -> PoolStatus:
     gone = lost.read(metadata, layout.pool)
     waiting = _waiting(disks, gone)
     has_unreadable = any(tolerance(_layouts(survey, number), number, up) < 0 for number in range(SETS))
-    status = PoolStatus(layout, disks, waiting, has_unreadable, gone, survey, 0, 0)
+    status = PoolStatus(
+        layout=layout, disks=disks, waiting=waiting, has_unreadable=has_unreadable, lost=gone, survey=survey,
+        tolerated=0, tolerated_disks=0,
+    )  # fmt: skip
     if status.doubt:
         return status
     tolerated = partial(_tolerated, survey, up)
@@ -175,7 +178,10 @@ def _ask(pool: Pool, layout: Layout, member: Member) -> DiskStatus:
     try:
         state = disk.state()
         pending = disk.pending() if state.pending else ()
-        return DiskStatus(here, "up", "", state, scrub_state.read(disk, layout.pool), pending)
+        return DiskStatus(
+            member=here, condition="up", reason="", state=state, scrub=scrub_state.read(disk, layout.pool),
+            pending=pending,
+        )  # fmt: skip
     except DiskUnavailable as error:
         moved = {located(pool, each) for each in layout.disks} - {*layout.disks}
         is_taken = any(each.id != here.id and (each.node, each.path) == (here.node, here.path) for each in moved)

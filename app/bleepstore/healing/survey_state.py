@@ -142,7 +142,10 @@ def _loaded(record: records.Record, layout: Layout) -> SurveyState:
         return SurveyState((layout,))
     layouts = tuple(Layout.load(each.encode()) for each in record["layouts"])
     absent, doubted, cursor = tuple(record["absent"]), tuple(record["doubted"]), Cursor(*record["cursor"])
-    state = SurveyState(layouts, record["is_known"], cursor, record["round"], absent, doubted, record["ticks"])
+    state = SurveyState(
+        layouts=layouts, is_known=record["is_known"], cursor=cursor, round=record["round"], absent=absent,
+        doubted=doubted, ticks=record["ticks"],
+    )  # fmt: skip
     state = replace(state, checked=None if record.get("checked") is None else tuple(record["checked"]))
     state = replace(state, beats=record.get("beats", 0))
     return state.awaiting(record.get("awaited", ())).following(layout)

@@ -218,8 +218,9 @@ class Batch(ABC):
         now_ms = self.now_ms()
         writer = self._writer_id
         new = NewVersion(
-            target.name, copy.key, self.version_id(copy.key), copy.owner_id, now_ms, copy.size_bytes, copy.etag,
-            copy.content, attributes, copy.tags, copy.acl, copy.checksum,
+            bucket=target.name, key=copy.key, version_id=self.version_id(copy.key), owner_id=copy.owner_id,
+            created_ms=now_ms, size_bytes=copy.size_bytes, etag=copy.etag, content=copy.content, attributes=attributes,
+            tags=copy.tags, acl=copy.acl, checksum=copy.checksum,
             lock=lock_for_new_object(None, self._lock_configuration, now_ms), encryption=copy.encryption,
             writer=None if writer == copy.owner_id else writer, guard=self.guard(newest),
         )  # fmt: skip

@@ -39,19 +39,11 @@ class Caller(NamedTuple):
     def of(cls, request: S3Request, now_s: int, action: str) -> Caller:
         principal = request.principal
         return cls(
-            principal.name,
-            principal.caller_id,
-            principal.access_key,
-            session_token(request),
-            _epoch(request.store, principal),
-            now_s,
-            request.remote_address,
-            request.user_agent[:USER_AGENT_MAX_CHARS],
-            request.is_secure,
-            request.enforces_access,
-            action,
-            fingerprint(principal),
-        )
+            name=principal.name, id=principal.caller_id, access_key=principal.access_key, token=session_token(request),
+            epoch=_epoch(request.store, principal), verified_s=now_s, address=request.remote_address,
+            user_agent=request.user_agent[:USER_AGENT_MAX_CHARS], is_secure=request.is_secure,
+            is_checked=request.enforces_access, action=action, fingerprint=fingerprint(principal),
+        )  # fmt: skip
 
     def request(self, store: Store, request_id: str) -> S3Request:
         """Return a PutObject request with which to check this caller's permissions.
@@ -60,8 +52,9 @@ class Caller(NamedTuple):
         """
         headers = Headers([("authorization", "AWS4-HMAC-SHA256"), ("user-agent", self.user_agent)])
         request = S3Request(
-            "PUT", Target("", "", None, None), Query(()), headers, _unused, self._principal(store), request_id, _PUT,
-            store, self.address, self.is_secure, is_signed=True, enforces_access=self.is_checked,
+            method="PUT", target=Target("", "", None, None), query=Query(()), headers=headers, make_payload=_unused,
+            principal=self._principal(store), request_id=request_id, rule=_PUT, store=store,
+            remote_address=self.address, is_secure=self.is_secure, is_signed=True, enforces_access=self.is_checked,
         )  # fmt: skip
         member = request.principal.member
         is_allowed = not isinstance(member, IamIdentity) or admin_actions.allow(

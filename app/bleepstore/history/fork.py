@@ -133,13 +133,14 @@ def _remove(store: Store, bucket: Bucket, rows: Sequence[Version]) -> None:
     removals = [
         (
             Removal(
-                bucket.name, row.key, None, "", "", now_ms, guard=Guard(bucket.id, bucket.generation, row.sequence)
+                bucket=bucket.name, key=row.key, version_id=None, marker_id="", owner_id="", created_ms=now_ms,
+                guard=Guard(bucket.id, bucket.generation, row.sequence),
             ),
             None,
             removal_op_id(store, bucket, row.key, None, FORK),
         )
         for row in paced(rows)
-    ]
+    ]  # fmt: skip
     commit_removals(store, removals)
 
 

@@ -84,8 +84,8 @@ class RewindBatch(Batch):
         bucket = self.target
         key = newest.key
         removal = Removal(
-            bucket.name, key, None, self.version_id(key), self.principal.id, self.now_ms(),
-            replication=marker_state(bucket, key), guard=self.guard(newest),
+            bucket=bucket.name, key=key, version_id=None, marker_id=self.version_id(key), owner_id=self.principal.id,
+            created_ms=self.now_ms(), replication=marker_state(bucket, key), guard=self.guard(newest),
         )  # fmt: skip
         return removal, None, removal_op_id(self.store, bucket, key, None, "DeleteObject")
 

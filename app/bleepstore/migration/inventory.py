@@ -91,7 +91,10 @@ class Inventory:
         # The end of its second, so that it goes above the versions that were listed with milliseconds.
         modified_ms = (parse_date(found.get("last-modified", "")) or 0) * 1_000 + 999
         etag, size_bytes = found.get("etag", "").strip('"'), int(found.get("content-length", -1))
-        return Listed(key, found.get("x-amz-version-id", ""), modified_ms, etag, size_bytes, False, not version_id)
+        return Listed(
+            key=key, source_id=found.get("x-amz-version-id", ""), modified_ms=modified_ms, etag=etag,
+            size_bytes=size_bytes, is_marker=False, is_latest=not version_id,
+        )  # fmt: skip
 
     def still_has(self, copy: Listed) -> bool:
         """Return whether the source has the original of a version that it does not list."""

@@ -144,13 +144,7 @@ def _version(item: Item) -> Listed:
         has_customer_key = f"{headers.ENCRYPTION}-customer-algorithm" in found
         encryption = CUSTOMER_KEY if has_customer_key else found.get(headers.ENCRYPTION, "")
     return Listed(
-        item.key,
-        texts.get("VersionId", ""),
-        item.modified_ms,
-        item.etag,
-        item.size_bytes,
-        is_marker,
-        texts.get("IsLatest") != "false",
-        properties,
-        encryption,
-    )
+        key=item.key, source_id=texts.get("VersionId", ""), modified_ms=item.modified_ms, etag=item.etag,
+        size_bytes=item.size_bytes, is_marker=is_marker, is_latest=texts.get("IsLatest") != "false",
+        properties=properties, encryption=encryption,
+    )  # fmt: skip

@@ -201,7 +201,10 @@ def _removal(round_: OriginRound, row: Version) -> tuple[Removal, None, str] | N
         if null is None or null.sequence != row.sequence:
             return None
     guard = Guard(bucket.id, bucket.generation, newest.sequence)
-    removal = Removal(bucket.name, row.key, NULL_VERSION, "", bucket.owner_id, store.now_ms(), guard=guard)
+    removal = Removal(
+        bucket=bucket.name, key=row.key, version_id=NULL_VERSION, marker_id="", owner_id=bucket.owner_id,
+        created_ms=store.now_ms(), guard=guard,
+    )  # fmt: skip
     return removal, None, removal_op_id(store, bucket, row.key, NULL_VERSION, ORIGIN)
 
 

@@ -92,8 +92,9 @@ class Rows:
         else:
             content = Content(new_reference(self._origin, entry.token))
         new = NewVersion(
-            bucket.name, entry.key, NULL_VERSION, bucket.owner_id, self._now_ms, entry.size_bytes, etag, content,
-            found.attributes, found.tags, checksum=checksum, guard=self._guard(row),
+            bucket=bucket.name, key=entry.key, version_id=NULL_VERSION, owner_id=bucket.owner_id,
+            created_ms=self._now_ms, size_bytes=entry.size_bytes, etag=etag, content=content,
+            attributes=found.attributes, tags=found.tags, checksum=checksum, guard=self._guard(row),
             modified_ms=self._now_ms if is_ahead(entry, self._now_ms) else max(entry.modified_ms, 0),
         )  # fmt: skip
         return new, op_id(
@@ -105,7 +106,10 @@ class Rows:
         """Return the arguments of `MetadataStore.remove`."""
         bucket = self._bucket
         guard = self._guard(row)
-        removal = Removal(bucket.name, row.key, None, NULL_VERSION, bucket.owner_id, self._now_ms, guard=guard)
+        removal = Removal(
+            bucket=bucket.name, key=row.key, version_id=None, marker_id=NULL_VERSION, owner_id=bucket.owner_id,
+            created_ms=self._now_ms, guard=guard,
+        )  # fmt: skip
         return removal, None, removal_op_id(self._store, bucket, row.key, None, self._operation)
 
     def _guard(self, row: Version | None) -> Guard:

@@ -91,8 +91,9 @@ class Scan:
     def _record_result(self) -> None:
         counts = self._counts
         result = ScanResult(
-            self._store.now_ms(), counts["objects"], counts["added"], counts["changed"], counts["removed"],
-            counts["skipped"], tuple(self._skipped), self._fingerprint,
+            finished_ms=self._store.now_ms(), objects=counts["objects"], added=counts["added"],
+            changed=counts["changed"], removed=counts["removed"], skipped=counts["skipped"],
+            skipped_examples=tuple(self._skipped), fingerprint=self._fingerprint,
         )  # fmt: skip
         self._round.record(
             lambda old: old._replace(

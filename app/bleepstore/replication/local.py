@@ -106,21 +106,11 @@ class LocalBucket(Destination):
         read.verify_inline(store, version)
         storage_class = rule.destination.storage_class or version.storage_class
         new = NewVersion(
-            bucket.name,
-            version.key,
-            version.version_id,
-            bucket.owner_id,
-            version.modified_ms,
-            version.size_bytes,
-            version.etag,
-            version.content,
-            version.attributes._replace(storage_class=storage_class, restored=None),
-            version.tags,
-            _acl(bucket, version, rule),
-            version.checksum,
-            lock=version.lock,
-            encryption=encryption,
-        )
+            bucket=bucket.name, key=version.key, version_id=version.version_id, owner_id=bucket.owner_id,
+            created_ms=version.modified_ms, size_bytes=version.size_bytes, etag=version.etag, content=version.content,
+            attributes=version.attributes._replace(storage_class=storage_class, restored=None), tags=version.tags,
+            acl=_acl(bucket, version, rule), checksum=version.checksum, lock=version.lock, encryption=encryption,
+        )  # fmt: skip
         if encryption is not None and encryption.kind == SSE_C:
             return new
         source_key = None if encryption is None else store.keys.unwrap(encryption)

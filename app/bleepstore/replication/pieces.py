@@ -45,7 +45,9 @@ def exact(store: Store, version: Version) -> list[Piece]:
     manifest, encryption = version.content.manifest, version.encryption
     if manifest is None:
         md5_hex = version.etag if is_md5(encryption) and is_md5_etag(version.etag) else ""
-        piece = Piece(version, 0, 0, version.size_bytes, md5_hex, version.checksum)
+        piece = Piece(
+            source=version, number=0, start=0, size_bytes=version.size_bytes, md5_hex=md5_hex, checksum=version.checksum
+        )
         return [_ciphertext(piece, version.content, encryption and encryption.seal)]
     numbers = [number for number, _ in multipart.part_sizes(manifest.runs)]
     parts = read.part_rows(store, manifest, numbers)
@@ -119,7 +121,10 @@ def _of_parts(version: Version, parts: list[Part]) -> Iterator[Piece]:
     for part, end in zip(parts, accumulate(part.size_bytes for part in parts), strict=True):
         # An encrypted object may share its parts with an SSE-KMS object, whose ETags are random.
         md5_hex = part.etag if version.encryption is None else ""
-        piece = Piece(version, part.number, end - part.size_bytes, part.size_bytes, md5_hex, part.checksum)
+        piece = Piece(
+            source=version, number=part.number, start=end - part.size_bytes, size_bytes=part.size_bytes,
+            md5_hex=md5_hex, checksum=part.checksum,
+        )  # fmt: skip
         yield _ciphertext(piece, Content(part.blob), part.seal)
 
 

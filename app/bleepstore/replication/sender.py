@@ -214,7 +214,10 @@ class Sender:
             self.send(version, rule)
 
     def delete(self, key: str, version_id: str) -> None:
-        gone = Version(self.bucket.name, key, version_id, 0, False, False, "", 0)
+        gone = Version(
+            bucket=self.bucket.name, key=key, version_id=version_id, sequence=0, is_current=False,
+            is_delete_marker=False, owner_id="", modified_ms=0,
+        )  # fmt: skip
         self._attempt(gone, partial(self.destination.delete, key, version_id))
 
     def _put(self, version: Version, rule: Rule) -> None:

@@ -57,7 +57,11 @@ def of_bucket(store: Store, bucket: Bucket) -> list[Status]:
         stored, outage = progress.read(store.metadata, bucket, destination_id), leases.last_error(store, name)
         if outage and (stuck := stored.unfinished_scan):  # the feed does not show what a scan has to send
             lag = lag._replace(seconds=max(lag.seconds, (store.now_ms() - stuck.started_ms) / 1_000))
-        found.append(Status(bucket.name, destination_id, rule.destination.arn, lag, outage, stored))
+        found.append(
+            Status(
+                bucket=bucket.name, id=destination_id, arn=rule.destination.arn, lag=lag, outage=outage, progress=stored
+            )
+        )
     return found
 
 

@@ -73,7 +73,14 @@ def describe(
     it was fully parsed.
     """
     spool = None if store is None else store.access_logs
-    return None if spool is None else RequestLog(spool, bucket, raw_target, headers, request, protocols)
+    return (
+        None
+        if spool is None
+        else RequestLog(
+            _spool=spool, _bucket=bucket, _raw_target=raw_target, _headers=headers, _request=request,
+            _protocols=protocols,
+        )
+    )  # fmt: skip
 
 
 @dataclass(slots=True, eq=False, repr=False)

@@ -47,7 +47,10 @@ def target(bucket: str, key: str | None, query: str) -> str:
 
 
 def unsigned(method: str, path: str, headers: Iterable[tuple[str, str]], body: bytes, address: str = "") -> Incoming:
-    return Incoming(method, path, Headers(headers), ReceivedBody(None, body), address, True, INTERNAL)
+    return Incoming(
+        method=method, raw_target=path, headers=Headers(headers), wire=ReceivedBody(None, body), remote_address=address,
+        is_secure=True, protocols=INTERNAL,
+    )  # fmt: skip
 
 
 def send(pipeline: Pipeline, incoming: Incoming, routed: Routed | None = None, *, is_logged: bool = True) -> Stream:

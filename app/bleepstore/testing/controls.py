@@ -155,6 +155,9 @@ class Controls:
         for each in list(iterate.versions_of(self._store.metadata, bucket)):
             if each.lock is not None and each.lock.legal_hold:
                 object_lock.put_legal_hold(self._store, each, is_on=False)
-            removal = Removal(bucket, each.key, each.version_id, "", "", self.now_ms(), date_ms=END_OF_TIME_MS)
+            removal = Removal(
+                bucket=bucket, key=each.key, version_id=each.version_id, marker_id="", owner_id="",
+                created_ms=self.now_ms(), date_ms=END_OF_TIME_MS,
+            )  # fmt: skip
             self._store.metadata.remove(removal, None, new_op_id())
         crud.delete_bucket(self._store, bucket)

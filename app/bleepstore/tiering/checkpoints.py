@@ -41,7 +41,10 @@ def upload_checkpoint(tier: Tier, timeline: str, scratch_name: str, ship_blobs: 
         with open(path, "rb") as contents:
             sha256 = hashlib.file_digest(contents, "sha256").hexdigest()
         ship_blobs(position)
-        file = LogFile(timeline, position, position, committed_ms, committed_ms, copy.size_bytes, sha256, CHECKPOINT)
+        file = LogFile(
+            timeline=timeline, last=position, first=position, last_ms=committed_ms, first_ms=committed_ms,
+            size_bytes=copy.size_bytes, link=sha256, kind=CHECKPOINT,
+        )  # fmt: skip
         tier.cold.put(file, copy.pieces(CHUNK_MAX_BYTES))
     return file
 

@@ -68,7 +68,10 @@ def parse_name(name: str) -> LogFile | None:
     if found is None:
         return None
     last, first, last_ms, first_ms, size_bytes = map(int, found.group(2, 3, 4, 5, 6))
-    return LogFile(found[1], last, first, last_ms, first_ms, size_bytes, found[7], found[8])
+    return LogFile(
+        timeline=found[1], last=last, first=first, last_ms=last_ms, first_ms=first_ms, size_bytes=size_bytes,
+        link=found[7], kind=found[8],
+    )  # fmt: skip
 
 
 def encode(commits: Iterable[Commit]) -> bytes:

@@ -101,7 +101,12 @@ class Ownership:
         self._give_way_if_late(state, ours)
         if state.hwm:
             now_ms = self._now_ms()
-            self._cold.put_fork(LogFile(timeline, state.hwm, state.hwm, now_ms, now_ms, 0, state.timeline, FORK))
+            self._cold.put_fork(
+                LogFile(
+                    timeline=timeline, last=state.hwm, first=state.hwm, last_ms=now_ms, first_ms=now_ms, size_bytes=0,
+                    link=state.timeline, kind=FORK,
+                )
+            )  # fmt: skip
         cleared = dict.fromkeys(("next_timeline", "fence", "token", "approved_token"), "")
         if not self._log.swap(state._replace(next_timeline=timeline), timeline=timeline, is_owner=True, **cleared):
             raise Overtaken

@@ -62,19 +62,12 @@ def read_status(tier: Tier) -> Status:
         advice = "uploads get SlowDown until the whole store is shipped; raise hot.max_bytes meanwhile"
         problems["hot tier too small"] = advice
     return Status(
-        state.lwm,
-        state.hwm,
-        state.lag_bytes,
-        state.lag_max_bytes,
-        0 if waiting_since_ms is None else max(tier.store.now_ms() - waiting_since_ms, 0) / 1_000,
-        max(tier.hot.used_bytes, 0),
-        tier.hot.max_bytes,
-        lost,
-        bool(state.fence),
-        None if newest is None else newest.last_ms,
-        {kind: text for kind, text in problems.items() if text},
-        properties.SHIPPER.text(log.metadata),
-    )
+        lwm=state.lwm, hwm=state.hwm, lag_bytes=state.lag_bytes, lag_max_bytes=state.lag_max_bytes,
+        lag_seconds=0 if waiting_since_ms is None else max(tier.store.now_ms() - waiting_since_ms, 0) / 1_000,
+        hot_bytes=max(tier.hot.used_bytes, 0), hot_max_bytes=tier.hot.max_bytes, blobs_lost=lost,
+        is_fenced=bool(state.fence), checkpoint_ms=None if newest is None else newest.last_ms,
+        problems={kind: text for kind, text in problems.items() if text}, shipper=properties.SHIPPER.text(log.metadata),
+    )  # fmt: skip
 
 
 def shared_problems(state: State, lost: int) -> dict[str, str]:

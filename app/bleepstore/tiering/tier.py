@@ -36,13 +36,9 @@ class Tier:
         assert backend.log is not None
         ownership = Ownership(backend.log, backend.cold, backend.seen_as, store.now_ms)
         return cls(
-            store,
-            backend.settings,
-            backend.log,
-            backend.hot,
-            backend.cold,
-            ownership,
-        )
+            store=store, settings=backend.settings, log=backend.log, hot=backend.hot, cold=backend.cold,
+            ownership=ownership,
+        )  # fmt: skip
 
     def why_held(self) -> str:
         """Return why nothing may be written to the cold tier, whoever owns it, or ""."""

@@ -199,12 +199,12 @@ def _has_stale_policy(space: Workspace, name: str) -> bool:
 
 
 BUCKETS: Final = Section(
-    "bucket",
-    lambda space: iterate.bucket_names(space.store.metadata),
-    _find,
-    _create,
-    lambda space, name: space.s3("DELETE", name),
-    {
+    noun="bucket",
+    names=lambda space: iterate.bucket_names(space.store.metadata),
+    find=_find,
+    create=_create,
+    delete=lambda space, name: space.s3("DELETE", name),
+    fields={
         "owner": fixed_field(_owner, ROOT),
         "location": Field(_location, _confirm_location, Omitted.KEPT),
         "origin": origins.ORIGIN,

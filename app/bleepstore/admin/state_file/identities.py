@@ -175,32 +175,30 @@ def _delete_role(space: Workspace, name: str) -> None:
 
 
 POLICIES: Final = Section(
-    "policy",
-    partial(names_of, ManagedPolicy),
-    partial(find, ManagedPolicy),
-    _create_policy,
-    lambda space, name: policies.delete_policy(space.identities, space.by, name),
-    {
+    noun="policy",
+    names=partial(names_of, ManagedPolicy),
+    find=partial(find, ManagedPolicy),
+    create=_create_policy,
+    delete=lambda space, name: policies.delete_policy(space.identities, space.by, name),
+    fields={
         "path": fixed_field(_reader(ManagedPolicy, "path", default="/"), "/"),
         "description": Field(_reader(ManagedPolicy, "description"), _set_description, Omitted.KEPT),
         "document": Field(_reader(ManagedPolicy, "document", json.loads), _set_document),
     },
 )
 GROUPS: Final = Section(
-    "group",
-    partial(names_of, Group),
-    partial(find, Group),
-    partial(_create, groups.create_group),
-    lambda space, name: groups.delete_group(space.identities, space.by, name, with_policies=True),
-    {"enabled": _enabled_field(Group, groups.enable_group), **_policy_fields(Group)},
-)
+    noun="group", names=partial(names_of, Group), find=partial(find, Group),
+    create=partial(_create, groups.create_group),
+    delete=lambda space, name: groups.delete_group(space.identities, space.by, name, with_policies=True),
+    fields={"enabled": _enabled_field(Group, groups.enable_group), **_policy_fields(Group)},
+)  # fmt: skip
 USERS: Final = Section(
-    "user",
-    partial(names_of, User),
-    partial(find, User),
-    partial(_create, users.create_user),
-    lambda space, name: minio_users.delete_account(space.identities, space.by, name),
-    {
+    noun="user",
+    names=partial(names_of, User),
+    find=partial(find, User),
+    create=partial(_create, users.create_user),
+    delete=lambda space, name: minio_users.delete_account(space.identities, space.by, name),
+    fields={
         "enabled": _enabled_field(User, users.enable_user),
         **_principal_fields(User),
         "groups": Field(_reader(User, "groups", sorted), _set_groups),
@@ -208,12 +206,12 @@ USERS: Final = Section(
     },
 )
 ROLES: Final = Section(
-    "role",
-    partial(names_of, Role),
-    partial(find, Role),
-    partial(_create, roles.create_role),
-    _delete_role,
-    {
+    noun="role",
+    names=partial(names_of, Role),
+    find=partial(find, Role),
+    create=partial(_create, roles.create_role),
+    delete=_delete_role,
+    fields={
         "description": _role_field("description", ""),
         "session_max_s": _role_field("session_max_s", roles.SESSION_MIN_S),
         "trust": Field(_reader(Role, "trust", json.loads), _set_trust, is_stale=_has_stale_trust),

@@ -64,10 +64,12 @@ def _arguments(entry: Entry) -> Entry:
 
 
 KEYS: Final = Section(
-    "key",
-    partial(names_of, AccessKey),
-    partial(find, AccessKey),
-    _create,
-    lambda space, name: users.delete_key(space.identities, space.by, name),
-    {WHOLE: Field(_read, _update, public=lambda entry: {key: entry[key] for key in entry if key != "secret_key"})},
+    noun="key",
+    names=partial(names_of, AccessKey),
+    find=partial(find, AccessKey),
+    create=_create,
+    delete=lambda space, name: users.delete_key(space.identities, space.by, name),
+    fields={
+        WHOLE: Field(_read, _update, public=lambda entry: {key: entry[key] for key in entry if key != "secret_key"})
+    },
 )

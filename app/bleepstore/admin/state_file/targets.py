@@ -115,13 +115,9 @@ def _address(target: Entry) -> tuple[str, str]:
 
 
 TARGETS: Final = Section(
-    "target",
-    lambda space: sorted(targets.declared(space.store)),
-    _read,
-    _write,
-    _delete,
-    {WHOLE: Field(_read, _write, public=lambda entry: _settings(entry).described())},
-)
+    noun="target", names=lambda space: sorted(targets.declared(space.store)), find=_read, create=_write, delete=_delete,
+    fields={WHOLE: Field(_read, _write, public=lambda entry: _settings(entry).described())},
+)  # fmt: skip
 REMOTE_TARGETS: Final = Field(
     _read_remote,
     _write_remote,

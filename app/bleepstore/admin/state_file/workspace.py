@@ -110,5 +110,8 @@ def _copy_settings(metadata: MetadataStore, copy: MetadataStore) -> None:
     for name in paced(bucket_names(metadata)):
         with suppress(NoSuchBucket):
             old = metadata.bucket(name)
-            new = NewBucket(name, old.owner_id, old.region, old.created_ms, old.documents, old.versioning)
+            new = NewBucket(
+                name=name, owner_id=old.owner_id, region=old.region, created_ms=old.created_ms, documents=old.documents,
+                versioning=old.versioning,
+            )  # fmt: skip
             copy.create_bucket(new, new_op_id())

@@ -62,7 +62,14 @@ def publish_version(
         _complete(metadata, placeholder, upload_id, list(needed.values()))
         metadata.publish(new, None, new_op_id())
     if shared is not None:  # an earlier run may have left the placeholder
-        metadata.remove(Removal(new.bucket, new.key, PLACEHOLDER, "", "", new.created_ms), None, new_op_id())
+        metadata.remove(
+            Removal(
+                bucket=new.bucket, key=new.key, version_id=PLACEHOLDER, marker_id="", owner_id="",
+                created_ms=new.created_ms,
+            ),
+            None,
+            new_op_id(),
+        )  # fmt: skip
 
 
 def fill_upload(metadata: MetadataStore, upload: Upload, parts: Sequence[Part]) -> None:
@@ -92,10 +99,10 @@ def _try_publish(metadata: MetadataStore, new: NewVersion) -> bool:
 def _complete(metadata: MetadataStore, new: NewVersion, upload_id: str, parts: Sequence[Part]) -> None:
     checksum = new.checksum
     upload = Upload(
-        upload_id, new.bucket, new.key, new.owner_id, new.owner_id, runtime.now_ms(), new.attributes, new.tags, new.acl,
+        upload_id=upload_id, bucket=new.bucket, key=new.key, owner_id=new.owner_id, initiator_id=new.owner_id,
+        created_ms=runtime.now_ms(), attributes=new.attributes, tags=new.tags, acl=new.acl,
         checksum_algorithm=None if checksum is None else checksum.algorithm,
-        checksum_type=None if checksum is None else checksum.type,
-        encryption=new.encryption, writer=new.writer,
+        checksum_type=None if checksum is None else checksum.type, encryption=new.encryption, writer=new.writer,
     )  # fmt: skip
     fill_upload(metadata, upload, parts)
     revision = metadata.upload(new.bucket, new.key, upload_id).revision

@@ -380,7 +380,12 @@ class Importer:
         now_ms = runtime.now_ms()
         make_ordinary(self._metadata, name)
         while found := self._metadata.list_versions(VersionQuery(name), brief=True).entries:
-            removals = [Removal(name, each.key, each.version_id, "", "", now_ms) for each in found]
+            removals = [
+                Removal(
+                    bucket=name, key=each.key, version_id=each.version_id, marker_id="", owner_id="", created_ms=now_ms
+                )
+                for each in found
+            ]
             for outcome in self._metadata.remove_all([(each, None, new_op_id()) for each in removals]):
                 if isinstance(outcome, S3Error):
                     raise outcome
@@ -413,13 +418,15 @@ class Importer:
         if version.is_delete_marker and not is_replica:
             self._flush_versions()
             marker = Removal(
-                version.bucket, version.key, None, version.version_id, version.owner_id, version.modified_ms
-            )
+                bucket=version.bucket, key=version.key, version_id=None, marker_id=version.version_id,
+                owner_id=version.owner_id, created_ms=version.modified_ms,
+            )  # fmt: skip
             self._metadata.remove(marker._replace(replication=version.attributes.replication), None, new_op_id())
             return
         new = NewVersion(
-            version.bucket, version.key, version.version_id, version.owner_id, version.modified_ms, version.size_bytes,
-            version.etag, version.content, version.attributes, version.tags, version.acl, version.checksum,
+            bucket=version.bucket, key=version.key, version_id=version.version_id, owner_id=version.owner_id,
+            created_ms=version.modified_ms, size_bytes=version.size_bytes, etag=version.etag, content=version.content,
+            attributes=version.attributes, tags=version.tags, acl=version.acl, checksum=version.checksum,
             lock=version.lock, encryption=version.encryption, writer=version.writer, is_replica=is_replica,
         )  # fmt: skip
         if (manifest := version.content.manifest) is not None:

@@ -180,7 +180,7 @@ def _ask(config: Config, node: Node) -> NodeReport:
             state, reason = DOWN, f"The node at {node.address} has another data directory than this machine expects."
     elif config.manages_rqlite:
         raft = _view(rqlite_of(config, node))
-    return NodeReport(node, state, reason, greeting, offset_ms, raft)
+    return NodeReport(node=node, state=state, reason=reason, greeting=greeting, clock_offset_ms=offset_ms, raft=raft)
 
 
 def _view(rqlite: RqliteAdmin) -> RaftStats | None:

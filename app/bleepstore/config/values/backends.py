@@ -96,4 +96,7 @@ def _backend(name: str, entry: object, kinds: Kinds) -> Backend:
     if storage_class == "STANDARD" or (storage_class and not _LOCATION.fullmatch(storage_class)):
         raise ValueError(f"{name}.storage_class: expected letters, digits, _ and -, such as GLACIER, but not STANDARD")
     settings = tuple((f"storage.{path}", value) for path, value in values.items() if path not in _OWN_KINDS)
-    return Backend(name, values["backend"], buckets, location, values.get("default", False), storage_class, settings)
+    return Backend(
+        name=name, kind=values["backend"], buckets=buckets, location=location, is_default=values.get("default", False),
+        storage_class=storage_class, values=settings,
+    )  # fmt: skip

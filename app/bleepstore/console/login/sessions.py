@@ -60,7 +60,9 @@ def resume() -> Visitor | None:
         return None
     if credential is None or stamp != _stamp(credential, token):
         return None
-    return Visitor(credential, session_id, csrf_token, until_s, token, stamp)
+    return Visitor(
+        credential=credential, session_id=session_id, csrf_token=csrf_token, until_s=until_s, token=token, stamp=stamp
+    )
 
 
 def revoke(visitor: Visitor) -> None:

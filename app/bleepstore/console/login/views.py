@@ -96,7 +96,10 @@ def welcome(credential: Credential, wanted: str, token: str | None = None) -> Re
 
 def _record(operation: str, principal: Principal, error: S3Error | None = None) -> None:
     server, address = services().server, browser_request().remote_address
-    outcome = Outcome(new_request_id(), flask.request.method, operation, "", "", principal, address, 200)
+    outcome = Outcome(
+        request_id=new_request_id(), method=flask.request.method, operation=operation, bucket="", key="",
+        principal=principal, remote_address=address, status=200,
+    )  # fmt: skip
     if error is not None:
         outcome.status, outcome.code = error.status, error.code
         if server.failures is not None:

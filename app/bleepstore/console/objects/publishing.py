@@ -41,7 +41,10 @@ def first_published(bucket: str, to_bucket: str, pairs: Sequence[tuple[str, str]
             source = found.version
             if source is None or source.is_delete_marker or not may(request, "s3:GetObject", key, source):
                 # The answer must not reveal whether an object exists that the visitor cannot read.
-                source = Version(bucket, key, "null", 0, True, False, target.owner_id, 0)
+                source = Version(
+                    bucket=bucket, key=key, version_id="null", sequence=0, is_current=True, is_delete_marker=False,
+                    owner_id=target.owner_id, modified_ms=0,
+                )  # fmt: skip
             result = source._replace(key=_stored(target, new_keys[key]))
             if is_copy:
                 result = result._replace(acl=None, owner_id=request.principal.id)

@@ -54,13 +54,12 @@ class Criteria:
         terms = forms.text("name").lower().split()
         largest, last_ms = forms.size_bytes("size_at_most"), forms.day_ms("changed_until")
         return cls(
-            tuple(each for each in terms if "*" not in each),
-            tuple(Glob([(f"*{each}", True)]) for each in terms if "*" in each),
-            range(forms.size_bytes("size_at_least") or 0, _NO_LIMIT if largest is None else largest + 1),
-            range(forms.day_ms("changed_since") or 0, _NO_LIMIT if last_ms is None else last_ms + _DAY_MS),
-            forms.text("tag"),
-            forms.text("metadata").removeprefix("x-amz-meta-"),
-        )
+            words=tuple(each for each in terms if "*" not in each),
+            globs=tuple(Glob([(f"*{each}", True)]) for each in terms if "*" in each),
+            sizes=range(forms.size_bytes("size_at_least") or 0, _NO_LIMIT if largest is None else largest + 1),
+            moments_ms=range(forms.day_ms("changed_since") or 0, _NO_LIMIT if last_ms is None else last_ms + _DAY_MS),
+            tag=forms.text("tag"), metadata=forms.text("metadata").removeprefix("x-amz-meta-"),
+        )  # fmt: skip
 
     def select(self, request: S3Request, entries: Sequence[Listed]) -> list[Listed]:
         for word in self.words:

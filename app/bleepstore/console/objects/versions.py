@@ -21,8 +21,11 @@ def history_of(address: Address) -> Page[ListedVersion]:
     """Return the requested page of an object's versions, newest first."""
     after = forms.text("after") or None
     page = listing.history(
-        VersionQuery(address.bucket, address.key, "/", address.key if after else "", after, listing.PAGE_ROWS)
-    )
+        VersionQuery(
+            bucket=address.bucket, prefix=address.key, delimiter="/", after=address.key if after else "",
+            after_version_id=after, limit=listing.PAGE_ROWS,
+        )
+    )  # fmt: skip
     own = tuple(each for each in page.entries if each.key == address.key)
     return replace(page, entries=own, is_truncated=page.is_truncated and page.last == address.key)
 

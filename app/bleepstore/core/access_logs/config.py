@@ -78,8 +78,11 @@ def put_configuration(
             acl = acl_for(target, new)
             permit(
                 target,
-                Version(target.name, key, "", 0, True, False, target.owner_id, now_ms, acl=acl, encryption=sealed),
-            )
+                Version(
+                    bucket=target.name, key=key, version_id="", sequence=0, is_current=True, is_delete_marker=False,
+                    owner_id=target.owner_id, modified_ms=now_ms, acl=acl, encryption=sealed,
+                ),
+            )  # fmt: skip
     store.metadata.put_document(bucket.name, DOCUMENT, text, new_op_id())
 
 
@@ -89,21 +92,10 @@ def log_action(store: Store, bucket: Bucket, operation: str, key: str, version_i
     if text is None or spool is None:
         return
     record = Record(
-        bucket.owner_id,
-        bucket.name,
-        store.now_ms(),
-        None,
-        SERVER_REQUESTER,
-        new_request_id(),
-        operation,
-        key,
-        request_uri=ABSENT,
-        referer=ABSENT,
-        user_agent=ABSENT,
-        version_id=version_id,
-        host_id=HOST_ID,
-        source_region=bucket.region,
-    )
+        bucket_owner=bucket.owner_id, bucket=bucket.name, time_ms=store.now_ms(), remote_ip=None,
+        requester=SERVER_REQUESTER, request_id=new_request_id(), operation=operation, key=key, request_uri=ABSENT,
+        referer=ABSENT, user_agent=ABSENT, version_id=version_id, host_id=HOST_ID, source_region=bucket.region,
+    )  # fmt: skip
     spool.add([SpooledRecord(source_of(bucket, text), record.time_ms, record.request_id, record.line())])
 
 

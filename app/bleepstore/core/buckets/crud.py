@@ -111,7 +111,10 @@ def create_bucket(store: Store, spec: BucketSpec, more: Mapping[str, str] | None
         documents[placement.DOCUMENT] = placement.document(backend)
     documents |= for_new_bucket(store, documents)
     versioning = Versioning.ENABLED if spec.has_object_lock else Versioning.UNVERSIONED
-    new = NewBucket(spec.name, spec.owner_id, region, store.now_ms(), documents, versioning)
+    new = NewBucket(
+        name=spec.name, owner_id=spec.owner_id, region=region, created_ms=store.now_ms(), documents=documents,
+        versioning=versioning,
+    )  # fmt: skip
     try:
         store.metadata.create_bucket(new, op_id(store, new))
     except BucketAlreadyOwnedByYou:

@@ -325,15 +325,11 @@ def _load(note: str | None) -> list[_Entry]:
         found = json.loads(note)
         return [
             _Entry(
-                each["salt"],
-                each["rounds"],
-                each["sealed"],
-                each.get("id", ""),
-                tuple(each.get("spares", ())),
-                each.get("targets", ""),
+                salt=each["salt"], rounds=each["rounds"], sealed=each["sealed"], id=each.get("id", ""),
+                spares=tuple(each.get("spares", ())), targets=each.get("targets", ""),
             )
             for each in (found, *found.get("retired", ()))
-        ]
+        ]  # fmt: skip
     except (ValueError, KeyError, TypeError, AttributeError):
         raise InternalError(f"The system property {properties.IDENTITY_KEY.name} in the metadata is damaged.") from None
 

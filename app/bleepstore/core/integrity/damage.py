@@ -38,7 +38,10 @@ class Finding(NamedTuple):
 
     @classmethod
     def of(cls, version: Version, blob: BlobRef | None, reason: str) -> Finding:
-        return cls(version.bucket, version.key, version.version_id, version.sequence, blob, reason)
+        return cls(
+            bucket=version.bucket, key=version.key, version_id=version.version_id, sequence=version.sequence, blob=blob,
+            reason=reason,
+        )  # fmt: skip
 
     @property
     def subject(self) -> Subject:

@@ -292,13 +292,13 @@ class BucketWork:
         verdict, version, newest = deletion
         newer_min = 1 + verdict.newer_noncurrent if verdict.action is Action.DELETE_VERSION else 0
         return Removal(
-            version.bucket,
-            version.key,
-            None if verdict.action is Action.EXPIRE else version.version_id,
-            new_version_id(),
-            self._bucket.owner_id,
-            self._store.now_ms(),
-            newest,
+            bucket=version.bucket,
+            key=version.key,
+            version_id=None if verdict.action is Action.EXPIRE else version.version_id,
+            marker_id=new_version_id(),
+            owner_id=self._bucket.owner_id,
+            created_ms=self._store.now_ms(),
+            newest=newest,
             date_ms=self._date_ms,
             premise=Premise(
                 generation, version.sequence, version.tags, newer_min, is_alone=verdict.action is Action.DELETE_MARKER

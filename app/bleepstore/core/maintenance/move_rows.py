@@ -125,7 +125,10 @@ class Rows:
             return metadata.move_part(upload_id, part, new, now_ms, sure_until_s=sure_until_s)
 
         name = f"{self._bucket}/{key} upload {upload_id} part {part.number}"
-        return Row(name, part.blob, expected_of(part), exchange, is_unchanged, is_shared)
+        return Row(
+            name=name, blob=part.blob, expected=expected_of(part), exchange=exchange, is_unchanged=is_unchanged,
+            is_shared=is_shared,
+        )  # fmt: skip
 
 
 def cache_put(kept: OrderedDict[K, V], key: K, value: V) -> None:

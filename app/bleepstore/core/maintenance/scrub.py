@@ -126,7 +126,7 @@ class Scrub:
         """Verify the unfinished uploads. They are few and expire, so the cursor has no position among them."""
         for upload in uploads_of(self._metadata, bucket):
             for part in parts_of(self._metadata, upload.upload_id):
-                finding = Finding(bucket, upload.key, None, 0, part.blob, "")
+                finding = Finding(bucket=bucket, key=upload.key, version_id=None, sequence=0, blob=part.blob, reason="")
                 yield from self._blob(finding, part, partial(self._is_still_uploaded, upload, part))
                 yield
             yield

@@ -266,7 +266,10 @@ def _parts_of(store: Store, version: Version, data_key: bytes | None) -> Iterato
         yield from listed_parts(store.metadata, content.manifest)
     elif content.blob is not None and not content.origin_ref and is_md5_etag(version.etag):
         seal = None if encryption is None else encryption.seal
-        yield Part(1, version.size_bytes, version.etag, version.modified_ms, content.blob, version.checksum, seal)
+        yield Part(
+            number=1, size_bytes=version.size_bytes, etag=version.etag, modified_ms=version.modified_ms,
+            blob=content.blob, checksum=version.checksum, seal=seal,
+        )  # fmt: skip
     elif version.size_bytes:
         # A part needs a blob in this store (I19), and an ETag without the "-N" that an origin's object may have.
         storage = store.storage_for(version.bucket, version.storage_class)

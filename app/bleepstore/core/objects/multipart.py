@@ -179,7 +179,10 @@ def upload_part(
 def new_part(received: ingest.ReceivedBody, number: int, encryption: Encryption | None, now_ms: int) -> Part:
     assert received.content.blob is not None, "a part is never inline"
     etag = received.md5_hex if is_md5(encryption) else secrets.token_hex(16)
-    return Part(number, received.size_bytes, etag, now_ms, received.content.blob, received.checksum, received.seal)
+    return Part(
+        number=number, size_bytes=received.size_bytes, etag=etag, modified_ms=now_ms, blob=received.content.blob,
+        checksum=received.checksum, seal=received.seal,
+    )  # fmt: skip
 
 
 def commit_part(store: Store, upload: Upload, part: Part) -> None:

@@ -52,7 +52,10 @@ def upload_ciphertext(store: Store, upload: Upload, number: int, payload: Payloa
     received = replicas.receive(store, new, payload, 0, None, ciphertext)
     blob, size_bytes = received.content.blob, received.size_bytes
     assert blob is not None, "a part is never inline"
-    part = Part(number, size_bytes, secrets.token_hex(16), store.now_ms(), blob, checksum, ciphertext.seal)
+    part = Part(
+        number=number, size_bytes=size_bytes, etag=secrets.token_hex(16), modified_ms=store.now_ms(), blob=blob,
+        checksum=checksum, seal=ciphertext.seal,
+    )  # fmt: skip
     multipart.commit_part(store, upload, part)
     return part
 

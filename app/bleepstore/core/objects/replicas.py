@@ -106,9 +106,10 @@ def put_object(
     with ingest.discarding(store, received.content.blob):
         etag = _etag(origin.etag, received, payload) if is_md5(encryption) else origin.etag
         version = NewVersion(
-            new.bucket, new.key, origin.version_id, new.owner_id, origin.modified_ms, received.size_bytes, etag,
-            received.content, new.attributes, new.tags, new.acl, checksum, None, new.lock,
-            encryption and encryption._replace(seal=received.seal), new.writer,
+            bucket=new.bucket, key=new.key, version_id=origin.version_id, owner_id=new.owner_id,
+            created_ms=origin.modified_ms, size_bytes=received.size_bytes, etag=etag, content=received.content,
+            attributes=new.attributes, tags=new.tags, acl=new.acl, checksum=checksum, completes=None, lock=new.lock,
+            encryption=encryption and encryption._replace(seal=received.seal), writer=new.writer,
         )  # fmt: skip
         published = publish(store, bucket, version, condition, is_migrated=origin.is_migrated)
         return Stored(published, etag, version.size_bytes, checksum)
@@ -184,7 +185,10 @@ def add_marker(
     """Add the replica of a delete marker. Raises: the errors of `publish`."""
     if bucket.versioning is Versioning.UNVERSIONED:
         raise _unversioned()
-    marker = NewVersion(bucket.name, key, version_id, owner_id, modified_ms, 0, "", Content())
+    marker = NewVersion(
+        bucket=bucket.name, key=key, version_id=version_id, owner_id=owner_id, created_ms=modified_ms, size_bytes=0,
+        etag="", content=Content(),
+    )  # fmt: skip
     return publish(store, bucket, marker, condition, is_migrated=is_migrated)
 
 

@@ -127,8 +127,8 @@ def _encrypt_part(store: Store, upload: Upload, twin: Upload, part: Part) -> Non
     data_key = store.keys.unwrap(twin.encryption)
     content = Content(manifest=Manifest(upload.upload_id, runs_of([(part.number, part.size_bytes)])))
     source = Version(
-        upload.bucket, upload.key, "", 0, True, False, upload.owner_id, part.modified_ms,
-        size_bytes=part.size_bytes, content=content,
+        bucket=upload.bucket, key=upload.key, version_id="", sequence=0, is_current=True, is_delete_marker=False,
+        owner_id=upload.owner_id, modified_ms=part.modified_ms, size_bytes=part.size_bytes, content=content,
     )  # fmt: skip
     with closing(SourcePayload(store, source, 0, part.size_bytes)) as payload:
         received = ingest.receive_body(

@@ -113,6 +113,9 @@ def dump(rules: Sequence[Rule]) -> str:
 def load(text: str) -> tuple[Rule, ...]:
     """Parse the output of `dump`. Raises: ValueError or TypeError for any other input."""
     return tuple(
-        Rule(tuple(origins), tuple(methods), tuple(allowed), tuple(exposed), max_age_s, id_)
+        Rule(
+            origins=tuple(origins), methods=tuple(methods), allowed_headers=tuple(allowed),
+            exposed_headers=tuple(exposed), max_age_s=max_age_s, id=id_,
+        )
         for origins, methods, allowed, exposed, max_age_s, id_ in json.loads(text)
-    )
+    )  # fmt: skip

@@ -127,7 +127,10 @@ def new_rule(element: str, arn: str, rule_id: str, events: Sequence[str], filter
             raise _invalid_filter(message, "Value", value)
         values[kind] = value if is_minio else unquote_plus(value)
     prefix, suffix = values.get("prefix", ""), values.get("suffix", "")
-    return Rule("", rule_id, names, prefix, suffix, is_minio, element, arn, tuple(filters))
+    return Rule(
+        target="", id=rule_id, events=names, prefix=prefix, suffix=suffix, is_minio=is_minio, element=element, arn=arn,
+        filters=tuple(filters),
+    )  # fmt: skip
 
 
 def check_pattern(prefix: str, suffix: str) -> None:

@@ -223,13 +223,10 @@ class Reader:
             self._check_actions(actions, resources, self._checks.bucket)
         denies = effect == "Deny"
         return Statement(
-            denies,
-            who,
-            others,
-            PatternSet(actions, negated=other_actions),
-            accounts.resources(resources, negated=other_resources, denies=denies),
-            accounts.clauses(self._conditions(entry.get("Condition", {})), denies=denies),
-        )
+            denies=denies, principals=who, others=others, actions=PatternSet(actions, negated=other_actions),
+            resources=accounts.resources(resources, negated=other_resources, denies=denies),
+            conditions=accounts.clauses(self._conditions(entry.get("Condition", {})), denies=denies),
+        )  # fmt: skip
 
     def _read_principals(self, entry: Mapping[str, Any]) -> tuple[Principals, bool]:
         """Return a statement's principals, and whether they were given as NotPrincipal."""
@@ -291,14 +288,12 @@ class Reader:
             for text in texts_of(texts, "principal")
         ]
         return Principals(
-            any(one.everybody for one in found),
-            frozenset().union(*(one.ids for one in found)),
-            frozenset().union(*(one.names for one in found)),
-            any(one.root for one in found),
-            any(one.are_federated for one in found),
-            frozenset().union(*(one.roles for one in found)),
-            frozenset().union(*(one.bound for one in found)),
-        )
+            everybody=any(one.everybody for one in found), ids=frozenset().union(*(one.ids for one in found)),
+            names=frozenset().union(*(one.names for one in found)), root=any(one.root for one in found),
+            are_federated=any(one.are_federated for one in found),
+            roles=frozenset().union(*(one.roles for one in found)),
+            bound=frozenset().union(*(one.bound for one in found)),
+        )  # fmt: skip
 
     def _of_other_account(self, kind: str, text: str) -> Principals | None:
         """Return whom a principal with another account's number matches, or None to read it as one of this store's."""

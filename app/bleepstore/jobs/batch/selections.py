@@ -44,7 +44,10 @@ def entries(store: Store, session: Session, job: Job, selection: Selection, afte
     prefix = os.path.commonprefix(selection.prefixes)  # noqa: RUF071 - keys are not paths
     while True:
         _require_listing(session, selection, "s3:ListBucketVersions" if has_versions else "s3:ListBucket")
-        query = VersionQuery(selection.bucket, prefix, "", after.key, after.version_id, PAGE_ROWS)
+        query = VersionQuery(
+            bucket=selection.bucket, prefix=prefix, delimiter="", after=after.key, after_version_id=after.version_id,
+            limit=PAGE_ROWS,
+        )  # fmt: skip
         try:
             bucket, page = store.metadata.bucket(selection.bucket), store.metadata.list_versions(query)
         except NoSuchBucket as error:

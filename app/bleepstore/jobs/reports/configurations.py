@@ -116,7 +116,13 @@ def _check_destination(
     for key in destinations.Layout.of(source, new.id, destination).examples(kind, now_ms):
         check_key(key)
         require_exact(bucket, key)
-        permit(bucket, Version(bucket.name, key, "", 0, True, False, bucket.owner_id, now_ms, encryption=described))
+        permit(
+            bucket,
+            Version(
+                bucket=bucket.name, key=key, version_id="", sequence=0, is_current=True, is_delete_marker=False,
+                owner_id=bucket.owner_id, modified_ms=now_ms, encryption=described,
+            ),
+        )  # fmt: skip
     if spec is not None:
         store.keys.make(spec)  # raises if the master key cannot be used
 

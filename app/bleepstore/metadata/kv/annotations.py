@@ -235,4 +235,7 @@ def _count(tx: Transaction, sequence: int) -> int:
 
 def _annotation(value: bytes) -> Annotation:
     name, modified_ms, size_bytes, etag, checksum, seal, *_ = load(value)
-    return Annotation(name, modified_ms, size_bytes, etag, Checksum(*checksum), None if seal is None else Seal(*seal))
+    return Annotation(
+        name=name, modified_ms=modified_ms, size_bytes=size_bytes, etag=etag, checksum=Checksum(*checksum),
+        seal=None if seal is None else Seal(*seal),
+    )  # fmt: skip

@@ -84,7 +84,9 @@ class Appends(Renames):
 def _grown(append: Append, old: Version) -> NewVersion:
     attributes = old.attributes._replace(replication=append.replication)
     return NewVersion(
-        append.bucket, append.key, append.version_id, old.owner_id, append.created_ms, append.size_bytes, append.etag,
-        Content(manifest=append.manifest), attributes, old.tags, old.acl, append.checksum, None,
-        inherited_lock(old.lock, append.retention), append.encryption, append.writer or old.writer,
+        bucket=append.bucket, key=append.key, version_id=append.version_id, owner_id=old.owner_id,
+        created_ms=append.created_ms, size_bytes=append.size_bytes, etag=append.etag,
+        content=Content(manifest=append.manifest), attributes=attributes, tags=old.tags, acl=old.acl,
+        checksum=append.checksum, completes=None, lock=inherited_lock(old.lock, append.retention),
+        encryption=append.encryption, writer=append.writer or old.writer,
     )  # fmt: skip

@@ -34,7 +34,10 @@ class Buckets(Feed):
         tx.put(layout.NEXT_ID, dump(id_ + 1))
         tx.put(layout.SCOPE + layout.number(id_), b"")
         tx.commit()
-        bucket = Bucket(id_, new.name, new.owner_id, new.region, new.created_ms, new.versioning, 1, dict(new.documents))
+        bucket = Bucket(
+            id=id_, name=new.name, owner_id=new.owner_id, region=new.region, created_ms=new.created_ms,
+            versioning=new.versioning, generation=1, documents=dict(new.documents),
+        )  # fmt: skip
         return self._name_bucket(new, bucket, feeds, op_id)
 
     def _name_bucket(self, new: NewBucket, bucket: Bucket, feeds: bool, op_id: str) -> Bucket:

@@ -132,8 +132,9 @@ class BlobMoves(Uploads):
             return  # a retry
         self._register(content, row.bucket.id, home=row.bucket.id)
         upload = Upload(
-            upload_id, version.bucket, version.key, owner_id, owner_id, version.modified_ms, state=UploadState.COMPLETED
-        )
+            upload_id=upload_id, bucket=version.bucket, key=version.key, owner_id=owner_id, initiator_id=owner_id,
+            created_ms=version.modified_ms, state=UploadState.COMPLETED,
+        )  # fmt: skip
         tx.put(layout.UPLOAD + upload_id.encode(), dump_upload(UploadRow(upload)))
         garbage = self._add_garbage(tx, row.bucket, "manifest", upload_id, expires_ms)
         self._put_ref_count(tx, content, RefCount(0, garbage))

@@ -152,11 +152,12 @@ class Objects(KeyedQuotas):
         last = history.head
         clamped_ms = max(new.created_ms, last.modified_ms if last else 0)
         return Version(
-            new.bucket, new.key, version_id, self._sequence(history.row.bucket, last.sequence if last else 0), True,
-            False, new.owner_id, clamped_ms if new.modified_ms is None else new.modified_ms, new.size_bytes, new.etag,
-            new.content._replace(inline=None),
-            new.attributes, new.tags, new.acl, new.checksum, new.lock,
-            new.encryption, new.writer,
+            bucket=new.bucket, key=new.key, version_id=version_id,
+            sequence=self._sequence(history.row.bucket, last.sequence if last else 0), is_current=True,
+            is_delete_marker=False, owner_id=new.owner_id,
+            modified_ms=clamped_ms if new.modified_ms is None else new.modified_ms, size_bytes=new.size_bytes,
+            etag=new.etag, content=new.content._replace(inline=None), attributes=new.attributes, tags=new.tags,
+            acl=new.acl, checksum=new.checksum, lock=new.lock, encryption=new.encryption, writer=new.writer,
         )  # fmt: skip
 
     def _refer(self, content: Content, bucket_id: int | None, counts: Counter[bytes]) -> None:
@@ -327,9 +328,9 @@ class Objects(KeyedQuotas):
     def _marker(self, removal: Removal, history: History) -> Version:
         bucket, last = history.row.bucket, history.head
         return Version(
-            removal.bucket, removal.key,
-            history.next_id(removal.marker_id) if bucket.versioning is Versioning.ENABLED else NULL_VERSION,
-            self._sequence(bucket, last.sequence if last else 0), True, True, removal.owner_id,
-            max(removal.created_ms, last.modified_ms if last else 0),
+            bucket=removal.bucket, key=removal.key,
+            version_id=history.next_id(removal.marker_id) if bucket.versioning is Versioning.ENABLED else NULL_VERSION,
+            sequence=self._sequence(bucket, last.sequence if last else 0), is_current=True, is_delete_marker=True,
+            owner_id=removal.owner_id, modified_ms=max(removal.created_ms, last.modified_ms if last else 0),
             attributes=Attributes(replication=removal.replication),
         )  # fmt: skip

@@ -80,9 +80,10 @@ class Renames(Objects, KeyedAnnotations):
         is_versioned = target.row.bucket.versioning is not Versioning.UNVERSIONED
         attributes = old.attributes._replace(replication=rename.replication) if is_versioned else old.attributes
         new = NewVersion(
-            rename.bucket, rename.key, rename.version_id, old.owner_id, rename.created_ms, old.size_bytes, old.etag,
-            old.content, attributes, old.tags, old.acl, old.checksum, None,
-            inherited_lock(old.lock, rename.retention), old.encryption, old.writer,
+            bucket=rename.bucket, key=rename.key, version_id=rename.version_id, owner_id=old.owner_id,
+            created_ms=rename.created_ms, size_bytes=old.size_bytes, etag=old.etag, content=old.content,
+            attributes=attributes, tags=old.tags, acl=old.acl, checksum=old.checksum, completes=None,
+            lock=inherited_lock(old.lock, rename.retention), encryption=old.encryption, writer=old.writer,
         )  # fmt: skip
         is_enabled = target.row.bucket.versioning is Versioning.ENABLED
         version = self._version(new, target, target.next_id(rename.version_id) if is_enabled else NULL_VERSION)
@@ -92,7 +93,10 @@ class Renames(Objects, KeyedAnnotations):
 
     def _delete_source(self, rename: Rename, source: History, counts: Counter[bytes]) -> str:
         """Add a delete marker under the rename's old key, as DeleteObject would. Return the marker's version id."""
-        removal = Removal(rename.bucket, rename.source, None, rename.marker_id, rename.owner_id, rename.created_ms)
+        removal = Removal(
+            bucket=rename.bucket, key=rename.source, version_id=None, marker_id=rename.marker_id,
+            owner_id=rename.owner_id, created_ms=rename.created_ms,
+        )  # fmt: skip
         marker = self._marker(removal._replace(replication=rename.marker_replication), source)
         if marker.version_id == NULL_VERSION:
             replaced = source.named(NULL_VERSION)

@@ -119,9 +119,11 @@ class Replicas(Objects, KeyedAnnotations):
         is_current = history.head is None or history.head.sequence < sequence
         upload = self._fenced_upload(history.tx, new, new.completes) if new.completes else None
         version = Version(
-            new.bucket, new.key, new.version_id, sequence, is_current, new.is_delete_marker, new.owner_id,
-            new.created_ms, new.size_bytes, new.etag, new.content._replace(inline=None), new.attributes, new.tags,
-            new.acl, new.checksum, new.lock, new.encryption, new.writer,
+            bucket=new.bucket, key=new.key, version_id=new.version_id, sequence=sequence, is_current=is_current,
+            is_delete_marker=new.is_delete_marker, owner_id=new.owner_id, modified_ms=new.created_ms,
+            size_bytes=new.size_bytes, etag=new.etag, content=new.content._replace(inline=None),
+            attributes=new.attributes, tags=new.tags, acl=new.acl, checksum=new.checksum, lock=new.lock,
+            encryption=new.encryption, writer=new.writer,
         )  # fmt: skip
         remind_of(history.tx, history.row, new.key)  # the lifecycle scan expects old versions to have low numbers
         return self._commit_version(history, new, version, upload, counts, op_id, is_registered=is_registered)

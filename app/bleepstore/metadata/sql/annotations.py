@@ -277,4 +277,7 @@ def _columns(new: Annotation, payload: bytes) -> params.Named:
 
 def _annotation(row: Sequence[Any]) -> Annotation:
     name, modified_ms, size_bytes, etag, algorithm, checksum, seal = row
-    return Annotation(name, modified_ms, size_bytes, etag, Checksum(algorithm, checksum), load_seal(seal))
+    return Annotation(
+        name=name, modified_ms=modified_ms, size_bytes=size_bytes, etag=etag, checksum=Checksum(algorithm, checksum),
+        seal=load_seal(seal),
+    )  # fmt: skip

@@ -214,7 +214,10 @@ def as_version(rename: Rename, op_id: str) -> Batch:
     The first request adds a version at the destination key, and the second deletes the source.
     """
     destination = Request(_RENAME_AS_VERSION[rename.token is not None], _of_rename(rename), op_id)
-    removal = Removal(rename.bucket, rename.source, None, rename.marker_id, rename.owner_id, rename.created_ms)
+    removal = Removal(
+        bucket=rename.bucket, key=rename.source, version_id=None, marker_id=rename.marker_id, owner_id=rename.owner_id,
+        created_ms=rename.created_ms,
+    )  # fmt: skip
     removal = removal._replace(replication=rename.marker_replication)
     return Batch((destination, Request(REMOVE, params.of_removal(removal, None), op_id)))
 

@@ -81,8 +81,8 @@ class SqlWrites(MetadataStore):
         found = self.write(buckets.CREATE_BUCKET, named, op_id).found
         assert found is not None, "a mutation that is never repeated has a plan row"
         return Bucket(
-            found.sequence, new.name, new.owner_id, new.region, new.created_ms, new.versioning,
-            found.sequence, dict(new.documents),
+            id=found.sequence, name=new.name, owner_id=new.owner_id, region=new.region, created_ms=new.created_ms,
+            versioning=new.versioning, generation=found.sequence, documents=dict(new.documents),
         )  # fmt: skip
 
     def delete_bucket(self, name: str, op_id: str, now_ms: int) -> None:

@@ -94,7 +94,10 @@ class _Attempt:
             before = Fingerprint(*walked())
         self._operator.total_versions = found.versions
         folders = catalog.drives.folders()
-        record = Record(catalog.drives.id, COPYING, before.digest, 0, self._skipped, folders, before.stored_bytes)
+        record = Record(
+            deployment_id=catalog.drives.id, state=COPYING, digest=before.digest, activity_ns=0, skipped=self._skipped,
+            buckets=folders, stored_bytes=before.stored_bytes,
+        )  # fmt: skip
         with self._opened(record) as is_needed:
             if not is_needed:
                 return
@@ -183,8 +186,9 @@ class _Attempt:
         skipped = [each for each in self._skipped if each in migration.SKIPPABLE]
         journal = os.path.join(self._store, JOURNAL_NAME)
         objects = migration.Plan(
-            (), skipped, False, False, JOBS, journal, None, None, "", LARGE_JOBS, copies_settings=False
-        )
+            buckets=(), skipped=skipped, deletes=False, rechecks=False, jobs=JOBS, journal_file=journal, keys_file=None,
+            iam_export_file=None, state_file="", large_jobs=LARGE_JOBS, copies_settings=False,
+        )  # fmt: skip
         settings = replace(objects, skipped=[*skipped, "objects"], copies_settings=True)
         with ExitStack() as stack:
             private = stack.enter_context(processes.serving(self._config))

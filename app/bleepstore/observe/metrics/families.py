@@ -86,13 +86,16 @@ REASONS = (
     "client_certificate",
 )  # fmt: skip
 S3_REJECTED = Family(
-    "s3_rejected_total", "counter",
-    "Rejected requests by reason: bad_request (invalid request head), head_timeout (late request head), "
+    name="s3_rejected_total",
+    kind="counter",
+    help="Rejected requests by reason: bad_request (invalid request head), head_timeout (late request head), "
     "client_certificate (missing or invalid), "
     "connection_limit (each time a full worker finds waiting connections), descriptors (no free file descriptor), "
     "too_slow (slow client), failed (no whole response could be produced), slow_down (503; also counted in other metrics)",
-    ("reason",), (), tuple((reason,) for reason in REASONS),
-)  # fmt: skip
+    labels=("reason",),
+    buckets=(),
+    always=tuple((reason,) for reason in REASONS),
+)
 BYTES_RECEIVED = Family("bytes_received_total", "counter", "Bytes received in S3 request bodies")
 BYTES_SENT = Family("bytes_sent_total", "counter", "Bytes sent in S3 response bodies")
 
@@ -100,30 +103,36 @@ BYTES_SENT = Family("bytes_sent_total", "counter", "Bytes sent in S3 response bo
 
 S3_IN_FLIGHT = Family("s3_requests_in_flight", "gauge", "S3 requests in progress")
 BROKEN_RESPONSES = Family(
-    "broken_responses_total", "counter",
-    "Responses that were not sent to their end, by cause: server (it could not read or verify the data) or client (it "
+    name="broken_responses_total",
+    kind="counter",
+    help="Responses that were not sent to their end, by cause: server (it could not read or verify the data) or client (it "
     "left, or read too slowly)",
-    ("by",), (), (("server",), ("client",)),
-)  # fmt: skip
+    labels=("by",),
+    buckets=(),
+    always=(("server",), ("client",)),
+)
 OBJECT_SIZE = Family("object_size_bytes", "histogram", "Sizes of objects that were written", (), SIZE_BUCKETS_BYTES)
 AUTH_STAGES = ("parse", "key", "canonical", "compare")
 AUTH_DURATION = Family(
-    "auth_duration_seconds", "histogram",
-    f"Duration of each stage of signature verification, sampled for one in {AUTH_SAMPLED_OF} parsed signatures",
-    ("stage",), AUTH_BUCKETS_S, tuple((stage,) for stage in AUTH_STAGES),
+    name="auth_duration_seconds", kind="histogram",
+    help=f"Duration of each stage of signature verification, sampled for one in {AUTH_SAMPLED_OF} parsed signatures",
+    labels=("stage",), buckets=AUTH_BUCKETS_S, always=tuple((stage,) for stage in AUTH_STAGES),
 )  # fmt: skip
 AUTH_FAILURE_REASONS = ("unknown_key", "wrong_signature", "invalid_token", "expired", "wrong_time")
 AUTH_FAILURES = Family(
-    "auth_failures_total", "counter", "Requests that failed authentication, regardless of the response",
-    ("reason",), (), tuple((reason,) for reason in AUTH_FAILURE_REASONS),
+    name="auth_failures_total", kind="counter", help="Requests that failed authentication, regardless of the response",
+    labels=("reason",), buckets=(), always=tuple((reason,) for reason in AUTH_FAILURE_REASONS),
 )  # fmt: skip
 LIMITS = ("user", "address", "failures", "transfer_memory")
 LIMITED_REQUESTS = Family(
-    "limited_requests_total", "counter",
-    "Requests that got SlowDown from a limit: requests per user, requests per address, failures per address or the "
+    name="limited_requests_total",
+    kind="counter",
+    help="Requests that got SlowDown from a limit: requests per user, requests per address, failures per address or the "
     "memory for transfers",
-    ("limit",), (), tuple((limit,) for limit in LIMITS),
-)  # fmt: skip
+    labels=("limit",),
+    buckets=(),
+    always=tuple((limit,) for limit in LIMITS),
+)
 IDENTITY_CHANGES = Family(
     "identity_changes_total", "counter", "Changes to users, groups, roles, policies and access keys, by outcome",
     ("action", "outcome"),
@@ -159,13 +168,10 @@ BACKEND_RETRIES = Family(
     "backend_retries_total", "counter", "Requests to storage backends that failed and were retried", ("backend", "op")
 )
 BACKGROUND_RUNS = Family(
-    "background_runs_total",
-    "counter",
-    "Finished runs of background tasks, by outcome (ok or failed)",
-    ("task", "outcome"),
-    (),
-    (("sweep", "ok"), ("sweep", "failed"), ("lifecycle", "ok"), ("lifecycle", "failed")),
-)
+    name="background_runs_total", kind="counter", help="Finished runs of background tasks, by outcome (ok or failed)",
+    labels=("task", "outcome"), buckets=(),
+    always=(("sweep", "ok"), ("sweep", "failed"), ("lifecycle", "ok"), ("lifecycle", "failed")),
+)  # fmt: skip
 BACKGROUND_ACTIONS = Family(
     "background_actions_total",
     "counter",

@@ -58,7 +58,10 @@ def entry_of(name: str, size_bytes: int, modified_ms: int, version: str, etag: s
         raise ValueError("an object's size is out of range")
     if size_bytes and not _VERSION.fullmatch(version):
         return Entry(name, size_bytes, modified_ms, obstacle="it has no usable ETag")
-    return Entry(name, size_bytes, modified_ms, f"{size_bytes}:{version}" if size_bytes else "0:", etag, obstacle)
+    return Entry(
+        key=name, size_bytes=size_bytes, modified_ms=modified_ms,
+        token=f"{size_bytes}:{version}" if size_bytes else "0:", etag=etag, obstacle=obstacle,
+    )  # fmt: skip
 
 
 class RemoteSource(Source):

@@ -96,7 +96,10 @@ def _copy(given: Element, store: Store) -> Template:
     lock_in_headers(headers)
     checksum_algorithm(headers)
     prefix = elements.folder(elements.text(given, "TargetKeyPrefix", 1_024))
-    return Template("PUT", "", tuple(headers), b"", elements.bucket_of(need(given, "TargetResource")), prefix)
+    return Template(
+        method="PUT", subresource="", headers=tuple(headers), body=b"",
+        target_bucket=elements.bucket_of(need(given, "TargetResource")), target_prefix=prefix,
+    )  # fmt: skip
 
 
 def _copy_options(given: Element) -> Iterator[Header]:

@@ -169,15 +169,9 @@ class Websites:
         visited = RequestedUrl(scheme, environ.get("HTTP_HOST", ""), key, environ.get("QUERY_STRING", ""))
         protocols = environ.get("bleepstore.protocols", PLAIN[1])
         visit = _Visit(
-            raw_target,
-            target.raw_path,
-            environ["bleepstore.fields"],
-            visited,
-            outcome,
-            protocols,
-            is_secure,
-            on_authorised,
-        )
+            raw_target=raw_target, raw_path=target.raw_path, headers=environ["bleepstore.fields"], visited=visited,
+            outcome=outcome, protocols=protocols, is_secure=is_secure, on_authorised=on_authorised,
+        )  # fmt: skip
         bucket = lookup.bucket(self._store, bucket_name)
         outcome.has_bucket = True
         if slashes.affects(bucket, key):  # before the routing rules, which test its prefix
@@ -240,21 +234,12 @@ class Websites:
         outcome = visit.outcome
         found = lookup.version(self._store, outcome.bucket, key, None, with_bytes=outcome.method == "GET")
         request = S3Request(
-            outcome.method,
-            Target(visit.raw_path, "", outcome.bucket, key),
-            _NO_QUERY,
-            headers,
-            _no_payload,
-            ANONYMOUS,
-            outcome.request_id,
-            _READS[outcome.method],
-            self._store,
-            remote_address=outcome.remote_address,
-            is_secure=visit.is_secure,
-            protocols=visit.protocols,
-            looked_up=found,
+            method=outcome.method, target=Target(visit.raw_path, "", outcome.bucket, key), query=_NO_QUERY,
+            headers=headers, make_payload=_no_payload, principal=ANONYMOUS, request_id=outcome.request_id,
+            rule=_READS[outcome.method], store=self._store, remote_address=outcome.remote_address,
+            is_secure=visit.is_secure, protocols=visit.protocols, looked_up=found,
             enforces_access=self._enforces_access,
-        )
+        )  # fmt: skip
         authorise(request)
         if visit.on_authorised is not None:
             visit.on_authorised(request)

@@ -82,10 +82,13 @@ class _File:
         self.table = ParquetTable([name for name, _ in columns], shapes)
         self.column_of_leaf = dict(enumerate(index for index, (_, leaves) in enumerate(columns) for _ in range(leaves)))
         chunks = sorted(
-            _Chunk(group, rows, leaf, min(dictionary or data or 0, data or dictionary or 0), stored, plain)
+            _Chunk(
+                group=group, rows=rows, leaf=leaf, start=min(dictionary or data or 0, data or dictionary or 0),
+                stored_bytes=stored, plain_bytes=plain,
+            )
             for group, rows, leaf, dictionary, data, stored, plain in execute(_CHUNKS.format(path)).fetchall()
             if rows > 0
-        )
+        )  # fmt: skip
         self.row_groups = [list(group) for _, group in groupby(chunks, lambda chunk: chunk.group)]
 
     def scan(self, chunks: Sequence[_Chunk], rows: range, session: Session, scan: Scan) -> Iterator[Any]:

@@ -144,13 +144,11 @@ class Layout:
         try:
             found = sealed.load(text, FORMAT_WITH_ZONES)
             layout = cls(
-                found["pool"],
-                found["version"],
-                Code(*found["code"]),
-                tuple(Member(**each) for each in found["disks"]),
-                tuple(tuple(bytes.fromhex(each)) for each in found["sets"]),
-                tuple(Node(**each) for each in found["nodes"]),
-            )
+                pool=found["pool"], version=found["version"], code=Code(*found["code"]),
+                disks=tuple(Member(**each) for each in found["disks"]),
+                sets=tuple(tuple(bytes.fromhex(each)) for each in found["sets"]),
+                nodes=tuple(Node(**each) for each in found["nodes"]),
+            )  # fmt: skip
         except sealed.NewerFormat as error:
             raise NewerLayout(f"the layout {error}") from error
         except (ValueError, TypeError, KeyError) as error:

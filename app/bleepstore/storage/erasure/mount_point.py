@@ -86,4 +86,7 @@ class MountPoint:
         except DiskUnavailable:
             is_writable = False
         is_used = layout is not None or directory.is_used(self.path)
-        return Finding(self.path, disk, layout, inode, is_writable, is_used, warning)
+        return Finding(
+            path=self.path, disk=disk, layout=layout, inode=inode, is_writable=is_writable, is_used=is_used,
+            warning=warning,
+        )  # fmt: skip

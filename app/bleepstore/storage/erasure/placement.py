@@ -50,7 +50,11 @@ def first_parity(disks: int, parity: int | None, minio_parity: int | None) -> in
 def first_layout(pool_id: str, code: Code, disks: Sequence[Member], nodes: Sequence[Node] = ()) -> Layout:
     """Return version 1 of a pool's layout. Raises: PoolRefused."""
     require_enough_disks(code, len(disks), is_cluster=bool(nodes))
-    return _arranged(Layout(pool_id, 1, code, tuple(disks), (), tuple(nodes)), range(len(disks)), [()] * SETS)
+    return _arranged(
+        Layout(pool=pool_id, version=1, code=code, disks=tuple(disks), sets=(), nodes=tuple(nodes)),
+        range(len(disks)),
+        [()] * SETS,
+    )
 
 
 def require_enough_disks(code: Code, disks: int, *, is_cluster: bool = False) -> None:

@@ -89,7 +89,14 @@ class Reader:
                 yield layout.CATALOGUE, layout.NAME + bucket.name.encode(), entry
                 row = BucketRow(bucket, feeds=feeds)
             else:
-                row = BucketRow(Bucket(id_, "", "", "", 0, Versioning.UNVERSIONED, 1, {}), is_deleted=True, feeds=feeds)
+                row = BucketRow(
+                    Bucket(
+                        id=id_, name="", owner_id="", region="", created_ms=0, versioning=Versioning.UNVERSIONED,
+                        generation=1, documents={},
+                    ),
+                    is_deleted=True,
+                    feeds=feeds,
+                )  # fmt: skip
                 if (since_ms := self._garbage_since(GarbageKind.BUCKET, str(old_id))) is not None:
                     yield from self._garbage(GarbageKind.BUCKET, str(id_), (since_ms, self._sequence(id_)))
             yield scope, layout.BUCKET, rows.dump_bucket(row)

@@ -38,5 +38,15 @@ def damaged_versions(connection: apsw.Connection, is_intact: IsIntact) -> Iterat
 def damaged_annotations(connection: apsw.Connection, is_intact: IsIntact) -> Iterator[tuple[int, str]]:
     """Yield their names, each after the sequence number of its version."""
     for sequence, name, size_bytes, etag, algorithm, value, seal, data in connection.execute(_ANNOTATIONS):
-        if not is_intact(data, Annotation(name, 0, size_bytes, etag, Checksum(algorithm, value), load_seal(seal))):
+        if not is_intact(
+            data,
+            Annotation(
+                name=name,
+                modified_ms=0,
+                size_bytes=size_bytes,
+                etag=etag,
+                checksum=Checksum(algorithm, value),
+                seal=load_seal(seal),
+            ),
+        ):
             yield sequence, name

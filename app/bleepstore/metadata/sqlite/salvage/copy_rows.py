@@ -131,7 +131,10 @@ class RowCopier:
     def _table(self, name: str, has_rowids: bool) -> Tree:
         shape = re.compile("".join(pattern for _, pattern in self._columns(name, has_rowids)))
         key_width = 1 if has_rowids else self._new.execute("SELECT max(pk) FROM pragma_table_info(?)", (name,)).get
-        return Tree(name, self._roots.get(name, 0), has_rowids, shape, key_width, name in _WITH_DIGESTS)
+        return Tree(
+            name=name, root=self._roots.get(name, 0), has_rowids=has_rowids, shape=shape, key_width=key_width,
+            has_digests=name in _WITH_DIGESTS,
+        )  # fmt: skip
 
     def _insert(self, tree: Tree, rows: Iterable[Row]) -> int:
         names = ["rowid"] * tree.has_rowids + [name for name, _ in self._columns(tree.name, tree.has_rowids)]

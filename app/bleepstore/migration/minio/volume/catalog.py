@@ -180,7 +180,10 @@ class Catalog:
 
 
 def _as_marker(key: str, stored: Stored, *, is_latest: bool) -> Listed:
-    return Listed(key, stored.version.id, stored.version.modified_ns // 1_000_000, "", 0, True, is_latest)
+    return Listed(
+        key=key, source_id=stored.version.id, modified_ms=stored.version.modified_ns // 1_000_000, etag="",
+        size_bytes=0, is_marker=True, is_latest=is_latest,
+    )  # fmt: skip
 
 
 def _why_no_bucket(name: str) -> str:
