@@ -97,6 +97,7 @@ class Freshness:
     def run(self, client: Any) -> None:
         bucket = f"fresh-{secrets.token_hex(8)}"
         client.create_bucket(Bucket=bucket, ObjectOwnership="ObjectWriter")
+        client.delete_public_access_block(Bucket=bucket)  # `bleepstore server` ignores public ACLs in new buckets
         self._requests = Requests(self.server, bucket)
         self._keys = [Key(f"key-{number}") for number in range(KEYS)]
         self._left = self.steps
