@@ -16,6 +16,7 @@ from pathlib import Path
 
 from bleepstore.bootstrap.command_store import opened
 from bleepstore.config import load_config
+from bleepstore.core.mode import Effect
 from bleepstore.tiering.evictor import Evictor
 from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.tier import Tier
@@ -40,7 +41,9 @@ def main() -> None:
         proxy = stack.enter_context(FaultProxy(service.endpoint))
         server = RunningServer(Path(folder, "data"), environ=tiers.tiered(gateways.aws_environment(proxy.url, service)))
         _write_unshipped(server, proxy, blobs)
-        tier = Tier.of(stack.enter_context(opened(load_config({"data_dir": str(server.data_dir)}, server.environ))))
+        tier = Tier.of(
+            stack.enter_context(opened(load_config({"data_dir": str(server.data_dir)}, server.environ), Effect.NONE))
+        )
         tier.hot.max_bytes = 0
         print("| | Blobs a second | Requests per blob |\n|---|---:|---:|")
         _measure("Shipping", partial(_ship, tier), proxy, blobs)

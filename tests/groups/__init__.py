@@ -79,7 +79,7 @@ FULL = {
     "contract": Group("contract", has_random_hashes=True),
     "s3": Group("api/s3 api/conformance"),
     "server": Group("system/server"),
-    "security": Group("api/security api/iam api/admin", has_random_hashes=True),
+    "security": Group("api/security api/iam api/admin api/modes", has_random_hashes=True),
     "released": Group("system/released"),
     "reliability": Group("system/reliability"),
     "backup": Group("system/backup"),

@@ -18,6 +18,7 @@ from bleepstore.config.minio.data_dir import has_only_minio_data
 from bleepstore.config.paths.relative import METADATA_PATHS
 from bleepstore.config.sections.cluster import STATE_FILE
 from bleepstore.core.clock.store_clock import StoreClock
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
@@ -27,10 +28,12 @@ RECOVERY_WAIT_MS: Final = 60_000  # a paused server's recovery process may need 
 
 
 @contextmanager
-def opened(config: Config) -> Iterator[Store]:
+def opened(config: Config, effect: Effect) -> Iterator[Store]:
     """Open an existing store. Never create one, because the path may be mistyped.
 
-    Raises: ConfigError if there is no store or it cannot be opened.
+    A command that inspects or repairs the store in any state has the effect NONE.
+
+    Raises: ConfigError if there is no store or it cannot be opened; S3Error if its mode refuses the effect.
     """
     if config.metadata.engine == "memory":
         raise ConfigError(
@@ -70,6 +73,7 @@ def opened(config: Config) -> Iterator[Store]:
         except S3Error as error:
             raise ConfigError(reason_in(config, error)) from error
         opened.enter_context(deferring_suspend(store.metadata))
+        store.mode.admit(effect)
         yield store
 
 

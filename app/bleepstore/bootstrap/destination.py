@@ -15,6 +15,7 @@ from bleepstore.bootstrap.command_store import exclusive_use, opened
 from bleepstore.bootstrap.failures import reason_in
 from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.config import Config
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
@@ -106,7 +107,7 @@ class NewStore:
     def adopt_cold_tier(self) -> None:
         from bleepstore.tiering.tier import Tier
 
-        with opened(self.config) as store:
+        with opened(self.config, Effect.NONE) as store:
             if not (tier := Tier.of(store)).log.why_unused():
                 tier.ownership.approve()
 

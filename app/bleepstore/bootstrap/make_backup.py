@@ -56,8 +56,7 @@ def back_up(
     Raises: BackupError, ConfigError, OSError, S3Error.
     """
     with ExitStack() as stack:
-        store = stack.enter_context(opened(config))
-        store.mode.admit(Effect.READ)
+        store = stack.enter_context(opened(config, Effect.READ))
         reject_data_directory(order.repository, config)
         require_outside(config, store, order.repository, order.endpoint_url)
         require_outside(config, store, order.scratch or config.data_dir or ".")

@@ -10,6 +10,7 @@ from bleepstore.bootstrap.failures import print_error
 from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.cli.tables import short_date
 from bleepstore.core.clock.store_clock import DIFFERENCE_MAX_MS, StoreClock
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error
 
 
@@ -29,7 +30,7 @@ def run(invocation: Invocation) -> int:
     With --accept, first set the store's clock to this machine's time. Return the exit status: 1 if any wall
     clock differs from the store's clock by more than DIFFERENCE_MAX_MS, otherwise 0.
     """
-    with opened(invocation.config) as store:
+    with opened(invocation.config, Effect.NONE) as store:
         clock = StoreClock(store)
         try:
             state = clock.accept() if invocation.options.accept else clock.peek()

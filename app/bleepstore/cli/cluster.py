@@ -36,6 +36,7 @@ from bleepstore.config import Config
 from bleepstore.config.checks.cluster import UNUSED
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.values.addresses import bind
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing.layout_changes import synchronise
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
@@ -216,7 +217,7 @@ def _leave(config: Config, options: Namespace) -> int:
 
 
 def _rebalance(config: Config, options: Namespace) -> int:
-    with opened_pool(config) as pool, opened(config) as store:
+    with opened_pool(config) as pool, opened(config, Effect.NONE) as store:
         synchronise(store.metadata, pool)  # an interrupted command may have left its layout only in the metadata
         status = cluster_status(config, pool, store.metadata)
         plan = rebalance.propose(status.nodes, status.pool)

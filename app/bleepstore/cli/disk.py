@@ -17,6 +17,7 @@ from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.cluster.status.report import ClusterStatus, cluster_status
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.checks.cluster import VOTERS
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing import disk_changes
@@ -51,7 +52,7 @@ def status(invocation: Invocation) -> int:
     config = invocation.config
     with opened_pool(config) as pool:
         try:
-            with opened(config) as store:
+            with opened(config, Effect.NONE) as store:
                 found = cluster_status(config, pool, store.metadata)
         except (ConfigError, S3Error) as error:
             print(f"bleepstore: only the disks can be shown: {reason_of(error)}", file=sys.stderr)
@@ -154,7 +155,7 @@ def summary(verdict: ClusterStatus) -> Iterator[str]:
 
 
 def _change(config: Config, change: Callable[[Store, Pool], str]) -> int:
-    with opened_pool(config) as pool, opened(config) as store:
+    with opened_pool(config) as pool, opened(config, Effect.NONE) as store:
         try:
             print(change(store, pool))
         except S3Error as error:

@@ -15,6 +15,7 @@ from bleepstore.cli.commands import parse
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Invocation, with_command
 from bleepstore.cli.settings import overrides
 from bleepstore.config import ConfigError
+from bleepstore.domain.errors import S3Error
 from bleepstore.minio.launch import CommandLaunch, Launch
 from bleepstore.observe.terminal import notify
 from bleepstore.util.file_modes import with_user_advice
@@ -58,6 +59,10 @@ def _main(arguments: list[str]) -> int:
     except ConfigError as error:
         notify(with_user_advice(str(error)))
         return USAGE
+    except S3Error as error:
+        from bleepstore.bootstrap.failures import print_error
+
+        return print_error(error)
     except KeyboardInterrupt:
         return INTERRUPTED
     except BrokenPipeError:

@@ -49,13 +49,12 @@ def run(invocation: Invocation) -> int:
     path = os.path.realpath(options.file)  # keep a symbolic link, such as /dev/stdout, and replace its target
     directory = (config.data_dir or ".") if is_stream else os.path.dirname(path)
     with ExitStack() as stack:
-        store = stack.enter_context(opened(config))
+        store = stack.enter_context(opened(config, Effect.READ))
         try:
             require_outside(config, store, os.path.realpath("/dev/stdout") if options.file == "-" else path)
             require_outside(config, store, directory)
             export_target.require_replaceable(config, options.file)
             require_finished(store.metadata)  # a partly imported store must not yield an export that looks complete
-            store.mode.admit(Effect.READ)
             scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix=".export-", dir=directory))
             display = stack.enter_context(Display())
             exporter = Exporter(

@@ -60,9 +60,8 @@ def run(invocation: Invocation) -> int:
     config, options = invocation.config, invocation.options
     if options.renew_checksums and not _renew_checksums(config):
         return 1
-    with opened(config) as store:
+    with opened(config, Effect.READ) as store:
         try:
-            store.mode.admit(Effect.READ)
             adoption = _adopt(config, store) if options.adopt else None
             if adoption and not options.json:
                 _print_adoption(adoption)

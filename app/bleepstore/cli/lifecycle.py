@@ -40,7 +40,7 @@ def preview(invocation: Invocation) -> int:
     bucket = options.bucket.removeprefix("s3://").removesuffix("/")
     rules = None if options.rules is None else _read(options.rules)
     now, later = 0, 0
-    with opened(invocation.config) as store:
+    with opened(invocation.config, Effect.READ) as store:
         try:
             if rules is None:
                 rules = lifecycle.configuration(store.metadata.bucket(bucket))

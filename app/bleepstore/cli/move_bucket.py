@@ -11,6 +11,7 @@ from bleepstore.cli.reporting import Progress, counts
 from bleepstore.cli.spellings import add_dry_run
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.maintenance.move_bucket import Mover
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.observe.terminal import printable
@@ -30,7 +31,7 @@ def run(invocation: Invocation) -> int:
     unavailable.
     """
     bucket, backend, is_dry = invocation.options.bucket, invocation.options.backend, invocation.options.dry_run
-    with opened(invocation.config) as store:
+    with opened(invocation.config, Effect.READ if is_dry else Effect.WRITE) as store:
         _check_move(store, backend)
         mover = Mover(store, bucket, backend, is_dry=is_dry)
         try:

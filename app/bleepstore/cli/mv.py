@@ -10,6 +10,7 @@ from bleepstore.bootstrap.store_factory import root
 from bleepstore.cli.invocation import Commands, Invocation
 from bleepstore.cli.reporting import Progress, counts
 from bleepstore.config.kinds import ConfigError
+from bleepstore.core.mode import Effect
 from bleepstore.core.objects.rename_prefix import PrefixRenamer
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe.terminal import printable
@@ -33,7 +34,7 @@ def run(invocation: Invocation) -> int:
     (bucket, old), (other, new) = _location(source), _location(target)
     if bucket != other:
         raise ConfigError(f"{source} and {target} are in different buckets; mv renames objects within one")
-    with opened(config) as store:
+    with opened(config, Effect.WRITE) as store:
         renamer = None
         try:
             renamer = PrefixRenamer(store, bucket, old, new, root(config).id, overwrites=invocation.options.overwrite)

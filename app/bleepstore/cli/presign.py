@@ -17,6 +17,7 @@ from bleepstore.cli.spellings import add_endpoint_url, whole_seconds
 from bleepstore.cli.tables import short_date
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.kinds import fill
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identities import AccessKey, User
 from bleepstore.domain.principals import Principal
@@ -85,7 +86,7 @@ def _keys_of(config: Config, name: str, expires_s: int) -> tuple[str, str]:
 
     try:
         # With the former passphrase, reading a secret would encrypt the identity key again. Leave that to the server.
-        with opened(fill(config, {"auth.former_identity_key": ""})) as store:
+        with opened(fill(config, {"auth.former_identity_key": ""}), Effect.NONE) as store:
             if user := store.identities().find(User, name):
                 return _stored_keys(store.identities(), user, expires_s)
     except _CannotSign as error:

@@ -18,6 +18,7 @@ from bleepstore.config import ConfigError
 from bleepstore.core.integrity.damage import Finding
 from bleepstore.core.maintenance.scrub import Scrub, ScrubReport
 from bleepstore.core.maintenance.uncopied import Uncopied
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing.full_scrub import FullScrub
@@ -46,7 +47,7 @@ def run(invocation: Invocation) -> int:
 
 
 def _scrub_without_pool(invocation: Invocation) -> int:
-    with opened(invocation.config) as store, Display() as display:
+    with opened(invocation.config, Effect.NONE) as store, Display() as display:
         objects = _ObjectScrub(store, display, is_json=invocation.options.json)
         try:
             objects.run()
@@ -58,7 +59,7 @@ def _scrub_without_pool(invocation: Invocation) -> int:
 
 
 def _scrub(invocation: Invocation) -> int:
-    with opened_pool(invocation.config) as pool, opened(invocation.config) as store, Display() as display:
+    with opened_pool(invocation.config) as pool, opened(invocation.config, Effect.NONE) as store, Display() as display:
         work = FullScrub(store, pool, partial(_show, display))
         objects = _ObjectScrub(store, display, is_json=invocation.options.json)
         try:

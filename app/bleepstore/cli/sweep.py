@@ -11,6 +11,7 @@ from bleepstore.cli.invocation import Commands, Invocation
 from bleepstore.cli.reporting import Progress, counts
 from bleepstore.core.gc.quarantine import confirm
 from bleepstore.core.gc.sweep import Sweeper
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error
 
 
@@ -30,7 +31,7 @@ def run(invocation: Invocation) -> int:
     As a precaution, the deletion of orphans (blobs that have no metadata) is suspended when too many appear at once. If
     --confirm-orphans is given, the operator has confirmed that they may be deleted, so the suspension is lifted first.
     """
-    with opened(invocation.config) as store:
+    with opened(invocation.config, Effect.NONE) as store:
         sweeper = Sweeper(store, f"command-{os.getpid()}")
         try:
             if invocation.options.confirm_orphans:

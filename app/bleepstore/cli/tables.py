@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from bleepstore.domain.dates import iso_date
+from bleepstore.observe.terminal import printable
 from bleepstore.util.sizes import binary_size
 
 
@@ -45,8 +46,7 @@ def shown(value: object, name: str = "") -> str:
     if isinstance(value, list):
         value = ", ".join(map(str, value)) or "-"
     text = json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else str(value)
-    # Escape control characters, so that a name or description cannot inject terminal escape sequences.
-    return text if text.isprintable() else text.encode("unicode_escape").decode()
+    return printable(text)
 
 
 def short_date(moment_ms: int) -> str:

@@ -17,6 +17,7 @@ from bleepstore.cli import confirm_restore
 from bleepstore.cli.invocation import OK, PROBLEMS, Command, Commands, Invocation
 from bleepstore.cli.spellings import add_confirm, seconds
 from bleepstore.config.kinds import ConfigError
+from bleepstore.core.mode import Effect
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.runtime.data_lock import DataLocked
@@ -87,7 +88,7 @@ def _run(command: Command, invocation: Invocation) -> int:
 
 
 def _status(invocation: Invocation) -> int:
-    with opened(invocation.config) as store:
+    with opened(invocation.config, Effect.NONE) as store:
         tier = Tier.of(store)
         status = read_status(tier)
         if not (health := store.storage.members()[MAIN].check()).ok:
@@ -107,7 +108,7 @@ def _status(invocation: Invocation) -> int:
 
 
 def _flush(invocation: Invocation) -> int:
-    with opened(invocation.config) as store:
+    with opened(invocation.config, Effect.NONE) as store:
         tier = Tier.of(store)
         hwm = flush(tier, invocation.options.timeout, _report, forces_checkpoint=invocation.options.checkpoint)
     print(f"tier flush: {tier.cold.address} has everything up to position {hwm}")
@@ -137,10 +138,10 @@ def _rebuild(invocation: Invocation) -> int:
 def _detach(invocation: Invocation) -> int:
     config = invocation.config
     if config.is_cluster:
-        with opened(config) as store:
+        with opened(config, Effect.NONE) as store:
             require_in_use(Tier.of(store))  # before the nodes are paused
     with exclusive_use(config):
-        address, missing = detach(config, opened(config), skips_damaged=invocation.options.skip_damaged)
+        address, missing = detach(config, opened(config, Effect.NONE), skips_damaged=invocation.options.skip_damaged)
     print(f"tier detach: {address} has all data{f' except {missing} blobs' if missing else ''}")
     backend = "erasure, and restart one node at a time" if config.is_cluster else "local"
     print(f"Set storage.backend to {backend}. The cold tier is unchanged.")

@@ -61,11 +61,11 @@ _IMAGES_KEY_FILE = "MINIO_KMS_SECRET_KEY_FILE", "kms_master_key"  # MinIO's imag
 CERT_FILE, KEY_FILE = "public.crt", "private.key"  # in --certs-dir
 CERTS_DIR = "~/.minio/certs"  # the default of --certs-dir
 
-# For Bitnami's image; see cli/startup/bitnami.py. Our image has no /bitnami, so that directory comes from a mount.
+# For Bitnami's image; see minio/bitnami.py. Our image has no /bitnami, so that directory comes from a mount.
 DATA_DIR, BITNAMI_ROOT, BITNAMI_DATA_DIR = "MINIO_DATA_DIR", "/bitnami", "/bitnami/minio/data"
 BITNAMI_CERTS_VARIABLE, BITNAMI_CERTS_DIR, BITNAMI_SCHEME = "MINIO_CERTS_DIR", "/certs", "MINIO_SCHEME"
 
-# For `server URL…`; see cli/distributed.
+# For `server URL…`; see minio/distributed.
 NODE_DIRECTORY = ".bleepstore"  # on each drive; the first drive's is `cluster.data_dir`
 NODE_RECORD = f"{NODE_DIRECTORY}/server.json"
 VOLUMES, ARGUMENTS = "MINIO_VOLUMES", "the server's arguments"  # the sources of the URLs
@@ -190,7 +190,7 @@ def overrides(
 ) -> dict[str, str]:
     """Convert the arguments of `server DIRECTORY --address … --certs-dir …` to settings. Raises: ConfigError.
 
-    URLs are left to cli/distributed, because their meaning depends on other settings.
+    URLs are left to minio/distributed, because their meaning depends on other settings.
     """
     directories = volumes(directories)
     if not directories:

@@ -23,6 +23,7 @@ from bleepstore.core.gc.delete_guard import DeleteGuard
 from bleepstore.core.gc.garbage import FAR_FUTURE_MS, GarbageCollector
 from bleepstore.core.gc.sweep import LEASE
 from bleepstore.core.gc.sweep_report import SweepReport
+from bleepstore.core.mode import Effect
 from bleepstore.domain.types import GarbageKind
 from tests.conftest import StartServer
 from tests.support.data_files import blob_files
@@ -67,7 +68,7 @@ def test_a_download_and_a_query_keep_the_parts_that_they_have_yet_to_open(start_
     )
     config = load_config({"data_dir": str(server.data_dir), "storage.garbage_grace_s": "1"}, server.environment())
     server.terminate()
-    with opened(config) as store:
+    with opened(config, Effect.NONE) as store:
         assert store.metadata.lease(LEASE, "test", FAR_FUTURE_MS, 1)
     server.start()
     client, content = server.client(), b"".join(b"%01023d\n" % number for number in range(64 << 10))
@@ -80,7 +81,7 @@ def test_a_download_and_a_query_keep_the_parts_that_they_have_yet_to_open(start_
     query = select(client, "bucket", Key="queried")
     for key in ("downloaded", "queried", "witness"):
         client.delete_object(Bucket="bucket", Key=key)
-    with opened(config) as store:
+    with opened(config, Effect.NONE) as store:
         oldest = partial(store.metadata.garbage, FAR_FUTURE_MS, 3)
         (cut_off_ms,) = (row.created_ms + 1 for row in oldest() if row.kind is GarbageKind.BLOB)
         wait_until(lambda: oldest()[1].created_ms > cut_off_ms, "both holds")

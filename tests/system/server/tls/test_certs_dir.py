@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from cryptography.x509 import DNSName
 
-from bleepstore.cli.startup import certs_dir
 from bleepstore.config import Config
 from bleepstore.config.kinds import fill
+from bleepstore.minio import certs_dir
 from bleepstore.server.certificate import names_in
 from bleepstore.util.tls_client import tls_context
 from tests.support.launchers import InImage
