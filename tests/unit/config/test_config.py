@@ -225,7 +225,7 @@ def test_settings_and_variables_named_in_the_documentation_exist() -> None:
     text = pages()
     variables = {setting.variable for setting in SETTINGS.values()}
     named = set(re.findall(r"\bBLEEPSTORE_[A-Z_]+[A-Z]\b", text))
-    assert named - variables <= OTHER_VARIABLES
+    assert named - variables <= OTHER_VARIABLES | {"BLEEPSTORE_TEST_METADATA"}  # the guide for engines names it
     sections = "|".join({name.partition(".")[0] for name in SETTINGS})
     events_and_files = {
         "backup.failed",

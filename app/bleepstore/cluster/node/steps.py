@@ -127,9 +127,8 @@ class ClusterNode:
                 raise Waiting("waiting for the other nodes to answer")
             peers = admission.members(self._hello(), layout, answers)
             try:
-                admission.check_releases(
-                    peers
-                )  # an old node does not check, so this one gives way even if it ran first
+                # An old node does not check, so this one gives way even if it ran first.
+                admission.check_releases(peers)
                 self._admit(layout, peers, answers)
                 if self._is_listed(layout):
                     return self._take_part(layout, peers)
