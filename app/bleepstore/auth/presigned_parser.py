@@ -80,10 +80,7 @@ class PresignedQuery(NamedTuple):
         """
         _check_validity(self.timestamp, self.moment_s, self.expires_s, now_s)
         payload_hash = _presigned_hash(self.payload_hash, headers, self.signed)
-        return Claim(
-            scope=self.scope, timestamp=self.timestamp, signed=self.signed, signature=signature,
-            payload_hash=payload_hash, query=self.query,
-        )  # fmt: skip
+        return Claim(self.scope, self.timestamp, self.signed, signature, payload_hash, self.query)
 
 
 def presigned_claim(query: Pairs, headers: Mapping[str, str], region: str, now_s: float) -> Claim:
@@ -182,10 +179,7 @@ def _read_plain_query(plain: re.Match[str], region: str) -> PresignedQuery | Non
         return None
     expires_s = _expires(expires)
     check_scope(scope, timestamp, region, AuthorizationQueryParametersError, "")
-    return PresignedQuery(
-        scope=scope, timestamp=timestamp, moment_s=moment_s, expires_s=expires_s, signed=signed, payload_hash=None,
-        query=plain.string, has_token=False,
-    )  # fmt: skip
+    return PresignedQuery(scope, timestamp, moment_s, expires_s, signed, None, plain.string, False)
 
 
 def _read_query(amz: Mapping[str, str], query: Pairs, region: str) -> PresignedQuery:
@@ -216,10 +210,7 @@ def _read_query(amz: Mapping[str, str], query: Pairs, region: str) -> PresignedQ
     check_scope(scope, timestamp, region, AuthorizationQueryParametersError, where)
     text = canonical_query([pair for pair in query if pair[0] != "X-Amz-Signature"])
     has_token = "x-amz-security-token" in amz
-    return PresignedQuery(
-        scope=scope, timestamp=timestamp, moment_s=moment_s, expires_s=expires_s, signed=signed,
-        payload_hash=amz.get(payload_mode.HEADER), query=text, has_token=has_token,
-    )  # fmt: skip
+    return PresignedQuery(scope, timestamp, moment_s, expires_s, signed, amz.get(payload_mode.HEADER), text, has_token)
 
 
 def _amz_parameters(query: Pairs) -> dict[str, str]:

@@ -104,7 +104,7 @@ class Mode:
         self.on_retire: list[Callable[[], object]] = []  # they release the leases of tasks that are asleep
         self._root_key = root_key
         self._tests: dict[State, Test] = {RETIRED: lambda: self.is_retired}
-        self._refusing: dict[Effect, tuple[State, ...]] = {}
+        self._refusing: dict[Effect, list[tuple[State, Test]]] = {}  # remembered, because every request asks
         self._is_salvaged: Test = bool
 
     def watch(self, state: State, test: Test) -> None:
@@ -127,16 +127,16 @@ class Mode:
         With `tolerates_outage`, a state that cannot be read from the metadata refuses nothing. The caller must then
         need the metadata itself, or be allowed to serve stale data.
         """
-        states = self._refusing.get(effect)
-        for state in self._states_refusing(effect) if states is None else states:
+        tests = self._refusing.get(effect)
+        for state, test in self._tests_for(effect) if tests is None else tests:
             try:
-                message = self.why(state)
+                found = test()
             except MetadataUnavailable:
                 if not tolerates_outage:
                     raise
                 continue
-            if message:
-                raise state.error(message)
+            if found:
+                raise state.error(_message(state, found))
 
     def admit_caller(self, principal: Principal) -> None:
         """Reject every caller but root's configured key while a salvage is not accepted. Raises: ServiceUnavailable.
@@ -148,18 +148,24 @@ class Mode:
 
     def refusal(self, effect: Effect) -> str:
         """Return the message with which `admit` would refuse `effect`, or "". Raises: S3Error."""
-        states = self._refusing.get(effect)
-        return self.why(*(self._states_refusing(effect) if states is None else states))
+        tests = self._refusing.get(effect)
+        for state, test in self._tests_for(effect) if tests is None else tests:
+            if found := test():
+                return _message(state, found)
+        return ""
 
     def why(self, *states: State) -> str:
         """Return the message of the first of these states that the store is in, or "". Raises: S3Error."""
         for state in states:
             if (test := self._tests.get(state)) and (found := test()):
-                return found if isinstance(found, str) else state.message
+                return _message(state, found)
         return ""
 
-    def _states_refusing(self, effect: Effect) -> tuple[State, ...]:
-        states = self._refusing[effect] = tuple(
-            each for each in STATES if each.refuses & effect and each in self._tests
-        )
-        return states
+    def _tests_for(self, effect: Effect) -> list[tuple[State, Test]]:
+        tests = [(each, self._tests[each]) for each in STATES if each in self._tests and each.refuses & effect]
+        self._refusing[effect] = tests
+        return tests
+
+
+def _message(state: State, found: bool | str) -> str:
+    return found if isinstance(found, str) else state.message

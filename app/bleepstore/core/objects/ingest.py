@@ -292,7 +292,4 @@ def _received_body(
     digests: Digests, content: Content, algorithm: str, sent: Checksum | None, seal: Seal | None
 ) -> ReceivedBody:
     checksum = sent if sent and sent.algorithm == algorithm else Checksum(algorithm, digests.checksum(algorithm))
-    return ReceivedBody(
-        size_bytes=digests.size_bytes, md5_hex=digests.md5_hex(), content=content, checksum=checksum, declared=sent,
-        seal=seal,
-    )  # fmt: skip
+    return ReceivedBody(digests.size_bytes, digests.md5_hex(), content, checksum, sent, seal)

@@ -120,9 +120,8 @@ def publish(
     now_ms = store.now_ms()
     lock = lock_for_new_object(new.lock, new.object_lock, now_ms)
     version = NewVersion(
-        bucket=new.bucket, key=new.key, version_id=store.new_object_id(), owner_id=new.owner_id, created_ms=now_ms,
-        size_bytes=size_bytes, etag=etag, content=content, attributes=new.attributes, tags=new.tags, acl=new.acl,
-        checksum=checksum, lock=lock, encryption=encryption, writer=new.writer,
+        new.bucket, new.key, store.new_object_id(), new.owner_id, now_ms, size_bytes, etag, content, new.attributes,
+        new.tags, new.acl, checksum, lock=lock, encryption=encryption, writer=new.writer,
     )  # fmt: skip
     try:
         bucket = bucket_of(store, new.bucket)
@@ -185,8 +184,14 @@ def _removal(
 ) -> tuple[Removal, Condition | None, str]:
     """Return the arguments for `MetadataStore.remove`."""
     removal = Removal(
-        bucket=bucket.name, key=target.key, version_id=target.version_id, marker_id=new_version_id(), owner_id=owner_id,
-        created_ms=now_ms, bypasses_governance=target.bypasses_governance, date_ms=date_ms,
+        bucket.name,
+        target.key,
+        target.version_id,
+        new_version_id(),
+        owner_id,
+        now_ms,
+        bypasses_governance=target.bypasses_governance,
+        date_ms=date_ms,
         replication=marker_state(bucket, target.key),
-    )  # fmt: skip
+    )
     return removal, target.condition, removal_op_id(store, bucket, target.key, target.version_id)

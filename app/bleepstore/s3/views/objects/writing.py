@@ -27,11 +27,17 @@ def new_object(request: S3Request, source_key: bytes | None = None) -> NewObject
     owner_id, acl = _owner_and_acl(request)
     bucket, writer = request.bucket, request.principal.writer_id
     new = NewObject(
-        bucket=bucket.name, key=request.key, owner_id=owner_id,
-        attributes=read_attributes(request.headers, request.store.own_classes), tags=tags_in_header(request), acl=acl,
-        lock=requested_lock(request), object_lock=object_lock.configuration(bucket),
-        data_key=data_key_for(request, source_key), writer=None if writer == owner_id else writer,
-    )  # fmt: skip
+        bucket.name,
+        request.key,
+        owner_id,
+        read_attributes(request.headers, request.store.own_classes),
+        tags_in_header(request),
+        acl,
+        requested_lock(request),
+        object_lock.configuration(bucket),
+        data_key_for(request, source_key),
+        None if writer == owner_id else writer,
+    )
     return new if new.data_key is None else with_bucket_key(request, new)
 
 
