@@ -53,5 +53,5 @@ _RULE: Final = Rule(
     effect=Effect.NONE,
     view=_unavailable,
     needs=Needs.NOTHING,
-    judges=True,
+    authorises_itself=True,
 )

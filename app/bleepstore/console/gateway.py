@@ -94,7 +94,7 @@ def run(operation: str, action: str, path: str, view: Callable[[S3Request], T]) 
         view=respond,
         needs=needs,
         parameters=frozenset(query),
-        judges=not action,
+        authorises_itself=not action,
     )
     _handle(_signed("GET", path, b"", {}), Routed(parsed, query, rule)).read()
     return results[0]

@@ -462,7 +462,7 @@ def _admit_and_report(request: S3Request, on_authorised: Callable[[S3Request], N
 
 def _write(request: S3Request) -> S3Response:
     changes_objects = request.target.key is not None or request.rule.operation == "DeleteObjects"
-    if changes_objects and request.looked_up is not None and not request.rule.judges:
+    if changes_objects and request.looked_up is not None and not request.rule.authorises_itself:
         require_writable(request.looked_up.bucket)
     response: S3Response = call_writing(request, request.rule.view)
     return response

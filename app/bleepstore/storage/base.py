@@ -181,7 +181,7 @@ class ObjectStorage(ABC):
     replicates_mark = False
     deletes_at_once = 1
 
-    def stand_before(self, below: ObjectStorage) -> None:
+    def copy_attributes(self, below: ObjectStorage) -> None:
         """Give this wrapper the same attributes as the backend that it wraps (`below`)."""
         self.name = below.name
         self.shared = below.shared
@@ -348,7 +348,7 @@ class Wrapper(ObjectStorage):
     """A layer over another backend, whose attributes and ownership marker it shares."""
 
     def __init__(self, below: ObjectStorage) -> None:
-        self.stand_before(below)
+        self.copy_attributes(below)
         self._below = below
 
     def check(self) -> Health:

@@ -42,7 +42,7 @@ def route(incoming: Incoming) -> Routed:
         effect=Effect.NONE,
         view=_dispatch,
         needs=Needs.NOTHING,
-        judges=True,
+        authorises_itself=True,
     )
     return Routed(Target(raw_path, raw_query, None, None), parse_query(raw_query), rule, services=("s3",))
 

@@ -149,14 +149,11 @@ class MoveMethods(ABC):
         change applies to all of them. A concurrent CompleteMultipartUpload is not affected.
         """
 
+    @abstractmethod
     def shares_parts(self, bucket: str, upload_id: str) -> bool:
-        """Return whether a version in another bucket may use the upload's parts.
+        """Return whether a version in another bucket may use the upload's parts."""
 
-        An engine that implements this must also implement `copy_parts` and `move_manifest`. With other engines, moving
-        a part moves it for all buckets.
-        """
-        return False
-
+    @abstractmethod
     def copy_parts(self, version: Version, numbers: Sequence[int], upload_id: str, expires_ms: int) -> None:
         """Create a completed upload for the version's bucket and key, with copies of some part rows of its upload.
 
@@ -166,14 +163,13 @@ class MoveMethods(ABC):
 
         Raises: NoSuchBucket, BlobCondemned.
         """
-        raise NotImplementedError
 
+    @abstractmethod
     def move_manifest(self, version: Version, upload_id: str, now_ms: int) -> bool:
         """Update a version's row to use the same part numbers of an upload that `copy_parts` has created.
 
         The result and the rules are those of `move_blob`. Raises: BlobCondemned if the sweep has reached that upload.
         """
-        raise NotImplementedError
 
     @abstractmethod
     def remember_backend(self, name: str) -> None:

@@ -45,12 +45,12 @@ class UploadMethods(ABC):
         Raises: NoSuchBucket; NoSuchUpload if the upload does not exist or is already completed.
         """
 
+    @abstractmethod
     def initiator_of_aborted(self, bucket: str, key: str, upload_id: str) -> str | None:
         """Return the initiator's id if this upload was aborted and not yet garbage-collected, and otherwise None.
 
-        With this default implementation, a repeated abort fails with NoSuchUpload. May raise NoSuchBucket.
+        May raise NoSuchBucket.
         """
-        return None
 
     @abstractmethod
     def list_uploads(self, query: UploadQuery) -> Page[Upload]:

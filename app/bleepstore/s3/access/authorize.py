@@ -103,7 +103,7 @@ def authorise(request: S3Request) -> None:
     * MethodNotAllowed if a policy grants the caller an action that is reserved for the bucket owner.
     """
     rule, found, principal = request.rule, request.looked_up, request.principal
-    if rule.judges:
+    if rule.authorises_itself:
         return
     bucket, version = (None, None) if found is None else (found.bucket, found.version)
     expected = request.headers.get("x-amz-expected-bucket-owner")

@@ -56,7 +56,7 @@ def match(method: str, raw_path: str) -> Rule:
         path = _JOBS if found[1] is None else f"{_JOBS}/<id>{found[2] or ''}"
         for rule in bp.rules:
             if (rule.method, rule.path) == (method, path):
-                return replace(rule, judges=True)
+                return replace(rule, authorises_itself=True)
     raise S3NotImplemented("This is not an operation on batch jobs.")
 
 

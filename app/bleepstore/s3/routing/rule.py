@@ -40,7 +40,7 @@ class Rule:
     * `listing`: a (query parameter, IAM action) pair, for a route that can either get one item or list all items. A
       request without that parameter is a listing, and needs that IAM action instead of `action`. An example is
       ("annotationName", "s3:ListObjectAnnotations").
-    * `judges`: if true, the view authorises the request itself, so the usual authorisation step is skipped.
+    * `authorises_itself`: if true, the view authorises the request itself, so the usual authorisation step is skipped.
     """
 
     operation: str
@@ -57,7 +57,7 @@ class Rule:
     query: tuple[str, str] | None = None
     path: str = ""
     listing: tuple[str, str] | None = None
-    judges: bool = False
+    authorises_itself: bool = False
 
     def action_for(self, query: Container[str]) -> str:
         if self.listing is not None and self.listing[0] not in query:
