@@ -25,7 +25,7 @@ from bleepstore.core.integrity.recent import VerifiedBlobs
 from bleepstore.core.mode import DELETES_SUSPENDED, READ_ONLY, RESTORED, SALVAGED, Effect, Mode
 from bleepstore.core.ownership.marker_store import home_in
 from bleepstore.core.ownership.monitor import OwnershipMonitor
-from bleepstore.core.placement import Placement, Rule
+from bleepstore.core.placement import Placement
 from bleepstore.core.store import KnownUsers, Limits, Store
 from bleepstore.core.task_runner import TaskRunner
 from bleepstore.domain.errors import ServiceUnavailable
@@ -60,10 +60,6 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
     guard = _guard(config, ownership, mode)
     storage = registry.object_storages(config, None if metrics is None else metrics.backend, guard, main)
     _watch_states(mode, config, metadata, storage, ownership)
-    rules = [
-        Rule(each.name, each.buckets, each.location, each.is_default, each.storage_class)
-        for each in config.storage.backends
-    ]
     limits = Limits(
         max_object_size_bytes=config.server.max_object_size_bytes,
         inline_max_bytes=min(config.storage.inline_max_bytes, metadata.inline_max_bytes),
@@ -88,7 +84,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
         region=config.server.region,
         directory=directory,
         encrypted_at_rest=config.storage.encrypted_at_rest,
-        placement=Placement(storage, rules) if rules else None,
+        placement=Placement(storage, config.storage.backends) if config.storage.backends else None,
         upkeep=ownership.upkeep,
         keys=_keys(config.encryption),
         access_logs=None if spool_dir is None else Spool(spool_dir, is_alone=config.data_dir is None),

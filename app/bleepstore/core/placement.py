@@ -15,45 +15,29 @@ import re
 from collections.abc import Mapping, Sequence
 from fnmatch import translate
 
+from bleepstore.config.values.backends import Backend
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Bucket
 from bleepstore.storage.base import MAIN, ObjectStorage
-from bleepstore.util.frozen import frozen_dataclass
 
 DOCUMENT = "storage"
 
 
-@frozen_dataclass
-class Rule:
-    """The settings that determine which data is stored on the backend called `name`.
-
-    * `patterns` selects buckets by name, using shell patterns (*, ? and [seq]).
-    * `location` selects the buckets that are created with this LocationConstraint.
-    * `storage_class` selects the objects of this storage class. The backend's name also works as a storage class.
-    """
-
-    name: str
-    patterns: Sequence[str] = ()
-    location: str = ""
-    is_default: bool = False
-    storage_class: str = ""
-
-
 class Placement:
-    def __init__(self, storage: ObjectStorage, rules: Sequence[Rule]) -> None:
-        """Index the rules. Every backend that a rule names must be in `storage.members()`."""
+    def __init__(self, storage: ObjectStorage, rules: Sequence[Backend]) -> None:
+        """Index the entries of `storage.backends`. Each must be in `storage.members()`.
+
+        An entry's `buckets` are shell patterns (*, ? and [seq]), and its `location` is a LocationConstraint. Its name
+        also works as a storage class.
+        """
         self._backends: Mapping[str, ObjectStorage] = storage.members()
         self._patterns = [
-            (re.compile(translate(pattern)).match, rule.name) for rule in rules for pattern in rule.patterns
+            (re.compile(translate(pattern)).match, rule.name) for rule in rules for pattern in rule.buckets
         ]
         self._locations = {rule.location: rule.name for rule in rules if rule.location}
         self.classes = {rule.name: rule.name for rule in rules}  # storage class -> backend name
         self.classes |= {rule.storage_class: rule.name for rule in rules if rule.storage_class}
         self.default = next((rule.name for rule in rules if rule.is_default), MAIN)
-
-    @property
-    def names(self) -> list[str]:
-        return list(self._backends)
 
     def at_location(self, location: str) -> str | None:
         """Return the name of the backend that a location constraint selects, or None."""
@@ -67,7 +51,7 @@ class Placement:
         """
         text = bucket.documents.get(DOCUMENT)
         if text is not None:
-            return _named_in(text)
+            return str(json.loads(text)["backend"])
         return next((name for matches, name in self._patterns if matches(bucket.name)), self.default)
 
     def storage_for(self, bucket: Bucket, storage_class: str = "") -> ObjectStorage:
@@ -87,8 +71,3 @@ class Placement:
 def document(name: str) -> str:
     """Return the bucket configuration document that assigns a bucket to the backend called `name`."""
     return json.dumps({"backend": name}, separators=(",", ":"))
-
-
-def _named_in(text: str) -> str:
-    name: str = json.loads(text)["backend"]
-    return name

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore.core.placement import DOCUMENT, Placement, Rule, document
+from bleepstore.config.values.backends import Backend
+from bleepstore.core.placement import DOCUMENT, Placement, document
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Bucket
 from bleepstore.storage.base import MAIN
@@ -19,7 +20,11 @@ def bucket(name: str, backend: str | None = None) -> Bucket:
 
 
 def test_precedence_is_bucket_setting_then_first_pattern_then_default_then_main() -> None:
-    rules = [Rule("cold", ("archive-*", "?1"), "deep"), Rule("warm", ("archive-b*", "x"), "warm"), Rule("new")]
+    rules = [
+        Backend("cold", "memory", ("archive-*", "?1"), "deep"),
+        Backend("warm", "memory", ("archive-b*", "x"), "warm"),
+        Backend("new", "memory"),
+    ]
     placement = Placement(PLACES, rules)
     assert placement.name_for(bucket("archive-a")) == "cold"
     assert placement.name_for(bucket("archive-b")) == "cold"
@@ -28,7 +33,7 @@ def test_precedence_is_bucket_setting_then_first_pattern_then_default_then_main(
     assert placement.name_for(bucket("bb1")) == MAIN
     assert placement.name_for(bucket("archive-a", "warm")) == "warm"
     assert placement.name_for(bucket("archive-a", MAIN)) == MAIN
-    placement = Placement(PLACES, [*rules[:2], Rule("new", is_default=True)])
+    placement = Placement(PLACES, [*rules[:2], Backend("new", "memory", is_default=True)])
     assert placement.name_for(bucket("bb1")) == "new"
     assert placement.name_for(bucket("x")) == "warm"
     assert placement.name_for(bucket("bb1", MAIN)) == MAIN
@@ -36,7 +41,9 @@ def test_precedence_is_bucket_setting_then_first_pattern_then_default_then_main(
 
 
 def test_a_location_constraint_selects_its_backend() -> None:
-    placement = Placement(PLACES, [Rule("cold", location="deep"), Rule("warm", location="warm")])
+    placement = Placement(
+        PLACES, [Backend("cold", "memory", location="deep"), Backend("warm", "memory", location="warm")]
+    )
     assert placement.at_location("deep") == "cold"
     assert placement.at_location("cold") is None
     assert placement.at_location("eu-west-1") is None
@@ -44,4 +51,4 @@ def test_a_location_constraint_selects_its_backend() -> None:
 
 def test_a_bucket_on_an_unconfigured_backend_rejects_writes() -> None:
     with pytest.raises(ServiceUnavailable, match=r"gone.*not configured"):
-        Placement(PLACES, [Rule("cold")]).storage_for(bucket("b", "gone"))
+        Placement(PLACES, [Backend("cold", "memory")]).storage_for(bucket("b", "gone"))

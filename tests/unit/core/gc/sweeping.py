@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import dataclasses
 
+from bleepstore.config.values.backends import Backend
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.gc.sweep_report import SweepReport
-from bleepstore.core.placement import Placement, Rule
+from bleepstore.core.placement import Placement
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Content, Health
@@ -54,7 +55,7 @@ class Town(World):
     def store_over(self, main: MemoryStorage, **named: MemoryStorage) -> Store:
         storage = MultiBackend(main, named) if named else main
         storage.open()
-        placement = Placement(storage, [Rule(name) for name in named]) if named else None
+        placement = Placement(storage, [Backend(name, "memory") for name in named]) if named else None
         return dataclasses.replace(self.store, storage=storage, placement=placement)
 
     def put_at(self, name: str, key: str) -> BlobRef:

@@ -11,9 +11,10 @@ from typing import Any
 
 import pytest
 
+from bleepstore.config.values.backends import Backend
 from bleepstore.core.lifecycle import rules as lifecycle, transitions
 from bleepstore.core.objects.versions import put_tags
-from bleepstore.core.placement import Placement, Rule as PlacementRule
+from bleepstore.core.placement import Placement
 from bleepstore.domain.config.lifecycle import Filter, Rule
 from bleepstore.domain.types import Versioning
 from bleepstore.storage.memory.backend import MemoryStorage
@@ -102,7 +103,7 @@ def test_an_object_that_changed_since_evaluation_is_not_transitioned(body: bytes
     cold = MemoryStorage()
     places = MultiBackend(MemoryStorage(), {"cold": cold})
     world = World(storage=places)
-    store = replace(world.store, placement=Placement(places, [PlacementRule("cold", (), "", False, "GLACIER")]))
+    store = replace(world.store, placement=Placement(places, [Backend("cold", "memory", storage_class="GLACIER")]))
     world.put_inline("k", b"inline") if body is None else world.put("k", body)
     put_tags(store, world.version("k"), TEMPORARY)
     judged, blobs = world.version("k"), world.blobs()

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from bleepstore.config.values.backends import Backend
 from bleepstore.core.lifecycle import transitions
 from bleepstore.core.maintenance.fsck import fsck
 from bleepstore.core.maintenance.move_bucket import PAUSES_S, Mover
@@ -15,7 +16,7 @@ from bleepstore.core.maintenance.move_copy import SURE_S
 from bleepstore.core.objects import copies
 from bleepstore.core.objects.read import open_content
 from bleepstore.core.objects.write import NewObject
-from bleepstore.core.placement import Placement, Rule
+from bleepstore.core.placement import Placement
 from bleepstore.domain.errors import BlobMissing, InternalError, NoSuchBucket, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Content, NewVersion, Version, Versioning, VersionQuery
 from bleepstore.metadata.base import MetadataStore
@@ -151,7 +152,9 @@ def test_parts_that_are_shared_while_they_move_stay_for_the_other_bucket(town: T
     town.storage = MultiBackend(town.main, {"cold": town.cold})
     store = town.use(town.storage)
     if is_transition:
-        store = dataclasses.replace(store, placement=Placement(town.storage, [Rule("cold", storage_class="GLACIER")]))
+        store = dataclasses.replace(
+            store, placement=Placement(town.storage, [Backend("cold", "memory", storage_class="GLACIER")])
+        )
         with pytest.raises(transitions.VersionChanged):  # the lifecycle worker then tries again
             transitions.move(store, town.version("k"), "GLACIER")
         transitions.move(store, town.version("k"), "GLACIER")

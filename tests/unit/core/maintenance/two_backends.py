@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import dataclasses
 
+from bleepstore.config.values.backends import Backend
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.maintenance.move_bucket import Mover, MoveReport
-from bleepstore.core.placement import Placement, Rule
+from bleepstore.core.placement import Placement
 from bleepstore.core.store import Limits, Store
 from bleepstore.domain.types import NewBucket, VersionQuery
 from bleepstore.metadata.base import MetadataStore
@@ -32,7 +33,7 @@ class Town(World):
         """Rebuild the store with this backend and engine, and return it."""
         self.store = dataclasses.replace(
             self.store, storage=storage, metadata=metadata or self.metadata, limits=Limits(inline_max_bytes=0),
-            placement=Placement(storage, [Rule("cold", location="cold")]),
+            placement=Placement(storage, [Backend("cold", "memory", location="cold")]),
         )  # fmt: skip
         return self.store
 
