@@ -73,7 +73,6 @@ class Keys:
         implies_default: bool = False,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._ring = None if ring is None or ring.is_remote else ring
         self._of_kind = {SSE_S3: ring or kms, SSE_KMS: kms or ring}
         self._all = [each for each in (ring, kms, former_kms) if each is not None]
         # Each service has its own threads, so a service that hangs delays only the requests that need its keys.

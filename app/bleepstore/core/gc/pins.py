@@ -17,7 +17,6 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
@@ -78,17 +77,16 @@ class GcPin:
     collection then deletes a blob that the backup needs, the backup tries again with a fresh copy of the metadata.
     """
 
-    def __init__(self, store: Store, backup: str, monotonic: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, store: Store, backup: str) -> None:
         self._store = store
         self._backup = backup
-        self._monotonic = monotonic
         self._until_s: float | None = None  # None while no pin is set
         self._renewed_s = 0.0
 
     def begin(self, seconds: float) -> None:
         """Pause garbage collection for at most `seconds`."""
-        self._until_s = self._monotonic() + seconds
-        self._renewed_s = self._monotonic()
+        self._until_s = time.monotonic() + seconds
+        self._renewed_s = time.monotonic()
         self._put()
 
     def renew(self) -> None:
@@ -96,7 +94,7 @@ class GcPin:
 
         Once the duration that was passed to `begin()` has elapsed, the pin is released instead.
         """
-        now_s = self._monotonic()
+        now_s = time.monotonic()
         if self._until_s is None:
             return
         if now_s >= self._until_s:
@@ -118,7 +116,7 @@ class GcPin:
                 release(self._store.metadata, self._backup, self._store.now_ms())
 
     def _extend(self) -> bool:
-        self._renewed_s = self._monotonic()
+        self._renewed_s = time.monotonic()
         lasted = self._put()
         if not lasted:
             self.end()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import islice
@@ -31,12 +30,7 @@ class Expiry:
     """
 
     def __init__(
-        self,
-        store: Store,
-        guard: DeleteGuard,
-        report: SweepReport,
-        *,
-        monotonic: Callable[[], float] = time.monotonic,
+        self, store: Store, guard: DeleteGuard, report: SweepReport, *, monotonic: Callable[[], float]
     ) -> None:
         self._store = store
         self._guard = guard

@@ -53,17 +53,12 @@ class Finding:
 
 @dataclass(slots=True)
 class FsckReport:
-    """The counters and findings of an fsck run.
-
-    `sequence` and `part` identify the last version and the last part that were checked, so that a later run can resume.
-    """
+    """The counters and findings of an fsck run."""
 
     versions: int = 0
     parts: int = 0
     blobs: int = 0
     bytes_read: int = 0
-    sequence: int = 0
-    part: tuple[str, int] = ("", 0)
     errors: int = 0
     orphans: int = 0  # older than the grace period: the sweep deletes them after their quarantine
     young_orphans: int = 0  # younger than the grace period, so they may still be published
@@ -92,27 +87,16 @@ class FsckReport:
 Progress = Callable[[FsckReport], object]
 
 
-def fsck(
-    store: Store,
-    progress: Progress | None = None,
-    *,
-    verify_bytes: bool = True,
-    after_sequence: int = 0,
-    after_part: tuple[str, int] = ("", 0),
-) -> FsckReport:
+def fsck(store: Store, progress: Progress | None = None, *, verify_bytes: bool = True) -> FsckReport:
     """Check that the metadata and the stored blobs agree, and return a report.
 
     If `verify_bytes` is False, only each blob's existence and length are checked. `progress` is called after every
     batch.
 
-    To resume an earlier run, pass its report's `sequence` as `after_sequence` and its `part` as `after_part`. The check
-    then skips the versions and parts up to those positions. The search for unreferenced blobs always starts from the
-    beginning.
-
     Problems are listed in the report. Only errors that prevent the check are raised, such as an unavailable metadata
     engine or storage backend.
     """
-    report = FsckReport(sequence=after_sequence, part=after_part)
+    report = FsckReport()
     run = _Run(store, report, verify_bytes)
     for run_pass in (run.metadata, run.versions, run.parts, run.blobs):
         for _ in run_pass():
@@ -137,13 +121,13 @@ class _Run:
     # -- versions ------------------------------------------------------------------------------------------------
 
     def versions(self) -> Iterator[None]:
-        metadata = self._store.metadata
-        while rows := metadata.scan_versions(self._report.sequence, ROWS_PER_BATCH, inline=self._verify_bytes):
+        metadata, after = self._store.metadata, 0
+        while rows := metadata.scan_versions(after, ROWS_PER_BATCH, inline=self._verify_bytes):
             for row in rows:
                 self._version(row)
                 self._report.versions += 1
                 self._report.uncopied = self._report.uncopied.including(row)
-                self._report.sequence = row.sequence
+                after = row.sequence
             yield
 
     def _version(self, row: Version) -> None:
@@ -219,11 +203,12 @@ class _Run:
     # -- parts ---------------------------------------------------------------------------------------------------
 
     def parts(self) -> Iterator[None]:
-        while rows := self._store.metadata.scan_parts(self._report.part, ROWS_PER_BATCH):
+        after = ("", 0)
+        while rows := self._store.metadata.scan_parts(after, ROWS_PER_BATCH):
             for upload_id, part in rows:
                 self._part(upload_id, part)
                 self._report.parts += 1
-                self._report.part = (upload_id, part.number)
+                after = (upload_id, part.number)
             yield
 
     def _part(self, upload_id: str, part: Part) -> None:

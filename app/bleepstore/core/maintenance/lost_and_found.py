@@ -87,7 +87,7 @@ def adopt_orphans(
             if progress is not None:
                 progress(report)
         quarantine.change(store.metadata, name, lambda _: quarantine.Quarantine())
-        if monitor is not None and resumes_deletes:
+        if resumes_deletes:
             monitor.resume_deletes(name)
     return report
 

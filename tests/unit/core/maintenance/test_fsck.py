@@ -247,16 +247,6 @@ def test_objects_deleted_while_fsck_runs_are_not_errors(world: World) -> None:
     assert world.metadata.look_up(BUCKET, "multipart copy").version is None
 
 
-def test_a_run_can_resume_where_another_ended(world: World) -> None:
-    marks: list[tuple[int, tuple[str, int]]] = []
-    whole = fsck(world.store, lambda report: marks.append((report.sequence, report.part)))
-    assert marks[-1] == (whole.sequence, whole.part)
-    rest = fsck(world.store, after_sequence=whole.sequence, after_part=whole.part)
-    assert (rest.versions, rest.parts) == (0, 0)
-    world.put("new", b"new")
-    assert fsck(world.store, after_sequence=whole.sequence, after_part=whole.part).versions == 1
-
-
 def test_a_failed_engine_integrity_check_is_an_error(world: World) -> None:
     class Damaged:
         def __getattr__(self, name: str) -> Any:
