@@ -7,7 +7,7 @@ import socket
 from contextlib import suppress
 from functools import partial
 from logging import getLogger
-from typing import TYPE_CHECKING, Protocol, runtime_checkable
+from typing import TYPE_CHECKING
 
 from bleepstore import runtime
 from bleepstore.bootstrap import features
@@ -25,13 +25,6 @@ from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 if TYPE_CHECKING:
     from bleepstore.observe.metrics.registry import Metrics
     from bleepstore.s3.fast_path import FastPath
-
-
-@runtime_checkable
-class _HasWriteQueue(Protocol):
-    """A metadata engine that can report how many writes are queued."""
-
-    def queue_depth(self) -> int: ...
 
 
 class Lifecycle:
@@ -83,7 +76,7 @@ class Lifecycle:
             ensure_default_buckets(self._config, store)
         if counters is not None:
             counters.open()
-            depth = store.metadata.queue_depth if isinstance(store.metadata, _HasWriteQueue) else lambda: 0
+            depth = getattr(store.metadata, "queue_depth", lambda: 0)  # not every engine queues its writes
             store.tasks.run("vitals", Effect.NONE, counters.vitals(depth, runtime.sleep).run_forever)
         features.start(self._config, Worker(store, holder, counters, self._record, self.is_reload))
 

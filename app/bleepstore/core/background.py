@@ -166,12 +166,9 @@ class Background:
         """Give up the lease. During a batch, `run_forever` does that afterwards."""
         if self._holds_lease and not self._is_in_batch:
             self._holds_lease = False
-            with suppress(S3Error):  # the lease then expires
-                self._release_lease()
-
-    def _release_lease(self) -> None:
-        if self._lease is not None:
-            self._lease.release(self._current_moment())
+            if self._lease is not None:
+                with suppress(S3Error):  # the lease then expires
+                    self._lease.release(self._current_moment())
 
     def _attempt(self, step: Step, now_s: float) -> bool:
         """Run one batch of a periodic step, and schedule the step's next run.

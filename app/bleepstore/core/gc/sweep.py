@@ -60,7 +60,7 @@ class Sweeper(Background):
             Step("uploads", expiry.expire_uploads, every_s=600),
             Step("garbage", garbage.run, every_s=5, rest=Rest(garbage.exists)),
             Step("space", lambda _: store.metadata.release_space(), 5, duration_s=lambda: SPACE_STEP_S, rest=Rest()),
-            Step("annotations", self._drop_annotations, every_s=600),
+            Step("annotations", lambda now: store.metadata.drop_annotations(now.date_ms), every_s=600),
             *(
                 Step(_step("orphans", name), partial(self._scan_orphans, scanner), 3_600)
                 for name, scanner in self._scanners.items()
@@ -132,10 +132,6 @@ class Sweeper(Background):
             with self.renewing():  # checking the metadata can take minutes
                 self._guard.may_scan_orphans()
         return scanner.run(now)
-
-    def _drop_annotations(self, now: Moment) -> bool:
-        """Delete one batch of annotations whose object versions no longer exist. Return whether more may remain."""
-        return self._store.metadata.drop_annotations(now.date_ms)
 
     def _clean_up(self, name: str, storage: ObjectStorage, now: Moment) -> bool:
         """Remove the temporary files that processes left on a backend when they died while writing a blob.

@@ -150,15 +150,10 @@ class Records:
         return identity_policies.load_trust(role.trust, stored.ids if stored else None)
 
 
-def _built_in() -> Iterator[tuple[str, ManagedPolicy]]:
-    for name, description, text in identity_policies.built_in():
-        version = PolicyVersion(1, 0, text)
-        yield (
-            name,
-            ManagedPolicy(
-                name=name, id=f"ANPA{name.upper():A<17}", description=description, versions=(version,), is_builtin=True
-            ),
-        )
-
-
-BUILT_IN: Final = dict(_built_in())
+BUILT_IN: Final = {
+    name: ManagedPolicy(
+        name=name, id=f"ANPA{name.upper():A<17}", description=description, versions=(PolicyVersion(1, 0, text),),
+        is_builtin=True,
+    )
+    for name, description, text in identity_policies.built_in()
+}  # fmt: skip

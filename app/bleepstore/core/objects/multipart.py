@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import itertools
-import re
 import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.feed.describe import bucket_of, op_id, replication_state
+from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.read import part_rows
 from bleepstore.core.objects.write import NewObject, Stored
@@ -36,15 +36,12 @@ from bleepstore.domain.types import (
     Content,
     Manifest,
     NewVersion,
-    Page,
     Part,
     Published,
     Upload,
-    UploadQuery,
     UploadState,
 )
 
-_IS_MD5 = re.compile(r"[0-9a-f]{32}").fullmatch
 # A policy can test the name by which the client referred to its master key, but UploadPart requests do not include that
 # name. The upload therefore stores the name in this header, because every metadata engine and older release can read a
 # header. The header is removed from the completed object.
@@ -129,14 +126,6 @@ def key_name_of(upload: Upload) -> str | None:
     Return None if no name was stored, for example because the client used the key's id.
     """
     return dict(upload.attributes.headers).get(_KEY_NAME)
-
-
-def find_upload(store: Store, bucket: str, key: str, upload_id: str) -> Upload:
-    """Return a multipart upload. Raises: NoSuchBucket, NoSuchUpload.
-
-    The upload may already be completed, because a client is allowed to repeat CompleteMultipartUpload.
-    """
-    return store.metadata.upload(bucket, key, upload_id)
 
 
 def require_open(upload: Upload) -> Upload:
@@ -243,19 +232,10 @@ def abort_upload(store: Store, bucket: str, key: str, upload_id: str) -> None:
     store.metadata.abort_upload(bucket, key, upload_id, op_id(store, bucket, upload_id=upload_id), store.now_ms())
 
 
-def initiator_of_aborted(store: Store, bucket: str, key: str, upload_id: str) -> str | None:
-    """Return the id of the user who began an aborted upload, or None. The sweep removes the record of such an upload."""
-    return store.metadata.initiator_of_aborted(bucket, key, upload_id)
-
-
 def list_parts(store: Store, upload: Upload, after: int, limit: int) -> tuple[Sequence[Part], bool]:
     """Return at most `limit` parts with numbers above `after`, and whether there are more."""
     rows = store.metadata.parts(upload.upload_id, after + 1, multipart.PART_NUMBER_MAX, limit + 1)
     return rows[:limit], limit > 0 and len(rows) > limit
-
-
-def list_uploads(store: Store, query: UploadQuery) -> Page[Upload]:
-    return store.metadata.list_uploads(query)
 
 
 def require_ascending(listed: Sequence[ListedPart]) -> None:
@@ -267,7 +247,7 @@ def require_ascending(listed: Sequence[ListedPart]) -> None:
 def _repeated_result(upload: Upload, listed: Sequence[ListedPart]) -> Stored:
     done = upload.completed
     etags = [part.etag for part in listed]
-    if done is None or not all(map(_IS_MD5, etags)) or digests.multipart_etag(etags) != done.etag:
+    if done is None or not all(map(is_md5_etag, etags)) or digests.multipart_etag(etags) != done.etag:
         raise NoSuchUpload(UploadId=upload.upload_id)
     published = Published(done.version_id, 0, upload.created_ms, done.versioning)
     return Stored(published, done.etag, multipart.total_size_bytes(done.runs), done.checksum)

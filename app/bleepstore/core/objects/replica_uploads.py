@@ -37,7 +37,7 @@ def create_upload(
 
 def find_upload(store: Store, bucket: str, key: str, upload_id: str) -> Upload:
     """Return a replica's upload, which may be completed. Raises: NoSuchUpload, also for an ordinary upload."""
-    upload = multipart.find_upload(store, bucket, key, upload_id)
+    upload = store.metadata.upload(bucket, key, upload_id)
     if not replica_id_of(upload):
         raise NoSuchUpload(UploadId=upload_id)
     return upload

@@ -4,7 +4,7 @@ Such an upload gets a *twin*: a second upload with the same properties, but with
 copied from encrypted objects, and becomes the object. Clients see only the upload that they have created. A server of
 an earlier release misses these parts, and so cannot complete a damaged object (decision 0100).
 
-The functions named after those of multipart.py also accept uploads without a twin.
+The functions here also accept uploads without a twin.
 """
 
 from __future__ import annotations
@@ -64,9 +64,12 @@ def abort_replaced(store: Store, upload: Upload, completed: Upload) -> None:
 
 
 def find_upload(store: Store, bucket: str, key: str, upload_id: str) -> Upload:
-    """Return an upload, or the twin that has been completed in its place. Raises: NoSuchBucket, NoSuchUpload."""
+    """Return an upload, or the twin that has been completed in its place. Raises: NoSuchBucket, NoSuchUpload.
+
+    The upload may already be completed, because a client is allowed to repeat CompleteMultipartUpload.
+    """
     try:
-        return multipart.find_upload(store, bucket, key, upload_id)
+        return store.metadata.upload(bucket, key, upload_id)
     except NoSuchUpload:
         twin = _find_twin(store, bucket, key, upload_id)
         if twin is None or twin.state is not UploadState.COMPLETED:
@@ -86,7 +89,7 @@ def initiator_of_aborted(store: Store, bucket: str, key: str, upload_id: str) ->
     """Return who began an aborted upload, or None. One that its twin has replaced counts as completed."""
     twin = _find_twin(store, bucket, key, upload_id)
     is_replaced = twin is not None and twin.state is UploadState.COMPLETED
-    return None if is_replaced else multipart.initiator_of_aborted(store, bucket, key, upload_id)
+    return None if is_replaced else store.metadata.initiator_of_aborted(bucket, key, upload_id)
 
 
 def list_parts(store: Store, upload: Upload, after: int, limit: int) -> tuple[Sequence[Part], bool]:
@@ -101,7 +104,7 @@ def list_parts(store: Store, upload: Upload, after: int, limit: int) -> tuple[Se
 
 
 def list_uploads(store: Store, query: UploadQuery) -> Page[Upload]:
-    page = multipart.list_uploads(store, query)
+    page = store.metadata.list_uploads(query)
     return replace(page, entries=tuple(each for each in page.entries if not each.upload_id.endswith(_MARK)))
 
 
