@@ -38,11 +38,14 @@ def entries(list_page: Callable[[Query], Page[Entry]], query: Query) -> Iterator
 
 def bucket_names(metadata: MetadataStore) -> Iterator[str]:
     """Yield the names of all owners' buckets, in order."""
-    page = metadata.list_buckets(BucketQuery(None, limit=PAGE_ROWS))
-    yield from (each.name for each in page.entries)
-    while page.is_truncated:
-        page = metadata.list_buckets(BucketQuery(None, after=page.last, limit=PAGE_ROWS))
-        yield from (each.name for each in page.entries)
+    return (each.name for each in entries(metadata.list_buckets, BucketQuery(None, limit=PAGE_ROWS)))
+
+
+def names(read: Callable[[str, int], Sequence[str]], page_rows: int, after: str = "") -> Iterator[str]:
+    """Yield the names that `read(after, limit)` lists in ascending order."""
+    while page := read(after, page_rows):
+        yield from page
+        after = page[-1]
 
 
 def identities_of(metadata: MetadataStore, kind: str, page_rows: int, after: str = "") -> Iterator[tuple[str, str]]:

@@ -28,7 +28,6 @@ from bleepstore.domain.digests import FULL_OBJECT
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable
 from bleepstore.domain.types import Body, FileSpan, Version
 from bleepstore.runtime.transfer_memory import BUDGET, Share
-from bleepstore.util import syscalls
 
 SMALL_MAX_BYTES: Final = 1 << 20  # larger objects are streamed in chunks
 BATCH_MAX: Final = 128  # objects that are read together
@@ -177,7 +176,7 @@ class _Archive:
             if _is_large(found):
                 bodies.close(body)
                 return found, None
-            data = body if isinstance(body, bytes) else _joined(body)
+            data = _joined(body)
             _require_size(found.version, len(data))
             return found, data
         except S3Error as error:
@@ -253,19 +252,12 @@ def _require_size(stored: Version | ArchiveMember, size_bytes: int) -> None:
 
 
 def _joined(body: Body) -> bytes:
+    if isinstance(body, FileSpan):
+        body = content.loaded(body)  # the page cache saves the switch to a thread and back
+    if isinstance(body, bytes):
+        return body
     with closing(content.chunks(body)) as chunks:
-        cached = _read_cached(body) if isinstance(body, FileSpan) else None
-        return b"".join(chunks) if cached is None else cached
-
-
-def _read_cached(span: FileSpan) -> bytes | None:
-    """Return a span's bytes if all of them are in the page cache. This saves the switch to a thread and back."""
-    buffer = bytearray(span.length)
-    try:
-        count = syscalls.read_cached(span.fd, (buffer,), span.offset)
-    except OSError:  # the read in a thread waits for the disk, or reports the error
-        return None
-    return bytes(buffer) if count == span.length else None
+        return b"".join(chunks)
 
 
 def _member(version: Version) -> ArchiveMember:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
+from bleepstore.core import iterate
 from bleepstore.core.hooks import OriginAccess
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import ORIGIN
@@ -18,13 +20,11 @@ BUCKETS_PAGE: Final = 100
 
 def attached_buckets(store: Store, after: str = "") -> Iterator[tuple[Bucket, Attachment]]:
     """Yield the buckets that have an origin and are not detached, ordered by name."""
-    while names := store.metadata.configured(ORIGIN, after, BUCKETS_PAGE):
-        for name in names:
-            with suppress(NoSuchBucket):
-                attachment = attachment_of(bucket := store.metadata.bucket(name))
-                if attachment is not None and attachment.state is not State.DETACHED:
-                    yield bucket, attachment
-        after = names[-1]
+    for name in iterate.names(partial(store.metadata.configured, ORIGIN), BUCKETS_PAGE, after):
+        with suppress(NoSuchBucket):
+            attachment = attachment_of(bucket := store.metadata.bucket(name))
+            if attachment is not None and attachment.state is not State.DETACHED:
+                yield bucket, attachment
 
 
 def copied_in(store: Store, version: Version) -> Version | None:

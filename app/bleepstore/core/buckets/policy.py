@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets import crud as buckets
-from bleepstore.core.buckets.version_grants import COUNTERPARTS
+from bleepstore.core.buckets.version_grants import COUNTERPARTS, as_list
 from bleepstore.core.hooks import NodeUpgrades
 from bleepstore.core.store import Store
 from bleepstore.domain.config.public_access import block_of
@@ -136,7 +136,7 @@ def with_canned(policy: str | None, name: str | None, bucket: str, prefix: str) 
     Raises: ValueError if the policy has a kind of statement that canned policies lack.
     """
     statements = json.loads(policy)["Statement"] if policy else []
-    before = {grant for each in _as_list(statements) for grant in _grants_in(each, bucket)}
+    before = {grant for each in as_list(statements) for grant in _grants_in(each, bucket)}
     for_versions = {each for each in before if each.action in COUNTERPARTS.values()}  # from a copy of MinIO's policy
     before -= for_versions
     # All prefixes share the bucket's other actions. Each goes with the last prefix that needs it.
@@ -168,9 +168,9 @@ def _grants_in(statement: dict[str, Any], bucket: str) -> set[_Grant]:
     listed = condition.get("StringEquals", {}).get("s3:prefix")
     grants = {
         _Grant(resource, prefixes, action)
-        for resource in _as_list(statement.get("Resource", []))
-        for prefixes in ([(each,) for each in _as_list(listed)] if listed else [()])
-        for action in _as_list(statement.get("Action", []))
+        for resource in as_list(statement.get("Resource", []))
+        for prefixes in ([(each,) for each in as_list(listed)] if listed else [()])
+        for action in as_list(statement.get("Action", []))
     }
 
     def is_canned(grant: _Grant) -> bool:
@@ -190,10 +190,6 @@ def _grants_in(statement: dict[str, Any], bucket: str) -> set[_Grant]:
             "left as it is. Replace the whole policy with PutBucketPolicy, the console or a state file"
         )
     return grants
-
-
-def _as_list(value: Any) -> list[Any]:
-    return value if isinstance(value, list) else [value]
 
 
 def _document(grants: set[_Grant]) -> str:

@@ -22,7 +22,7 @@ def without_leftovers(old: str | None, new: bytes) -> bytes | None:
     leftovers = {(resource, COUNTERPARTS.get(action)) for resource, action in before - after} & before & after
     if not leftovers:
         return new
-    statements = [part for each in _list(document["Statement"]) for part in _without(each, leftovers)]
+    statements = [part for each in as_list(document["Statement"]) for part in _without(each, leftovers)]
     return json.dumps(document | {"Statement": statements}, separators=(",", ":")).encode() if statements else None
 
 
@@ -31,10 +31,10 @@ def _grants(policy: Any) -> set[tuple[str, str]]:
     known = {*COUNTERPARTS, *COUNTERPARTS.values()}
     return {
         (resource, action)
-        for each in _list(policy["Statement"])
+        for each in as_list(policy["Statement"])
         if each["Effect"] == "Allow"
-        for action in known.intersection(_list(each.get("Action", [])))
-        for resource in _list(each.get("Resource", []))
+        for action in known.intersection(as_list(each.get("Action", [])))
+        for resource in as_list(each.get("Resource", []))
     }
 
 
@@ -42,8 +42,8 @@ def _without(statement: dict[str, Any], leftovers: set[Any]) -> list[dict[str, A
     """Split a statement if necessary, because MinIO's client merges those of several prefixes."""
     if not _grants({"Statement": statement}) & leftovers:
         return [statement]
-    actions, resources = _list(statement["Action"]), dict[frozenset[str], list[str]]()
-    for resource in _list(statement["Resource"]):
+    actions, resources = as_list(statement["Action"]), dict[frozenset[str], list[str]]()
+    for resource in as_list(statement["Resource"]):
         gone = frozenset(each for each in COUNTERPARTS.values() if (resource, each) in leftovers)
         resources.setdefault(gone, []).append(resource)
     parts = (
@@ -53,5 +53,5 @@ def _without(statement: dict[str, Any], leftovers: set[Any]) -> list[dict[str, A
     return [each for each in parts if each["Action"]]
 
 
-def _list(value: Any) -> list[Any]:
+def as_list(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [value]

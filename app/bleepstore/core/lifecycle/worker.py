@@ -10,11 +10,12 @@ To decide whether an action is due, the worker uses the date that all servers sh
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Final, Unpack
 
+from bleepstore.core import iterate
 from bleepstore.core.background import Background, Options, Step
 from bleepstore.core.clock.moment import JUMP_MIN_MS, Moment
 from bleepstore.core.leases import ExpiringLease
@@ -22,15 +23,9 @@ from bleepstore.core.lifecycle.cursors import ScanCursors, scans_of
 from bleepstore.core.lifecycle.rules import LifecycleReport, configuration
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
-from bleepstore.domain.config.lifecycle import (
-    DOCUMENT,
-    Configuration,
-)
+from bleepstore.domain.config.lifecycle import DOCUMENT, Configuration
 from bleepstore.domain.config.names import READ_ONLY
-from bleepstore.domain.errors import (
-    InternalError,
-    NoSuchBucket,
-)
+from bleepstore.domain.errors import InternalError, NoSuchBucket
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.util.lazy_import import LazyModule
@@ -122,9 +117,10 @@ class LifecycleRunner(Background):
         A bucket is included if it has lifecycle rules, or if any of its keys is scheduled to be evaluated again.
         """
         metadata = self._store.metadata
+        reminded = iterate.names(metadata.reminded, BUCKETS_PAGE)
         yield from heapq.merge(
-            _paged(partial(metadata.configured, DOCUMENT)),
-            (name for name in _paged(metadata.reminded) if DOCUMENT not in self._documents_of(name)),
+            iterate.names(partial(metadata.configured, DOCUMENT), BUCKETS_PAGE),
+            (name for name in reminded if DOCUMENT not in self._documents_of(name)),
         )
 
     def _documents_of(self, name: str) -> Mapping[str, str]:
@@ -180,10 +176,3 @@ class LifecycleRunner(Background):
             yield
         except bucket_work.MovesPostponed as wait:
             self._log.warning("lifecycle.postponed", extra={"bucket": bucket, "reason": str(wait)})
-
-
-def _paged(read: Callable[[str, int], Sequence[str]]) -> Iterator[str]:
-    after = ""
-    while names := read(after, BUCKETS_PAGE):
-        yield from names
-        after = names[-1]

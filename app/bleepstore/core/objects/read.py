@@ -86,7 +86,7 @@ def open_found(store: Store, found: Lookup, start: int, length: int, data_key: b
     inline = version.content.inline
     if inline is None:
         body = open_content(store, version, start, length, data_key)
-        return _loaded(body) if length <= LOADED_MAX_BYTES and isinstance(body, FileSpan) else body
+        return loaded(body) if length <= LOADED_MAX_BYTES and isinstance(body, FileSpan) else body
     if version.encryption is not None:
         try:
             return _plain_inline(version, inline, data_key)[start : start + length]  # decryption verifies the bytes
@@ -246,7 +246,7 @@ class Chunks:
             close_iterator(self._rest)
 
 
-def _loaded(span: FileSpan) -> Body:
+def loaded(span: FileSpan) -> Body:
     """Return the span's bytes and close it, if the page cache has them all. Otherwise return the span."""
     buffer = bytearray(span.length)
     try:
