@@ -6,24 +6,28 @@ Imports are inside the functions, so that the master loads the server's code whi
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from functools import partial
+from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
 from bleepstore import runtime
+from bleepstore.auth.credentials import Credential
 from bleepstore.bootstrap.monitoring import health_checks
 from bleepstore.bootstrap.store_factory import build_store, credentials, if_enabled, root
 from bleepstore.bootstrap.worker_hooks import Lifecycle
+from bleepstore.config import Config
+from bleepstore.config.kinds import ConfigError
+from bleepstore.config.values.addresses import domains_in
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import S3Error
 from bleepstore.util.lazy_import import LazyModule
+from bleepstore.util.text_files import decoded
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from flask import Flask
 
     from bleepstore.admin.server import Server
-    from bleepstore.auth.credentials import Credential
-    from bleepstore.config import Config
-    from bleepstore.core.store import Store
     from bleepstore.domain.config.lifecycle import Configuration
     from bleepstore.observe.metrics.registry import Metrics, NoMetrics
     from bleepstore.observe.traces import Traces
@@ -70,7 +74,6 @@ def assemble_app(
     """Return the application for a store. `bleepstore.testing` brings its own clock and pipeline."""
     from bleepstore.bootstrap.request_logging import request_recorder
     from bleepstore.bootstrap.transfers import limit_transfers
-    from bleepstore.config.values.addresses import domains_in
     from bleepstore.s3.access.rate_limits import LoginLimit
     from bleepstore.s3.fast_path import FastPath
     from bleepstore.s3.routing.service_paths import METRICS_PATHS
@@ -170,10 +173,6 @@ def assemble_app(
 
 def _require_oidc(config: Config) -> None:
     """Check that the package for OpenID Connect is installed if a provider is configured. Raises: ConfigError."""
-    from importlib.util import find_spec
-
-    from bleepstore.config.kinds import ConfigError
-
     if config.auth.openid_config_url and find_spec("joserfc") is None:
         from bleepstore.util import extras
 
@@ -183,7 +182,6 @@ def _require_oidc(config: Config) -> None:
 def read_lifecycle_rules(document: bytes) -> Configuration:
     """Parse lifecycle rules in S3's XML or in the JSON format of `aws s3api`. Raises: S3Error, ValueError."""
     from bleepstore.s3.xml.lifecycle import read_lifecycle, read_lifecycle_json
-    from bleepstore.util.text_files import decoded
 
     text = decoded(document)
     return read_lifecycle(text.strip().encode()) if text.lstrip().startswith("<") else read_lifecycle_json(text)
@@ -293,8 +291,6 @@ def _scrape_token_checker(config: Config, store: Store, proxies: TrustedProxies 
 
     The function verifies the tokens that MinIO's client creates with `mc admin prometheus generate`.
     """
-    from bleepstore.domain.errors import S3Error
-
     find_credential = _credential_finder(config, store)
 
     def is_valid(token: str) -> bool:

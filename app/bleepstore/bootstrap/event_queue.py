@@ -5,19 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
+from bleepstore.config import Config
+from bleepstore.core.store import Store
 from bleepstore.events.queue.confirmation import Confirmations
 from bleepstore.events.queue.envelope import OPERATIONS
 from bleepstore.observe.metrics.feed import QueueMetrics
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.core.store import Store
-    from bleepstore.observe.metrics.registry import Metrics
-    from bleepstore.s3.request import S3Request, S3Response
-    from bleepstore.s3.routing.router import View
-    from bleepstore.s3.routing.rule import Rule
+from bleepstore.observe.metrics.registry import Metrics
+from bleepstore.s3.request import S3Request, S3Response
+from bleepstore.s3.routing.router import View
+from bleepstore.s3.routing.rule import Rule
 
 
 def holding_responses(rules: Iterable[Rule], config: Config, store: Store, metrics: Metrics | None) -> Iterator[Rule]:

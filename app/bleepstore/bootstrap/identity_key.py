@@ -6,15 +6,13 @@ import os
 import secrets
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config import Config
+from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
 from bleepstore.util import durable_files
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.core.store import Store
 
 SPARE_MIN_BYTES: Final = 32  # unlike other passphrases, a spare is not stretched
 SPARE_MAX_BYTES: Final = 4_096

@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.util import safety_copies
 from bleepstore.util.sqlite_files import has_bytes
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from bleepstore.config import Config
 
 
 def require_database(config: Config) -> None:

@@ -6,11 +6,10 @@ Releases before 0.30 stored the policies of MinIO's API unchanged, and did not r
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.core.store import Store
+from bleepstore.config import Config
+from bleepstore.core.store import Store
 
 NAMED_MAX: Final = 20
 

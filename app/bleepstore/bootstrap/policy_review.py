@@ -6,14 +6,13 @@ Recovery does this for a store with few buckets and roles. For any other store, 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from logging import getLogger
+from typing import Final
 
 from bleepstore.core.mode import Effect
+from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BucketQuery
-
-if TYPE_CHECKING:
-    from bleepstore.core.store import Store
 
 FEW_MAX: Final = 50  # the most buckets, and the most roles, for which the start waits
 NAMED_MAX: Final = 200  # further affected policies are only counted
@@ -25,8 +24,6 @@ def review_if_few(store: Store, warn: Callable[[str], object]) -> None:
 
 
 def review_if_many(store: Store) -> None:
-    from logging import getLogger
-
     def warn(text: str) -> None:
         getLogger("bleepstore.identities").warning("policy.affected", extra={"reason": text})
 

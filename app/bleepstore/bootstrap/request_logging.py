@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from bleepstore.config import Config
 from bleepstore.observe import logging
+from bleepstore.observe.logging import FinishedRequest, RequestLog
+from bleepstore.observe.metrics.registry import Metrics
 
 if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.observe.logging import FinishedRequest, RequestLog
-    from bleepstore.observe.metrics.registry import Metrics
     from bleepstore.observe.traces import Traces
 
 

@@ -7,10 +7,8 @@ import signal
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.base import MetadataStore
 
 
 @contextmanager

@@ -5,15 +5,15 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import chosen
+from bleepstore.observe.metrics.registry import Metrics
+from bleepstore.observe.metrics.store_collector import ScrapeCollector, gauge
 from bleepstore.runtime.transfer_memory import BUDGET, SEND_QUEUES
 from bleepstore.util import cgroups
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
-
-    from bleepstore.config import Config
-    from bleepstore.observe.metrics.registry import Metrics
 
 AUTO_DIVISOR: Final = 4
 
@@ -24,14 +24,10 @@ def limit_transfers(config: Config, metrics: Metrics | None) -> None:
     BUDGET.set_limit(limit_bytes, (lambda: None) if metrics is None else partial(metrics.limited, "transfer_memory"))
     SEND_QUEUES.set_limit(limit_bytes // 2)
     if metrics is not None:
-        from bleepstore.observe.metrics.store_collector import ScrapeCollector
-
         metrics.register(ScrapeCollector(transfers=_gauges))
 
 
 def _gauges() -> list[Metric]:
-    from bleepstore.observe.metrics.store_collector import gauge
-
     return [
         gauge("transfer_memory_bytes", "Memory that uploads and downloads hold now", {(): BUDGET.used_bytes()}),
         gauge("transfer_memory_limit_bytes", "The memory for transfers", {(): BUDGET.limit_bytes}),

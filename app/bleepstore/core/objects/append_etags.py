@@ -7,17 +7,15 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from copy import copy
 from operator import attrgetter
-from typing import TYPE_CHECKING, Final, Self
+from typing import Final, Self
 
+from bleepstore.config import Config
 from bleepstore.core.iterate import parts_of
 from bleepstore.domain.errors import ConditionalRequestConflict
 from bleepstore.domain.multipart import number_ranges
 from bleepstore.domain.types import Manifest, Part
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.util.sized_cache import ENTRY_BYTES, SizedCache
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 KEPT_MAX_BYTES: Final = 4 << 20
 
