@@ -166,7 +166,8 @@ def documents_follow_references() -> None:
 def documents_may_be_long() -> None:
     """S-04: remove the size limits on XML documents, both when receiving and when parsing them."""
     _put(xml, CONFIGURATION_MAX_BYTES=1 << 40)
-    _put(read, CONFIGURATION_MAX_BYTES=1 << 40, DELETE_MAX_BYTES=1 << 40, COMPLETE_MAX_BYTES=1 << 40)
+    _put(read, parse=lambda document, root, _max_bytes=0, *rest: tree.parse(document, root, 1 << 40, *rest))
+    _put(read, DELETE_MAX_BYTES=1 << 40, COMPLETE_MAX_BYTES=1 << 40)
 
 
 # -- Arbitrary input (S-24) --------------------------------------------------------------------------------------

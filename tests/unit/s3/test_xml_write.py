@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 from xml.etree import ElementTree as ET
 
@@ -28,7 +29,7 @@ from bleepstore.domain.types import (
 )
 from bleepstore.domain.xml_text import escape
 from bleepstore.s3 import xml
-from bleepstore.s3.xml.listings import TOGETHER_MAX_BYTES, key_text, key_texts, url_encoded
+from bleepstore.s3.xml.listings import TOGETHER_MAX_BYTES, key_text, key_texts
 from tests.support.cases import for_each
 from tests.unit.s3.listed_versions import CRC, ETAG, NOON_MS, PEOPLE, version
 
@@ -91,7 +92,7 @@ def test_text_is_escaped_as_s3_does(text: str, escaped: str) -> None:
     ],
 )
 def test_url_encoding_keeps_only_slashes_and_unreserved_characters(text: str, encoded: str) -> None:
-    assert url_encoded(text) == encoded
+    assert key_text(text, encode=True) == encoded
 
 
 @for_each("code_point", [*range(1, 0x300), 0x2028, 0xD7FF, 0xE000, 0xFFFD, 0xFFFE, 0x10FFFF])
@@ -177,7 +178,7 @@ def test_a_v2_listing_shows_keys_prefixes_and_paging(encode: bool) -> None:
         directory=PEOPLE,
         encode=encode,
     )
-    shown = url_encoded if encode else str
+    shown = partial(key_text, encode=True) if encode else str
     parsed = as_boto3("ListObjectsV2", document)
     assert parsed["Name"] == "b"
     assert parsed["Prefix"] == shown("p ")
@@ -304,7 +305,7 @@ def test_uploads_are_listed_with_owner_initiator_and_checksum() -> None:
     assert shown.pop("Initiated").timestamp() * 1000 == NOON_MS
     assert shown == {
         "UploadId": "upload-id",
-        "Key": url_encoded(NASTY),
+        "Key": key_text(NASTY, encode=True),
         "StorageClass": "STANDARD",
         "Owner": {"ID": "alice-id", "DisplayName": "Alice & Co"},
         "Initiator": {"ID": "bob-id", "DisplayName": "Bob"},

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from bleepstore.domain import acl
-from bleepstore.domain.acl import GRANTS_MAX, Grant, GranteeType, Permission
+from bleepstore.domain.acl import GRANTS_MAX, Grant, Permission
 from bleepstore.domain.config.access_logs import Configuration, KeyFormat
-from bleepstore.domain.errors import InvalidArgument, MalformedXML, UnresolvableGrantByEmailAddress
+from bleepstore.domain.errors import MalformedXML, UnresolvableGrantByEmailAddress
 from bleepstore.domain.xml_text import Directory, document, element
 from bleepstore.s3.xml.documents import grant_element
-from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
+from bleepstore.s3.xml.read import read_grantee
 from bleepstore.s3.xml.tree import Element, parse
 
 _PERMISSIONS = {each.value: each for each in (Permission.FULL_CONTROL, Permission.READ, Permission.WRITE)}
@@ -19,7 +18,7 @@ def read_logging(body: bytes) -> Configuration | None:
 
     Raises: MalformedXML, InvalidArgument (an unknown group), UnresolvableGrantByEmailAddress.
     """
-    enabled = parse(body, "BucketLoggingStatus", CONFIGURATION_MAX_BYTES).child("LoggingEnabled")
+    enabled = parse(body, "BucketLoggingStatus").child("LoggingEnabled")
     if enabled is None:
         return None
     bucket = enabled.word("TargetBucket")
@@ -52,16 +51,9 @@ def _grant(grant: Element) -> Grant:
     if permission is None:
         raise MalformedXML
     grantee = grant.require("Grantee")
-    user_id, uri = grantee.word("ID"), grantee.word("URI")
     if grantee.word("EmailAddress") is not None:
         raise UnresolvableGrantByEmailAddress
-    if user_id and grantee.type in ("", "CanonicalUser"):
-        return Grant(GranteeType.CANONICAL_USER, user_id, permission)
-    if not uri or grantee.type not in ("", "Group"):
-        raise MalformedXML
-    if uri not in acl.GROUPS:
-        raise InvalidArgument("Invalid group uri", ArgumentName="URI", ArgumentValue=uri)
-    return Grant(GranteeType.GROUP, uri, permission)
+    return Grant(*read_grantee(grantee), permission)
 
 
 def bucket_logging_status(configuration: Configuration | None, directory: Directory) -> bytes:

@@ -6,7 +6,6 @@ from collections.abc import Container
 
 from bleepstore.domain.errors import MalformedXML
 from bleepstore.domain.xml_text import document, element, optional
-from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.tree import parse
 
 
@@ -30,12 +29,12 @@ def read_mfa_delete(body: bytes) -> str | None:
 
     The document must already have been validated by `read_versioning`.
     """
-    root = parse(body, "VersioningConfiguration", CONFIGURATION_MAX_BYTES)
+    root = parse(body, "VersioningConfiguration")
     return root.word("MfaDelete") or root.word("MFADelete") or None
 
 
 def _word(body: bytes, root: str, name: str, allowed: Container[str]) -> str:
-    word = parse(body, root, CONFIGURATION_MAX_BYTES).word(name)
+    word = parse(body, root).word(name)
     if word is None or word not in allowed:
         raise MalformedXML
     return word

@@ -7,7 +7,6 @@ from collections.abc import Iterable, Sequence
 from bleepstore.domain.config.cors import Rule
 from bleepstore.domain.errors import MalformedXML
 from bleepstore.domain.xml_text import document, element, given, nested, optional
-from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.tree import Element, parse
 
 _RULE_ELEMENTS = frozenset({"ID", "AllowedHeader", "AllowedMethod", "AllowedOrigin", "ExposeHeader", "MaxAgeSeconds"})
@@ -16,7 +15,7 @@ _MAX_AGE_MAX_S = 2_147_483_647
 
 def read_cors(body: bytes) -> tuple[Rule, ...]:
     """Read CORSConfiguration, which must have at least one rule. Raises: MalformedXML."""
-    root = parse(body, "CORSConfiguration", CONFIGURATION_MAX_BYTES)
+    root = parse(body, "CORSConfiguration")
     if not root.children or any(child.name != "CORSRule" for child in root.children):
         raise MalformedXML
     return tuple(map(_rule, root.children))

@@ -5,7 +5,6 @@ from __future__ import annotations
 from bleepstore.domain.encryption import SSE_C, SSE_KMS, SSE_S3, Configuration
 from bleepstore.domain.errors import InvalidArgument, MalformedXML, S3NotImplemented
 from bleepstore.domain.xml_text import boolean, document, element, optional
-from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.tree import Element, parse
 
 
@@ -14,7 +13,7 @@ def read_encryption(body: bytes) -> Configuration:
 
     Raises: MalformedXML, InvalidArgument, S3NotImplemented (aws:kms:dsse).
     """
-    rules = parse(body, "ServerSideEncryptionConfiguration", CONFIGURATION_MAX_BYTES).all("Rule")
+    rules = parse(body, "ServerSideEncryptionConfiguration").all("Rule")
     if len(rules) != 1:
         raise MalformedXML
     default, blocked = rules[0].child("ApplyServerSideEncryptionByDefault"), rules[0].child("BlockedEncryptionTypes")

@@ -109,7 +109,7 @@ def list_objects_result(
         f"<MaxKeys>{query.limit}</MaxKeys>",
         _group(query.delimiter, encode),
         boolean("IsTruncated", page.is_truncated),
-        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, extras)),
+        *_entries("Contents", page.entries, encode, repeat(""), _owners(page.entries, directory, owner_id, extras)),
         *_common_prefixes(page.common_prefixes, encode),
     )
 
@@ -142,7 +142,7 @@ def list_objects_v2_result(
         f"<MaxKeys>{query.limit}</MaxKeys>",
         _group(query.delimiter, encode),
         boolean("IsTruncated", page.is_truncated),
-        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, extras)),
+        *_entries("Contents", page.entries, encode, repeat(""), _owners(page.entries, directory, owner_id, extras)),
         *_common_prefixes(page.common_prefixes, encode),
     )
 
@@ -243,10 +243,6 @@ def list_parts_result(
     )
 
 
-def _contents(entries: Sequence[Listed], encode: bool, owners: Iterable[str]) -> list[str]:
-    return _entries("Contents", entries, encode, repeat(""), owners)
-
-
 def _versions(entries: Sequence[ListedVersion], encode: bool, owners: Iterable[str]) -> list[str]:
     owners = list(islice(owners, len(entries)))
     identities = [
@@ -340,13 +336,11 @@ def _people(name: str, directory: Directory) -> Callable[[str], str]:
     return cache(lambda user_id: person(name, user_id, directory))
 
 
-def url_encoded(text: str) -> str:
-    """Encode a name for encoding-type=url: a space becomes "%20", "+" becomes "%2B", and "/" is unchanged."""
-    return text if _URL_SAFE.fullmatch(text) else quote(text, safe="/")
-
-
 def key_text(text: str, encode: bool) -> str:
-    return url_encoded(text) if encode else escape(text)
+    """Escape a name, or encode it for encoding-type=url: a space becomes "%20", "+" becomes "%2B", and "/" stays."""
+    if not encode:
+        return escape(text)
+    return text if _URL_SAFE.fullmatch(text) else quote(text, safe="/")
 
 
 def key_texts(texts: Sequence[str], encode: bool) -> Sequence[str]:

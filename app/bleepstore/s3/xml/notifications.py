@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from bleepstore.domain.config.notifications import FUNCTION, QUEUE, TOPIC, Rule, check_rules, new_rule, without_repeats
 from bleepstore.domain.errors import MalformedXML, S3NotImplemented
 from bleepstore.domain.xml_text import document, element, nested
-from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.tree import Element, parse
 
 ELEMENTS_MAX = 10_000  # enough for the most rules, each with every event
@@ -21,7 +20,7 @@ def read_notification(body: bytes) -> list[Rule]:
 
     Raises: MalformedXML, InvalidArgument, S3NotImplemented.
     """
-    root = parse(body, _ROOT, CONFIGURATION_MAX_BYTES, ELEMENTS_MAX)
+    root = parse(body, _ROOT, max_elements=ELEMENTS_MAX)
     rules = without_repeats([_rule(each) for each in root.children])
     check_rules(rules)
     return rules

@@ -6,7 +6,6 @@ from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import MalformedXML, S3NotImplemented
 from bleepstore.domain.object_lock import MODES, Configuration, Retention
 from bleepstore.domain.xml_text import document, element
-from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.tree import Element, parse
 
 NUMBER_DIGITS_MAX = 9
@@ -14,7 +13,7 @@ NUMBER_DIGITS_MAX = 9
 
 def read_object_lock(body: bytes) -> Configuration:
     """Parse an ObjectLockConfiguration XML document. Raises: MalformedXML, S3NotImplemented."""
-    root = parse(body, "ObjectLockConfiguration", CONFIGURATION_MAX_BYTES)
+    root = parse(body, "ObjectLockConfiguration")
     if root.word("ObjectLockEnabled") != "Enabled":
         raise MalformedXML
     rule = root.child("Rule")
@@ -52,7 +51,7 @@ def read_retention(body: bytes) -> tuple[str | None, str | None]:
 
     Raises: MalformedXML, S3NotImplemented.
     """
-    root = parse(body, "Retention", CONFIGURATION_MAX_BYTES)
+    root = parse(body, "Retention")
     _reject_event_hold(root, "EventHold", "EventHoldDuration")
     mode, until = root.word("Mode"), root.word("RetainUntilDate")
     if (mode is None) != (until is None) or mode not in (None, *MODES):
@@ -62,7 +61,7 @@ def read_retention(body: bytes) -> tuple[str | None, str | None]:
 
 def read_legal_hold(body: bytes) -> bool:
     """Parse a LegalHold XML document, and return whether it turns the legal hold on. Raises: MalformedXML."""
-    status = parse(body, "LegalHold", CONFIGURATION_MAX_BYTES).word("Status")
+    status = parse(body, "LegalHold").word("Status")
     if status not in ("ON", "OFF"):
         raise MalformedXML
     return status == "ON"

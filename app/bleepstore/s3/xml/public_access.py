@@ -5,7 +5,6 @@ from __future__ import annotations
 from bleepstore.domain.config.public_access import SWITCHES, PublicAccessBlock
 from bleepstore.domain.errors import InvalidRequest
 from bleepstore.domain.xml_text import boolean, document
-from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.read import read_boolean
 from bleepstore.s3.xml.tree import parse
 
@@ -15,7 +14,7 @@ def read_public_access_block(body: bytes) -> PublicAccessBlock:
 
     Raises: MalformedXML, InvalidRequest (all four are missing).
     """
-    root = parse(body, "PublicAccessBlockConfiguration", CONFIGURATION_MAX_BYTES)
+    root = parse(body, "PublicAccessBlockConfiguration")
     words = [root.word(name) for name in SWITCHES]
     if not any(word is not None for word in words):
         raise InvalidRequest("Must specify at least one configuration.")

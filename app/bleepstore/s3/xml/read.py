@@ -26,7 +26,6 @@ from bleepstore.domain.multipart import PART_NUMBER_MAX
 from bleepstore.domain.tags import BUCKET_TAGS_MAX, validate_tags
 from bleepstore.domain.types import Tags, Versioning
 from bleepstore.runtime import paced
-from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.tree import Element, parse
 from bleepstore.util.frozen import frozen_dataclass
 
@@ -86,7 +85,7 @@ def read_create_bucket(document: bytes) -> BucketConfiguration:
     """
     if not document.strip():
         return BucketConfiguration()
-    root = parse(document, "CreateBucketConfiguration", CONFIGURATION_MAX_BYTES)
+    root = parse(document, "CreateBucketConfiguration")
     if root.child("Location") is not None or root.child("Bucket") is not None:
         raise S3NotImplemented("Directory buckets are not implemented.")
     tags = root.child("Tags")
@@ -97,7 +96,7 @@ def read_create_bucket(document: bytes) -> BucketConfiguration:
 
 def read_tagging(document: bytes, max_count: int) -> Tags:
     """Read and validate Tagging. The tags keep their order. Raises: BadRequest (more than `max_count`), InvalidTag."""
-    return read_tags(parse(document, "Tagging", CONFIGURATION_MAX_BYTES).require("TagSet"), max_count)
+    return read_tags(parse(document, "Tagging").require("TagSet"), max_count)
 
 
 def read_tags(tag_set: Element, max_count: int) -> Tags:
@@ -111,7 +110,7 @@ def read_versioning(document: bytes) -> Versioning:
     Raises: IllegalVersioningConfigurationException if there is no Status, S3NotImplemented for MFA Delete and for
     MinIO's exceptions to versioning.
     """
-    root = parse(document, "VersioningConfiguration", CONFIGURATION_MAX_BYTES)
+    root = parse(document, "VersioningConfiguration")
     status, mfa_delete = root.word("Status"), root.word("MfaDelete") or root.word("MFADelete")
     if status not in (None, "Enabled", "Suspended") or mfa_delete not in (None, "", "Enabled", "Disabled"):
         raise MalformedXML
@@ -135,7 +134,7 @@ def _is_set(element: Element) -> bool:
 
 def read_ownership_controls(document: bytes) -> str:
     """Read OwnershipControls, which has exactly one rule, and return its value, one of OBJECT_OWNERSHIPS."""
-    rules = parse(document, "OwnershipControls", CONFIGURATION_MAX_BYTES).all("Rule")
+    rules = parse(document, "OwnershipControls").all("Rule")
     ownership = rules[0].word("ObjectOwnership") if len(rules) == 1 else None
     if ownership not in OBJECT_OWNERSHIPS:
         raise MalformedXML
@@ -144,7 +143,7 @@ def read_ownership_controls(document: bytes) -> str:
 
 def read_restore(document: bytes) -> int:
     """Read RestoreRequest and return the number of days. Raises: S3NotImplemented for a SELECT request."""
-    root = parse(document, "RestoreRequest", CONFIGURATION_MAX_BYTES)
+    root = parse(document, "RestoreRequest")
     for name in ("Type", "SelectParameters", "OutputLocation"):
         if root.child(name) is not None:
             raise S3NotImplemented(f"{name} belongs to Select requests on archives, which are not implemented.")
@@ -216,7 +215,7 @@ def read_acl(document: bytes) -> Acl:
     Raises: MalformedACLError, InvalidArgument (an unknown group), UnresolvableGrantByEmailAddress.
     """
     try:
-        root = parse(document, "AccessControlPolicy", CONFIGURATION_MAX_BYTES)
+        root = parse(document, "AccessControlPolicy")
         owner_id = root.require("Owner").require("ID").text.strip()
         grants = root.require("AccessControlList").all("Grant")
         if not owner_id or len(grants) > GRANTS_MAX:
@@ -230,14 +229,13 @@ def _grant(grant: Element) -> Grant:
     permission = grant.word("Permission") or ""
     if permission not in _PERMISSIONS:
         raise MalformedXML
-    kind, grantee = _grantee(grant.require("Grantee"))
-    return Grant(kind, grantee, Permission(permission))
+    return Grant(*read_grantee(grant.require("Grantee")), Permission(permission))
 
 
 _PERMISSIONS: Container[str] = frozenset(Permission)
 
 
-def _grantee(grantee: Element) -> tuple[GranteeType, str]:
+def read_grantee(grantee: Element) -> tuple[GranteeType, str]:
     """Return a grantee's type and id. Without an xsi:type attribute, the type is inferred from the child elements."""
     user_id, uri, email = grantee.word("ID"), grantee.word("URI"), grantee.word("EmailAddress")
     if email is not None and grantee.type in ("", "AmazonCustomerByEmail"):

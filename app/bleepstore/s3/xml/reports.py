@@ -21,7 +21,6 @@ from bleepstore.domain.errors import InvalidArgument, MalformedXML, S3NotImpleme
 from bleepstore.domain.names import KEY_MAX_BYTES
 from bleepstore.domain.tags import validate_tags
 from bleepstore.domain.xml_text import boolean, document, element, given, nested, optional, tag_elements
-from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.tree import Element, parse
 
 _ID: Final = re.compile(r"[A-Za-z0-9._-]{1,64}")
@@ -31,7 +30,7 @@ _DESTINATION_ARN: Final = re.compile(r"arn:[a-z-]+:s3:::([A-Za-z0-9._-]{3,255})"
 def read_configuration(kind: Kind, body: bytes) -> Configuration:
     """Parse one configuration. Raises: MalformedXML, InvalidArgument, InvalidTag, BadRequest, S3NotImplemented."""
     syntax = _SYNTAX[kind]
-    root = parse(body, syntax.root, CONFIGURATION_MAX_BYTES)
+    root = parse(body, syntax.root)
     id_ = root.require("Id").text
     if not _ID.fullmatch(id_):
         raise _invalid("An id has 1 to 64 letters, digits, periods, dashes and underscores.", "Id", id_)

@@ -18,6 +18,7 @@ from typing import Any
 
 from bleepstore.domain.errors import MalformedXML, MaxMessageLengthExceeded
 from bleepstore.runtime import Yielder
+from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 
 DEPTH_MAX = 16
 ELEMENTS_MAX = 2_000  # default limit per document; documents with long lists have their own
@@ -85,7 +86,11 @@ class Element:
 
 
 def parse(
-    document: bytes, root_name: str, max_bytes: int, max_elements: int = ELEMENTS_MAX, max_text: int = TEXT_MAX
+    document: bytes,
+    root_name: str,
+    max_bytes: int = CONFIGURATION_MAX_BYTES,
+    max_elements: int = ELEMENTS_MAX,
+    max_text: int = TEXT_MAX,
 ) -> Element:
     """Parse an XML document and return its root element, which must be called `root_name`. The namespace is ignored.
 

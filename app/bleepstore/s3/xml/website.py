@@ -5,7 +5,6 @@ from __future__ import annotations
 from bleepstore.domain.config.website import Configuration, Redirect, Rule
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest, MalformedXML
 from bleepstore.domain.xml_text import document, element, given, nested, optional
-from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.tree import Element, parse
 
 
@@ -14,7 +13,7 @@ def read_website(body: bytes) -> Configuration:
 
     Raises: MalformedXML, InvalidArgument, InvalidRequest.
     """
-    root = parse(body, "WebsiteConfiguration", CONFIGURATION_MAX_BYTES)
+    root = parse(body, "WebsiteConfiguration")
     everything, index = root.child("RedirectAllRequestsTo"), root.child("IndexDocument")
     error, rules = root.child("ErrorDocument"), root.child("RoutingRules")
     if everything is not None:
