@@ -144,30 +144,6 @@ def _legal_hold(request: S3Request) -> tuple[str, ...] | None:
     return None if hold is None else ("ON" if hold else "OFF",)
 
 
-def _request_tag_keys(request: S3Request) -> tuple[str, ...] | None:
-    return tuple(name for name, _ in _request_tags(request)) or None
-
-
-def _current_time(_: S3Request) -> tuple[str, ...]:
-    return (datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),)
-
-
-def _epoch_time(_: S3Request) -> tuple[str, ...]:
-    return (str(int(time.time())),)
-
-
-def _secure(request: S3Request) -> tuple[str, ...]:
-    return ("true" if request.is_secure else "false",)
-
-
-def _user_name(request: S3Request) -> tuple[str, ...] | None:
-    return None if request.principal.is_anonymous else (request.principal.name,)
-
-
-def _user_id(request: S3Request) -> tuple[str, ...]:
-    return ("anonymous" if request.principal.is_anonymous else request.principal.id,)
-
-
 def _principal_type(request: S3Request) -> tuple[str, ...]:
     principal = request.principal
     return ("Anonymous" if principal.is_anonymous else "Account" if principal.is_root else "User",)
@@ -182,24 +158,12 @@ def _principal_arn(request: S3Request) -> tuple[str, ...] | None:
     return (ROOT_ARN if principal.is_root else f"{USER_ARN}{principal.name}",)
 
 
-def _principal_account(request: S3Request) -> tuple[str, ...]:
-    return ("anonymous" if request.principal.is_anonymous else ACCOUNT_ID,)
-
-
-def _is_service(request: S3Request) -> tuple[str, ...] | None:
-    return None if request.principal.is_anonymous else ("false",)
-
-
 def _region(request: S3Request) -> tuple[str, ...] | None:
     """Return the value of the condition key aws:RequestedRegion.
 
     The value is the server's region if one is configured, and otherwise the bucket's region.
     """
     return _one(request.store.region or (None if request.looked_up is None else request.bucket.region))
-
-
-def _creates_object(request: S3Request) -> tuple[str, ...]:
-    return ("true" if request.rule.operation in _CREATIONS else "false",)
 
 
 def _if_none_match(request: S3Request) -> tuple[str, ...] | None:
@@ -285,25 +249,25 @@ def _parameter(*names: str) -> Callable[[S3Request], tuple[str, ...] | None]:
 _CREATIONS = frozenset({"PutObject", "PostObject", "CopyObject", "CompleteMultipartUpload", "RenameObject"})
 
 _READERS: dict[str, Callable[[S3Request], tuple[str, ...] | None]] = {
-    "aws:currenttime": _current_time,
-    "aws:epochtime": _epoch_time,
-    "aws:securetransport": _secure,
+    "aws:currenttime": lambda _: (datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),),
+    "aws:epochtime": lambda _: (str(int(time.time())),),
+    "aws:securetransport": lambda request: ("true" if request.is_secure else "false",),
     "aws:sourceip": lambda request: _one(request.remote_address or None),
-    "aws:username": _user_name,
-    "aws:userid": _user_id,
+    "aws:username": lambda request: None if request.principal.is_anonymous else (request.principal.name,),
+    "aws:userid": lambda request: ("anonymous" if request.principal.is_anonymous else request.principal.id,),
     CALLER.lower(): lambda request: (fingerprint(request.principal),),
     CALLER_ID: lambda request: (request.principal.id,),
     "aws:principaltype": _principal_type,
     "aws:principalarn": _principal_arn,
-    "aws:principalaccount": _principal_account,
-    "aws:principalisawsservice": _is_service,
+    "aws:principalaccount": lambda request: ("anonymous" if request.principal.is_anonymous else ACCOUNT_ID,),
+    "aws:principalisawsservice": lambda request: None if request.principal.is_anonymous else ("false",),
     "aws:viaawsservice": lambda _: ("false",),
     "aws:requestedregion": _region,
     "aws:resourceaccount": lambda _: (ACCOUNT_ID,),
     "aws:tagkeys": lambda request: tuple(request.tag_changes or ()) or None,
     "s3:if-none-match": _if_none_match,
     "s3:resourceaccount": lambda _: (ACCOUNT_ID,),
-    "s3:objectcreationoperation": _creates_object,
+    "s3:objectcreationoperation": lambda request: ("true" if request.rule.operation in _CREATIONS else "false",),
     "s3:authtype": _auth_type,
     "s3:signatureversion": _signature_version,
     "s3:signatureage": _signature_age,
@@ -316,7 +280,7 @@ _READERS: dict[str, Callable[[S3Request], tuple[str, ...] | None]] = {
     "s3:delimiter": _parameter("delimiter"),
     "s3:max-keys": _parameter("max-keys", "max-uploads"),
     "s3:versionid": _parameter("versionId"),
-    "s3:requestobjecttagkeys": _request_tag_keys,
+    "s3:requestobjecttagkeys": lambda request: tuple(name for name, _ in _request_tags(request)) or None,
     "s3:object-lock-mode": lambda request: _one(_lock(request).mode),
     "s3:object-lock-retain-until-date": _retained_until,
     "s3:object-lock-remaining-retention-days": _remaining_days,
