@@ -8,17 +8,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
+from bleepstore.config import Config
 from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY
 from bleepstore.config.values.addresses import domains_in
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.identities import ROOT, SESSION_KEY_PREFIX
 from bleepstore.domain.names import shown
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.domain.principals import Principal
+from bleepstore.domain.principals import Principal
 
 _FORWARDING: Final = frozenset(
     {

@@ -198,12 +198,7 @@ def form_claim(fields: Mapping[str, str], region: str) -> tuple[Scope, str]:
         raise signature_v2()
     for name in ("x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"):
         if not fields.get(name):
-            raise InvalidArgument.about(
-                name,
-                "",
-                f"Bucket POST must contain a field named '{name}'.  If it is specified, please check the order of the "
-                "fields.",
-            )
+            raise missing_field(name)
     algorithm, timestamp = fields["x-amz-algorithm"], fields["x-amz-date"]
     if algorithm == ECDSA:
         raise S3NotImplemented(f"{ECDSA} is not supported. Please use {ALGORITHM}.")
@@ -217,6 +212,11 @@ def form_claim(fields: Mapping[str, str], region: str) -> tuple[Scope, str]:
     where = "Error parsing the x-amz-credential field"
     check_scope(scope, timestamp, region, AuthorizationQueryParametersError, where)
     return scope, fields["x-amz-signature"]
+
+
+def missing_field(name: str) -> S3Error:
+    advice = "If it is specified, please check the order of the fields."
+    return InvalidArgument.about(name, "", f"Bucket POST must contain a field named '{name}'.  {advice}")
 
 
 # -- Common parts ------------------------------------------------------------------------------------------------

@@ -34,13 +34,14 @@ def signed_texts(method: str, path: str, headers: Mapping[str, str], claim: Clai
     return request, string_to_sign(claim.timestamp, claim.scope.text, request)
 
 
-def mismatch_error(claim: Claim, request: bytes, text: bytes) -> S3Error:
-    """Return the error that shows a client the canonical request and the string to sign that the server expected."""
-    return SignatureDoesNotMatch(
-        AWSAccessKeyId=claim.scope.access_key,
+def mismatch_error(access_key: str, signature: str, text: bytes, request: bytes = b"") -> S3Error:
+    """Return the error that shows a client the expected string to sign, and the canonical request if there is one."""
+    error = SignatureDoesNotMatch(
+        AWSAccessKeyId=access_key,
         StringToSign=text.decode("utf-8", "replace"),
-        SignatureProvided=claim.signature,
+        SignatureProvided=signature,
         StringToSignBytes=text.hex(" "),
-        CanonicalRequest=request.decode("utf-8", "replace"),
-        CanonicalRequestBytes=request.hex(" "),
     )
+    if request:
+        error.fields.update(CanonicalRequest=request.decode("utf-8", "replace"), CanonicalRequestBytes=request.hex(" "))
+    return error

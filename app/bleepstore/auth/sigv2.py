@@ -19,6 +19,7 @@ from bleepstore.auth.credentials import Credential
 from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadMode, read_mode
 from bleepstore.auth.signature_parser import read_moment, require_no_skew, time_limit_error
+from bleepstore.auth.signed_texts import mismatch_error
 from bleepstore.auth.signer_cache import TOKEN
 from bleepstore.auth.sigv4 import Authenticator, FindSession
 from bleepstore.domain.dates import iso_date
@@ -27,7 +28,6 @@ from bleepstore.domain.errors import (
     InvalidAccessKeyId,
     InvalidArgument,
     InvalidRequest,
-    SignatureDoesNotMatch,
 )
 from bleepstore.domain.names import bucket_of_host
 from bleepstore.domain.principals import Principal
@@ -131,12 +131,7 @@ class DualVersionAuthenticator(Authenticator):
         if credential is None:
             raise InvalidAccessKeyId(AWSAccessKeyId=access_key)
         if not is_signed:
-            raise SignatureDoesNotMatch(
-                AWSAccessKeyId=access_key,
-                StringToSign=texts[0].decode("utf-8", "replace"),
-                SignatureProvided=signature,
-                StringToSignBytes=texts[0].hex(" "),
-            )
+            raise mismatch_error(access_key, signature, texts[0])
         return credential.principal
 
     def _header_date(self, headers: Mapping[str, str]) -> str:

@@ -53,7 +53,6 @@ from bleepstore.domain.errors import (
     InvalidRequest,
     InvalidToken,
     S3Error,
-    SignatureDoesNotMatch,
 )
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.util.frozen import new_tuple
@@ -344,12 +343,7 @@ class Authenticator:
         if credential is None:
             raise InvalidAccessKeyId(AWSAccessKeyId=scope.access_key)
         if not is_signed:
-            raise SignatureDoesNotMatch(
-                AWSAccessKeyId=scope.access_key,
-                StringToSign=fields["policy"],
-                SignatureProvided=signature,
-                StringToSignBytes=text.hex(" "),
-            )
+            raise mismatch_error(scope.access_key, signature, text)
         return credential.principal
 
     def _is_timed(self) -> bool:
@@ -404,7 +398,8 @@ class Authenticator:
             is_signed = is_signed or _is_signature(key, other, claim)
         if is_signed and credential is not None:
             return credential, key
-        mismatch, unknown = mismatch_error(claim, request, text), InvalidAccessKeyId(AWSAccessKeyId=scope.access_key)
+        mismatch = mismatch_error(scope.access_key, claim.signature, text, request)
+        unknown = InvalidAccessKeyId(AWSAccessKeyId=scope.access_key)
         raise unknown if credential is None else mismatch
 
     def _key_of(self, credential: Credential, claim: Claim) -> bytes:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote, urlencode, urlsplit
 
 from bleepstore.auth.public_secret import PublicSecret
+from bleepstore.auth.signature_parser import missing_field
 from bleepstore.core.objects import write as objects
 from bleepstore.domain.errors import InvalidArgument, S3NotImplemented
 from bleepstore.domain.names import check_key, shown
@@ -49,9 +50,7 @@ _STATUSES = {"200": 200, "201": 201, "204": 204}
 
 @bp.post("/<bucket>", action="s3:PutObject")
 def post_object(request: S3Request) -> S3Response:
-    from bleepstore.s3.parsing.form import (
-        read_form,  # imported here because it loads Werkzeug, and most servers get no forms
-    )
+    from bleepstore.s3.parsing.form import read_form  # it loads Werkzeug, and most servers get no forms
 
     form = read_form(request.payload, request.headers.get("content-type"))
     fields = form.fields
@@ -90,11 +89,7 @@ def post_object(request: S3Request) -> S3Response:
 def _key(form: Form) -> str:
     key = form.fields.get("key")
     if not key:
-        raise InvalidArgument.about(
-            "key",
-            "",
-            "Bucket POST must contain a field named 'key'.  If it is specified, please check the order of the fields.",
-        )
+        raise missing_field("key")
     # Some browsers send the whole path of the file.
     return key.replace(_FILENAME, form.filename.replace("\\", "/").rpartition("/")[2])
 
@@ -107,12 +102,7 @@ def _authenticate(request: S3Request, form: Form) -> Principal:
     fields = form.fields
     if not fields.get("policy"):
         if "x-amz-signature" in fields or "signature" in fields:
-            raise InvalidArgument.about(
-                "policy",
-                "",
-                "Bucket POST must contain a field named 'policy'.  If it is specified, please check the order of the "
-                "fields.",
-            )
+            raise missing_field("policy")
         return request.principal
     from bleepstore.auth import post_policy
 
