@@ -11,7 +11,7 @@ import time
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import Final
 from urllib.parse import unquote
 
 from bleepstore.auth.authz import resource as access
@@ -22,11 +22,10 @@ from bleepstore.core.store import Store
 from bleepstore.domain.config.access_logs import ABSENT, DOCUMENT, Record
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import HOST_ID
-from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.runtime import paced
 from bleepstore.s3.access import authorize
-from bleepstore.s3.outcome import PLAIN, Outcome, Protocols
+from bleepstore.s3.outcome import Outcome, Protocols
 from bleepstore.s3.request import Headers, S3Request
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
 from bleepstore.s3.xml.results import Deleted, NotDeleted
@@ -58,12 +57,7 @@ _SECRETS = frozenset({"signature", "x-amz-signature", "x-amz-security-token"})
 
 
 def describe(
-    bucket: Bucket,
-    raw_target: str,
-    headers: Headers,
-    store: Store | None = None,
-    request: S3Request | None = None,
-    protocols: Protocols = PLAIN[1],
+    bucket: Bucket, raw_target: str, headers: Headers, store: Store, request: S3Request | None, protocols: Protocols
 ) -> RequestLog | None:
     """Return a `RequestLog`, the object that will write this request's record to the bucket's access log.
 
@@ -72,15 +66,11 @@ def describe(
     The parameter `request` supplies details that are not in the headers. It is None if the request was rejected before
     it was fully parsed.
     """
-    spool = None if store is None else store.access_logs
-    return (
-        None
-        if spool is None
-        else RequestLog(
-            _spool=spool, _bucket=bucket, _raw_target=raw_target, _headers=headers, _request=request,
-            _protocols=protocols,
-        )
-    )  # fmt: skip
+    if (spool := store.access_logs) is None:
+        return None
+    return RequestLog(
+        _spool=spool, _bucket=bucket, _raw_target=raw_target, _headers=headers, _request=request, _protocols=protocols
+    )
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -120,10 +110,9 @@ class RequestLog:
 
     def _record(self, outcome: Outcome, sent_bytes: int | None, seconds: float | None) -> Record:
         headers, request, protocols = self._headers, self._request, self._protocols
-        client = Client(outcome.remote_address, outcome.principal, outcome.request_id, headers, self._raw_target)
         time_ms = int((time.time() - time.perf_counter() + outcome.started) * 1_000)
         name = operation(outcome, self._raw_target, headers)
-        return _record(self._bucket, name, time_ms, client, protocols)._replace(
+        return _record(self._bucket, name, time_ms, outcome, headers, self._raw_target, protocols)._replace(
             key=outcome.key or None,
             request_uri=f"{outcome.method} {_without_secrets(self._raw_target)} {protocols.http}",
             status=outcome.status,
@@ -159,28 +148,22 @@ def _without_secrets(raw_target: str) -> str:
     return f"{path}?{'&'.join(shown)}"
 
 
-class Client(NamedTuple):
-    """Describes the sender of a request, for the access log.
-
-    The fields `headers` and `raw_target` (the request URL) are included because the log reports how the request was
-    signed.
-    """
-
-    address: str
-    principal: Principal
-    request_id: str
-    headers: Headers
-    raw_target: str
-
-
-def _record(bucket: Bucket, name: str, time_ms: int, client: Client, protocols: Protocols) -> Record:
+def _record(
+    bucket: Bucket,
+    name: str,
+    time_ms: int,
+    client: Outcome | S3Request,
+    headers: Headers,
+    raw_target: str,
+    protocols: Protocols,
+) -> Record:
     """Return an access log record for the operation `name`, with only the bucket, client and time filled in."""
-    signature, authentication = _signature(client.headers, client.raw_target)
+    signature, authentication = _signature(headers, raw_target)
     return Record(
         bucket_owner=bucket.owner_id,
         bucket=bucket.name,
         time_ms=time_ms,
-        remote_ip=client.address,
+        remote_ip=client.remote_address,
         requester=client.principal.caller_id,
         request_id=client.request_id,
         operation=name,
@@ -188,7 +171,7 @@ def _record(bucket: Bucket, name: str, time_ms: int, client: Client, protocols: 
         signature_version=signature,
         cipher_suite=protocols.cipher_suite,
         authentication_type=authentication,
-        host_header=client.headers.get("host"),
+        host_header=headers.get("host"),
         tls_version=protocols.tls_version,
         source_region=bucket.region,
     )
@@ -241,9 +224,8 @@ def _additional_record(request: S3Request, bucket: Bucket, name: str) -> Record:
     Some requests produce records in addition to their main record. A copy has an extra record for reading its source,
     and DeleteObjects has one for each object key.
     """
-    path, query = request.target.raw_path, request.target.raw_query
-    client = Client(request.remote_address, request.principal, request.request_id, request.headers, f"{path}?{query}")
-    return _record(bucket, name, request.store.now_ms(), client, request.protocols)
+    raw_target = f"{request.target.raw_path}?{request.target.raw_query}"
+    return _record(bucket, name, request.store.now_ms(), request, request.headers, raw_target, request.protocols)
 
 
 def _store(request: S3Request, bucket: Bucket, records: Iterable[Record]) -> None:

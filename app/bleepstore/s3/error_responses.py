@@ -107,7 +107,8 @@ def with_admin_hint(error: S3Error, incoming: Incoming) -> S3Error:
     An admin request that is signed with a region is mistaken for an S3 request to a bucket called "minio". The
     replacement error tells the client to sign without a region. For other requests, return `error` unchanged.
     """
-    if isinstance(error, _MISROUTED_ADMIN_ERRORS) and _targets_minio_admin(incoming):
+    is_for_admin = incoming.raw_target.startswith(MINIO_ADMIN_PATHS) and "authorization" in incoming.headers
+    if is_for_admin and isinstance(error, _MISROUTED_ADMIN_ERRORS):
         return InvalidRequest(NOT_SIGNED_FOR_MINIO_ADMIN)
     return error
 
@@ -126,10 +127,6 @@ def render_error(error: S3Error, incoming: Incoming, request_id: str, region: st
     resource = incoming.raw_target.partition("?")[0]
     document = xml.results.error(error, resource=resource, request_id=request_id, host_id=HOST_ID)
     return S3Response(error.status, [*headers, ("Content-Type", "application/xml")], document)
-
-
-def _targets_minio_admin(incoming: Incoming) -> bool:
-    return incoming.raw_target.startswith(MINIO_ADMIN_PATHS) and "authorization" in incoming.headers
 
 
 def record_signer(error: S3Error, outcome: Outcome) -> None:

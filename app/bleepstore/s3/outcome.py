@@ -11,7 +11,7 @@ from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.principals import ANONYMOUS, Principal
 
 if TYPE_CHECKING:
-    from bleepstore.observe.metrics.filters import FilterCounts
+    from bleepstore.observe.metrics.requests import RequestCounts
 
 
 class Protocols(NamedTuple):
@@ -82,21 +82,6 @@ class Outcome:
 Recorder = Callable[[Outcome, float], None]  # takes an outcome and the duration in seconds
 
 
-class Counts(Protocol):
-    """The interface through which requests are counted and timed for the metrics.
-
-    Its methods are documented in the implementation, `bleepstore.observe.metrics.requests.RequestCounts`.
-    """
-
-    @property
-    def by_filter(self) -> FilterCounts: ...
-    def begun(self) -> None: ...
-    def over(self) -> None: ...
-    def whole(self, request: Outcome, seconds: float, sent_bytes: int) -> None: ...
-    def first(self, request: Outcome, seconds: float) -> int: ...
-    def last(self, offset: int, seconds: float, sent_bytes: int) -> None: ...
-
-
 class RequestTracker:
     """Updates metrics and logs when a response starts and when it ends.
 
@@ -108,7 +93,7 @@ class RequestTracker:
 
     __slots__ = ("_counts", "_filter_labels", "_is_begun", "_offset", "_record", "outcome")
 
-    def __init__(self, outcome: Outcome, counts: Counts | None, record: Recorder) -> None:
+    def __init__(self, outcome: Outcome, counts: RequestCounts | None, record: Recorder) -> None:
         self.outcome = outcome
         self._counts = counts
         self._record = record

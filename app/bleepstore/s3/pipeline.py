@@ -38,7 +38,7 @@ from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.s3 import slashes
 from bleepstore.s3.access.authorize import authorise, look_up_target
 from bleepstore.s3.error_responses import ErrorResponder, with_admin_hint
-from bleepstore.s3.outcome import Counts, Outcome, Recorder, RequestTracker
+from bleepstore.s3.outcome import Outcome, Recorder, RequestTracker
 from bleepstore.s3.parsing.body import RequestPayload
 from bleepstore.s3.parsing.headers import reject_write_offset
 from bleepstore.s3.request import MINIO_HEADERS, Headers, Query, S3Request, S3Response, Target
@@ -54,6 +54,7 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.auth.interface import Authenticates
+    from bleepstore.observe.metrics.requests import RequestCounts
     from bleepstore.s3 import access_logs, assumed_bucket, minio_headers, request_filters
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
     from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
@@ -89,7 +90,7 @@ class Pipeline:
         store: Store,
         settings: Settings,
         record: Recorder,
-        counts: Counts | None = None,
+        counts: RequestCounts | None = None,
         apis: Sequence[Api] = (),
         limits: RequestLimits | None = None,
         failures: FailureLimit | None = None,
@@ -103,7 +104,7 @@ class Pipeline:
         self.router = router
         self._authenticator = authenticator
         self._limits = limits
-        self._failures = failures
+        self.failures = failures
         self._errors = ErrorResponder(store, failures)
         public_secret = store.features[PublicSecret]
         self._public_secret = public_secret if public_secret.users else None
@@ -121,10 +122,6 @@ class Pipeline:
     @property
     def authenticator(self) -> Authenticates:
         return self._authenticator
-
-    @property
-    def failures(self) -> FailureLimit | None:
-        return self._failures
 
     def route(self, method: str, raw_target: str, headers: Headers) -> Routed | None:
         """Parse and route a bucket or object request, without authenticating or authorising it.

@@ -12,6 +12,7 @@ s3/flask_app/blueprints.py creates a Flask blueprint from each `S3Blueprint`.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partialmethod
 
 from bleepstore.core.mode import Effect
 from bleepstore.s3.routing.router import View
@@ -87,17 +88,8 @@ class S3Blueprint:
             parameters=("versionId", *parameters),
         )
 
-    def get(self, path: str, **options: object) -> Callable[[View], View]:
-        return self.operation("GET", path, **options)  # type: ignore[arg-type]
-
-    def head(self, path: str, **options: object) -> Callable[[View], View]:
-        return self.operation("HEAD", path, **options)  # type: ignore[arg-type]
-
-    def put(self, path: str, **options: object) -> Callable[[View], View]:
-        return self.operation("PUT", path, **options)  # type: ignore[arg-type]
-
-    def post(self, path: str, **options: object) -> Callable[[View], View]:
-        return self.operation("POST", path, **options)  # type: ignore[arg-type]
-
-    def delete(self, path: str, **options: object) -> Callable[[View], View]:
-        return self.operation("DELETE", path, **options)  # type: ignore[arg-type]
+    get = partialmethod(operation, "GET")
+    head = partialmethod(operation, "HEAD")
+    put = partialmethod(operation, "PUT")
+    post = partialmethod(operation, "POST")
+    delete = partialmethod(operation, "DELETE")

@@ -8,7 +8,6 @@ keys. Source: specs/tagging.md; specs/batch-jobs.md; "Amazon S3 Control", AWS S3
 from __future__ import annotations
 
 import re
-from functools import lru_cache
 
 from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import InvalidRequest, S3Error, S3NotImplemented
@@ -25,6 +24,7 @@ _TAGS = f"{CONTROL_PREFIX}tags/"
 _JOBS = f"{CONTROL_PREFIX}jobs"
 _ARN = re.compile(r"arn:[^:]+:(?:s3|s3express):[^:]*:[^:]*:.+")
 _BUCKET_ARN = re.compile(r"arn:[^:]+:s3:::([^:/]+)")
+_TAGS_ROUTER = Router(resource_tags.bp.rules)
 
 
 def route(incoming: Incoming) -> Routed:
@@ -43,7 +43,7 @@ def route(incoming: Incoming) -> Routed:
 
             return Routed(target, query, views.match(method, raw_path))
         target = target._replace(bucket=_bucket_in(path))
-        return Routed(target, query, _router().match(method, target, query, incoming.headers))
+        return Routed(target, query, _TAGS_ROUTER.match(method, target, query, incoming.headers))
     except S3Error as error:
         return Routed(target._replace(bucket=None), query, _rejecting_rule(method, error))
 
@@ -66,11 +66,6 @@ def _bucket_in(path: str) -> str:
     if _ARN.fullmatch(arn):
         raise S3NotImplemented("Only buckets can be tagged through S3 Control. A bucket's ARN is arn:aws:s3:::BUCKET.")
     raise InvalidRequest(f"{shown(arn)} is not the ARN of a bucket, which is arn:aws:s3:::BUCKET.")
-
-
-@lru_cache(maxsize=1)
-def _router() -> Router:
-    return Router(resource_tags.bp.rules)
 
 
 def _rejecting_rule(method: str, error: S3Error) -> Rule:

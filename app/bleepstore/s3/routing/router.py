@@ -15,6 +15,7 @@ from functools import cache
 
 from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, S3Error, S3NotImplemented
 from bleepstore.domain.names import shown
+from bleepstore.s3.parsing.headers import RESPONSE_OVERRIDES
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.routing.rule import Level, Rule
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES, EVENTS, OBJECT_SUBRESOURCES, PART, UNIMPLEMENTED
@@ -137,12 +138,7 @@ _COPIED_BY_SIGNERS = frozenset(
         "content-type",
         "expires",
         # Bun adds these to a presigned URL for any method. They affect only GET and HEAD.
-        "response-cache-control",
-        "response-content-disposition",
-        "response-content-encoding",
-        "response-content-language",
-        "response-content-type",
-        "response-expires",
+        *RESPONSE_OVERRIDES,
     }
 )
 

@@ -44,36 +44,24 @@ LISTENER_PATHS: Mapping[str, frozenset[str]] = {
 }
 
 
-def is_service(method: str, path: str, *, is_signed: bool, host: str, domains: Sequence[str]) -> bool:
-    """Return whether a request is for a service path, such as /health or /metrics, rather than for S3.
-
-    `path` is the raw path and `host` is the Host header. If the host names a bucket (virtual-hosted style), every path
-    outside SERVICE_PREFIX is an object key.
-    """
-    if path.startswith(SERVICE_PREFIX):
-        return True
-    if path not in SERVICE_PATHS or method not in ("GET", "HEAD") or is_signed:
-        return False
-    return bucket_of_host(host, domains) is None
-
-
 def asks_service(environ: dict[str, Any], domains: Sequence[str]) -> bool:
     """Return whether a WSGI request is for a service path, such as /health or /metrics, rather than for S3.
 
     On the S3 port, /metrics could also mean a bucket named "metrics". The signature decides: a signed request is for
     the bucket, and an unsigned GET or HEAD is for the service. A bearer token does not count as a signature, because S3
     does not use bearer tokens.
+
+    If the host names a bucket (virtual-hosted style), every path outside SERVICE_PREFIX is an object key.
     """
-    if environ.get(LISTENER):
+    path = path_of(environ)
+    if environ.get(LISTENER) or path.startswith(SERVICE_PREFIX):
         return True
-    return is_service(
-        environ["REQUEST_METHOD"],
-        path_of(environ),
-        is_signed=not is_bearer(environ.get("HTTP_AUTHORIZATION", "bearer"))
-        or any(name in environ.get("QUERY_STRING", "") for name in ("X-Amz-Signature", "AWSAccessKeyId")),
-        host=environ.get("HTTP_HOST", ""),
-        domains=domains,
-    )
+    if path not in SERVICE_PATHS or environ["REQUEST_METHOD"] not in ("GET", "HEAD"):
+        return False
+    is_presigned = any(name in environ.get("QUERY_STRING", "") for name in ("X-Amz-Signature", "AWSAccessKeyId"))
+    if is_presigned or not is_bearer(environ.get("HTTP_AUTHORIZATION", "bearer")):
+        return False
+    return bucket_of_host(environ.get("HTTP_HOST", ""), domains) is None
 
 
 def is_browser_at_root(environ: dict[str, Any], domains: Sequence[str]) -> bool:

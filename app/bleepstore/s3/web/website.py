@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
-from typing import Any, Final, NoReturn
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from bleepstore.core import lookup
 from bleepstore.core.buckets import website
@@ -37,7 +37,7 @@ from bleepstore.domain.types import Bucket
 from bleepstore.s3 import access_logs, request_filters
 from bleepstore.s3.access.authorize import authorise
 from bleepstore.s3.error_responses import unless_unknown
-from bleepstore.s3.outcome import PLAIN, Counts, Outcome, Protocols, Recorder, RequestTracker
+from bleepstore.s3.outcome import PLAIN, Outcome, Protocols, Recorder, RequestTracker
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.response import VARY, finalise
 from bleepstore.s3.routing.service_paths import LISTENER, WEBSITE
@@ -48,6 +48,9 @@ from bleepstore.s3.views.objects.object import bp as object_blueprint
 from bleepstore.s3.web.cors_headers import CrossOriginRequest
 from bleepstore.s3.web.error_page import error_page
 from bleepstore.s3.wsgi_adapter import respond
+
+if TYPE_CHECKING:
+    from bleepstore.observe.metrics.requests import RequestCounts
 
 OPERATIONS: Final = {"GET": "GetWebsiteObject", "HEAD": "HeadWebsiteObject"}  # the names in metrics and logs
 
@@ -89,7 +92,7 @@ class Websites:
     The constructor's arguments have the same meaning as in `Pipeline`, the class that serves S3 API requests.
     """
 
-    def __init__(self, store: Store, settings: Settings, record: Recorder, counts: Counts | None = None) -> None:
+    def __init__(self, store: Store, settings: Settings, record: Recorder, counts: RequestCounts | None = None) -> None:
         self._store = store
         self._domains = settings.website_domains
         self._record = record
