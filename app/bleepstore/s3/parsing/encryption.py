@@ -137,8 +137,11 @@ def written_headers(request: S3Request, stored: Version | Upload) -> list[tuple[
     return [*encryption_headers(request, stored.encryption), *bucket_key_in(stored.attributes.headers)]
 
 
-def created_headers(request: S3Request, new: NewObject, described: Encryption) -> list[tuple[str, str]]:
+def new_object_encryption_headers(request: S3Request, new: NewObject) -> list[tuple[str, str]]:
     """Return the encryption headers for the response to a write that creates an object or upload."""
+    if new.data_key is None:
+        return []
+    described = new.data_key.encryption
     context = [(CONTEXT, described.context)] if described.context else []
     return [*encryption_headers(request, described), *context, *bucket_key_in(new.attributes.headers)]
 

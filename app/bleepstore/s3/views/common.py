@@ -1,4 +1,4 @@
-"""Helpers that several views share: the requested object, page sizes, encodings and continuation tokens."""
+"""Helpers that several views share: the requested object, part numbers, and the parameters of listings."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.domain.config.lifecycle import DOCUMENT as LIFECYCLE_DOCUMENT
 from bleepstore.domain.dates import http_date
 from bleepstore.domain.errors import BlobMissing, InvalidArgument, MethodNotAllowed, NoSuchKey
+from bleepstore.domain.multipart import PART_NUMBER_MAX
 from bleepstore.domain.types import Tags, Upload, Version, Versioning
 from bleepstore.s3.access.authorize import authorise, not_found
 from bleepstore.s3.request import Headers, Query, S3Request
@@ -123,6 +124,15 @@ def limit_parameter(
 def marker_parameter(query: Query | Headers, name: str) -> int:
     """Return the part number after which a page begins, which is 0 by default. Raises: InvalidArgument."""
     return limit_parameter(query, name, _INTEGER_MAX) if query.get(name) else 0
+
+
+def part_number(text: str) -> int:
+    """Parse a part number. Raises: InvalidArgument unless it is an integer from 1 to 10,000."""
+    if text.isascii() and text.isdigit() and len(text) <= 6 and 1 <= int(text) <= PART_NUMBER_MAX:
+        return int(text)
+    raise InvalidArgument.about(
+        "partNumber", text, f"Part number must be an integer between 1 and {PART_NUMBER_MAX}, inclusive"
+    )
 
 
 def encodes_urls(query: Query) -> bool:

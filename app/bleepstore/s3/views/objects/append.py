@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from bleepstore.core import lookup
 from bleepstore.core.buckets import public_access
 from bleepstore.core.encryption import selection as encryption
-from bleepstore.core.objects import write as objects
+from bleepstore.core.objects import appends, write as objects
 from bleepstore.core.objects.write import Stored
 from bleepstore.domain.encryption import EncryptionSpec
 from bleepstore.domain.errors import (
@@ -23,20 +22,9 @@ from bleepstore.domain.types import Condition, Version
 from bleepstore.s3.access import stored_headers
 from bleepstore.s3.access.authorize import may, may_compare, policies_apply
 from bleepstore.s3.access.conditional import write_condition
-from bleepstore.s3.parsing.encryption import PREFIX, key_of, written_headers
+from bleepstore.s3.parsing.encryption import PREFIX, key_of, new_object_encryption_headers, written_headers
 from bleepstore.s3.request import WRITE_OFFSET, S3Request, S3Response
-from bleepstore.s3.views.objects.writing import (
-    checksum_headers,
-    new_object,
-    new_object_encryption_headers,
-    version_id_header,
-)
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.core.objects import appends
-else:
-    appends = LazyModule("bleepstore.core.objects.appends")
+from bleepstore.s3.views.objects.writing import checksum_headers, new_object, version_id_header
 
 _OFFSET_DIGITS_MAX = 18
 # Prefixes of the headers that set the properties of a new object. An append cannot change these properties.

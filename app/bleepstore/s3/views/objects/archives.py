@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import cache, partial
-from typing import TYPE_CHECKING, Final
+from mimetypes import MimeTypes
+from typing import Final
 
+from bleepstore.core.archives.extract import Archive
+from bleepstore.core.archives.tar_reader import TarEntry
+from bleepstore.core.objects.write import NewObject
 from bleepstore.domain import conditions, slashes
 from bleepstore.domain.errors import InvalidRequest, InvalidURI, S3Error, S3NotImplemented
 from bleepstore.domain.names import check_key, shown
@@ -14,15 +18,10 @@ from bleepstore.s3.access.authorize import authorise, policies_apply
 from bleepstore.s3.access.kms import require_kms_for_new
 from bleepstore.s3.access.long_requests import Caller
 from bleepstore.s3.parsing.body import require_client
+from bleepstore.s3.parsing.encryption import new_object_encryption_headers
 from bleepstore.s3.parsing.headers import DEFAULT_CONTENT_TYPE, UNPACK, is_true
 from bleepstore.s3.request import Headers, S3Request, S3Response
-from bleepstore.s3.views.objects.writing import new_object, new_object_encryption_headers
-
-if TYPE_CHECKING:
-    from mimetypes import MimeTypes
-
-    from bleepstore.core.archives.tar_reader import TarEntry
-    from bleepstore.core.objects.write import NewObject
+from bleepstore.s3.views.objects.writing import new_object
 
 _MINIO: Final = "x-amz-meta-minio-snowball-"
 PREFIX, IGNORE_DIRECTORIES, IGNORE_ERRORS = f"{_MINIO}prefix", f"{_MINIO}ignore-dirs", f"{_MINIO}ignore-errors"
@@ -35,8 +34,6 @@ _ARCHIVE_HEADERS: Final = frozenset(
 
 
 def unpack(request: S3Request) -> S3Response:
-    from bleepstore.core.archives.extract import Archive  # imported here, because most servers never need it
-
     condition = _condition(request)
     ignores_errors = is_true(request.headers, IGNORE_ERRORS)
     common = replace(request, headers=Headers(item for item in request.headers if item[0] not in _ARCHIVE_HEADERS))
@@ -159,6 +156,4 @@ def _types() -> MimeTypes:
 
     The host's mime.types files are ignored, so that every server assigns the same content type to a file.
     """
-    from mimetypes import MimeTypes
-
     return MimeTypes()

@@ -14,12 +14,12 @@ from bleepstore.s3 import xml
 from bleepstore.s3.access.authorize import disambiguate_source, require_tags_of_source
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.parsing import copy_source
-from bleepstore.s3.parsing.encryption import PREFIX, SOURCE_CUSTOMER, key_of
+from bleepstore.s3.parsing.encryption import PREFIX, SOURCE_CUSTOMER, key_of, new_object_encryption_headers
 from bleepstore.s3.parsing.headers import checksum_algorithm
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import expiration_header
-from bleepstore.s3.views.objects.writing import new_object, new_object_encryption_headers, version_id_header
+from bleepstore.s3.views.objects.writing import new_object, version_id_header
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -55,8 +55,7 @@ def retrying_replaced_source(view: Callable[[S3Request], S3Response]) -> Callabl
 def copy_object(request: S3Request) -> S3Response:
     disambiguate_source(request)
     headers = request.headers
-    found = source_of(request)
-    source = require_source(request, found)
+    found, source = source_of(request)
     replaces_attributes = _directive(request, "x-amz-metadata-directive") == "REPLACE"
     replaces_tags = _directive(request, "x-amz-tagging-directive") == "REPLACE"
     algorithm = checksum_algorithm(headers)
@@ -82,24 +81,15 @@ def copy_object(request: S3Request) -> S3Response:
     return S3Response(200, [*response_headers, *source_version_header(found, source)], document)
 
 
-def source_of(request: S3Request) -> Lookup:
+def source_of(request: S3Request) -> tuple[Lookup, Version]:
     """Look up the object named by x-amz-copy-source, and check that the caller may read it.
 
-    Raises: InvalidArgument, and the errors of `look_up_source`.
+    Raises: InvalidArgument, PreconditionFailed (x-amz-copy-source-if-*), and the errors of `look_up_source`.
     """
-    return access_logs.look_up_source(request, *copy_source.read(request.headers))
-
-
-def require_source(request: S3Request, found: Lookup) -> Version:
-    """Return the source version if it meets the x-amz-copy-source-if-* conditions.
-
-    Raises: PreconditionFailed, InvalidRequest.
-    """
-    source = found.version
-    if source is None:
-        raise InvalidRequest
-    conditions.evaluate_copy_source(request.headers.get, source.etag, source.modified_ms)
-    return source
+    found = access_logs.look_up_source(request, *copy_source.read(request.headers))
+    assert found.version is not None
+    conditions.evaluate_copy_source(request.headers.get, found.version.etag, found.version.modified_ms)
+    return found, found.version
 
 
 def source_version_header(found: Lookup, source: Version) -> list[tuple[str, str]]:

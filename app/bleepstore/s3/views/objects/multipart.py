@@ -16,19 +16,26 @@ from bleepstore.s3.access.authorize import authorise, disambiguate_source, may, 
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.access.kms import DECRYPT, GENERATE, require_kms
 from bleepstore.s3.parsing.body import read_all
-from bleepstore.s3.parsing.encryption import KEY_ID, SOURCE_CUSTOMER, key_of, written_headers
+from bleepstore.s3.parsing.encryption import (
+    KEY_ID,
+    SOURCE_CUSTOMER,
+    key_of,
+    new_object_encryption_headers,
+    written_headers,
+)
 from bleepstore.s3.parsing.headers import checksum_algorithm
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.views.common import abort_headers, encodes_urls, expiration_header, limit_parameter, marker_parameter
-from bleepstore.s3.views.objects.copy import require_source, retrying_replaced_source, source_of, source_version_header
-from bleepstore.s3.views.objects.parts import part_number
-from bleepstore.s3.views.objects.writing import (
-    checksum_headers,
-    new_object,
-    new_object_encryption_headers,
-    version_id_header,
+from bleepstore.s3.views.common import (
+    abort_headers,
+    encodes_urls,
+    expiration_header,
+    limit_parameter,
+    marker_parameter,
+    part_number,
 )
+from bleepstore.s3.views.objects.copy import retrying_replaced_source, source_of, source_version_header
+from bleepstore.s3.views.objects.writing import checksum_headers, new_object, version_id_header
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -79,8 +86,7 @@ def upload_part_copy(request: S3Request) -> S3Response:
     disambiguate_source(request)  # first, because policies on the upload can test the source
     number = part_number(request.query.get("partNumber") or "")
     upload = uploads.require_open(_upload(request))
-    found = source_of(request)
-    source = require_source(request, found)
+    found, source = source_of(request)
     header = request.headers.get("x-amz-copy-source-range")
     start, length = 0, source.size_bytes
     if header is not None:

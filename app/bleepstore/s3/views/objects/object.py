@@ -8,6 +8,7 @@ from bleepstore.core.objects import write as objects
 from bleepstore.domain.types import Removed, Versioning
 from bleepstore.s3.access.conditional import delete_condition, write_condition
 from bleepstore.s3.access.object_lock import bypasses_governance
+from bleepstore.s3.parsing.encryption import new_object_encryption_headers
 from bleepstore.s3.parsing.headers import (
     FORCE_DELETE,
     RESPONSE_OVERRIDES,
@@ -21,12 +22,7 @@ from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import expiration_header
 from bleepstore.s3.views.objects.reading import get_object, head_object
-from bleepstore.s3.views.objects.writing import (
-    checksum_headers,
-    new_object,
-    new_object_encryption_headers,
-    version_id_header,
-)
+from bleepstore.s3.views.objects.writing import checksum_headers, new_object, version_id_header
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:

@@ -17,15 +17,11 @@ from bleepstore.domain.tags import OBJECT_TAGS_MAX
 from bleepstore.s3 import slashes, xml
 from bleepstore.s3.access.authorize import authorise
 from bleepstore.s3.parsing.body import expected_in
+from bleepstore.s3.parsing.encryption import new_object_encryption_headers
 from bleepstore.s3.parsing.headers import reject_write_offset
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.views.objects.writing import (
-    checksum_headers,
-    new_object,
-    new_object_encryption_headers,
-    version_id_header,
-)
+from bleepstore.s3.views.objects.writing import checksum_headers, new_object, version_id_header
 
 if TYPE_CHECKING:
     from bleepstore.s3.parsing.form import Form

@@ -24,8 +24,13 @@ from bleepstore.s3.parsing.encryption import PREFIX, check_customer_key, encrypt
 from bleepstore.s3.parsing.headers import object_headers, response_overrides
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.response import admitted, serialised
-from bleepstore.s3.views.common import expiration_header, require_content, require_fresh_object, require_replacement
-from bleepstore.s3.views.objects.parts import part_number
+from bleepstore.s3.views.common import (
+    expiration_header,
+    part_number,
+    require_content,
+    require_fresh_object,
+    require_replacement,
+)
 from bleepstore.s3.views.objects.writing import checksum_headers
 from bleepstore.util.lazy_import import LazyModule
 

@@ -93,7 +93,8 @@ def _rename(
         )
     except PreconditionFailed:
         if version is not None and source_condition is not None and not source_condition.holds_for(version):
-            raise _failed(request) from None
+            names = request.headers.beginning_with(f"{SOURCE}-if-")
+            raise PreconditionFailed(Condition=names[0] if names else SOURCE) from None
         raise
     except NoSuchKey:
         if version is not None:
@@ -175,8 +176,3 @@ def _authorise_rename(request: S3Request, source: str, version: Version | None) 
         public_access.refuse_public_object(request.bucket, version)
     if not may(request, "s3:DeleteObject", source):
         raise AccessDenied
-
-
-def _failed(request: S3Request) -> PreconditionFailed:
-    names = request.headers.beginning_with(f"{SOURCE}-if-")
-    return PreconditionFailed(Condition=names[0] if names else SOURCE)

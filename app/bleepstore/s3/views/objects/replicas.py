@@ -28,21 +28,14 @@ from bleepstore.s3.access.object_lock import requested_lock
 from bleepstore.s3.access.replicas import REPLICATE_DELETE, REPLICATE_OBJECT, commit_condition
 from bleepstore.s3.parsing import copy_source, replica_headers as source
 from bleepstore.s3.parsing.body import read_all
-from bleepstore.s3.parsing.encryption import key_of, written_headers
+from bleepstore.s3.parsing.encryption import key_of, new_object_encryption_headers, written_headers
 from bleepstore.s3.parsing.headers import checksum_algorithm, reject_write_offset
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
-from bleepstore.s3.views.common import DELETE_MARKER, VERSION_ID, require_object
+from bleepstore.s3.views.common import DELETE_MARKER, VERSION_ID, part_number, require_object
 from bleepstore.s3.views.objects import multipart as ordinary_uploads, object as ordinary_objects
-from bleepstore.s3.views.objects.parts import part_number
-from bleepstore.s3.views.objects.writing import (
-    acl_in_headers,
-    checksum_headers,
-    new_object,
-    new_object_encryption_headers,
-    tags_in_header,
-)
+from bleepstore.s3.views.objects.writing import acl_in_headers, checksum_headers, new_object, tags_in_header
 
 bp = S3Blueprint("replicas")
 

@@ -11,7 +11,7 @@ from bleepstore.domain.errors import AccessControlListNotSupported
 from bleepstore.domain.tags import parse_tagging_header
 from bleepstore.domain.types import Checksum, Published, Tags, Versioning
 from bleepstore.s3.access.object_lock import requested_lock
-from bleepstore.s3.parsing.encryption import created_headers, data_key_for, with_bucket_key
+from bleepstore.s3.parsing.encryption import data_key_for, with_bucket_key
 from bleepstore.s3.parsing.headers import acl_from_headers, read_attributes
 from bleepstore.s3.request import S3Request
 
@@ -77,11 +77,6 @@ def acl_in_headers(request: S3Request, owner_id: str) -> Acl | None:
     if acl is not None:
         public_access.refuse_public_acl(bucket, acl)
     return acl
-
-
-def new_object_encryption_headers(request: S3Request, new: NewObject) -> list[tuple[str, str]]:
-    """Return the response headers that describe the encryption of a newly written object."""
-    return [] if new.data_key is None else created_headers(request, new, new.data_key.encryption)
 
 
 def version_id_header(published: Published) -> list[tuple[str, str]]:
