@@ -17,9 +17,9 @@ from random import Random
 
 import pytest
 
-from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
+from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, FileSpan
-from bleepstore.storage.base import CHUNK_MAX_BYTES, MARK_MAX_BYTES, BlobInfo, BlobMissing, ObjectStorage
+from bleepstore.storage.base import CHUNK_MAX_BYTES, MARK_MAX_BYTES, BlobInfo, ObjectStorage
 from tests.support.waiting import PATIENCE_S
 
 FAR_FUTURE_MS = 1 << 50

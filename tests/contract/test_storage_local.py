@@ -16,9 +16,9 @@ import pytest
 
 from bleepstore.config import Config, Storage
 from bleepstore.config.sections.storage import Local
-from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
+from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, FileSpan
-from bleepstore.storage.base import BlobMissing, ObjectStorage
+from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.buffers import BUFFER_BYTES, SCARCE_ABOVE, Buffers
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.local.files import GIB, MIB, default_reserve_bytes

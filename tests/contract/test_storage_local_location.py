@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.storage.base import BlobMissing, PlaceGone
+from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
+from bleepstore.storage.base import PlaceGone
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.local.temp_dir import LockedDirectory
 from tests.contract.metadata.scene import race, task

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from bleepstore.config.kinds import ConfigError
-from bleepstore.domain.errors import InternalError, ServiceUnavailable
+from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Health
-from bleepstore.storage.base import MAIN, BlobInfo, BlobMissing, ObjectStorage, name_in
+from bleepstore.storage.base import MAIN, BlobInfo, ObjectStorage, name_in
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.memory.backend import MemoryStorage
 from bleepstore.storage.metrics import Measured

@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, Unpack
 
 from bleepstore import runtime
+from bleepstore.config import Config
 from bleepstore.core.background import Background, Options, Rest, Step
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.leases import ExpiringLease
@@ -23,7 +24,6 @@ from bleepstore.storage.erasure.calls import DiskCalls
 from bleepstore.storage.erasure.pool import Pool, PoolMissing
 
 if TYPE_CHECKING:
-    from bleepstore.config import Config
     from bleepstore.observe.metrics.registry import Metrics
 
 LOOK_EVERY_S: Final = 5.0

@@ -16,7 +16,7 @@ from types import TracebackType
 from typing import Self
 
 from bleepstore import runtime
-from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
+from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.util.frozen import frozen_dataclass
 
@@ -419,20 +419,3 @@ def name_in(ref: BlobRef) -> str:
     """Return the name of the backend that stores a blob: the prefix of `name:reference`, or MAIN if there is none."""
     name, colon, _ = ref.partition(":")
     return name if colon else MAIN
-
-
-__all__ = [
-    "CHUNK_MAX_BYTES",
-    "MAIN",
-    "MARK_MAX_BYTES",
-    "MARK_NAME",
-    "Absent",
-    "BlobInfo",
-    "BlobMissing",
-    "BlobWriter",
-    "ObjectStorage",
-    "PlaceGone",
-    "PlaceUnavailable",
-    "RoomWriter",
-    "name_in",
-]

@@ -149,6 +149,3 @@ def outcome_of(error: Exception) -> str:
     if isinstance(error, SlowDown):
         return "slow_down"
     return "unavailable" if isinstance(error, ServiceUnavailable) else "error"
-
-
-__all__ = ["Measured", "MeasuredWriter", "counted", "outcome_of"]

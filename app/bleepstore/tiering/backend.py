@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from bleepstore import registry
+from bleepstore.config import Config
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.local.backend import LocalStorage, options_of
 from bleepstore.storage.remote.backend import RemoteStorage
 from bleepstore.storage.remote.retry import Watch
 from bleepstore.tiering.hot_directory import HotDirectory
 from bleepstore.tiering.two_tiers import TwoTiers
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 
 class TieredStorage(TwoTiers, LocalStorage):

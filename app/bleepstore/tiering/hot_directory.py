@@ -14,8 +14,9 @@ import shutil
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import chosen
 from bleepstore.core.ownership.check import FAR_FUTURE_MS
 from bleepstore.domain.errors import SlowDown
@@ -25,9 +26,6 @@ from bleepstore.storage.local.backend import LocalStorage, options_of
 from bleepstore.tiering.hot import HotTier
 from bleepstore.tiering.log import Blob
 from bleepstore.util import file_modes
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 CANDIDATES_MAX: Final = 100_000  # per scan
 _USED, _WANTED = 0, 1

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import apsw
 
 from bleepstore import runtime
+from bleepstore.config import Config
 from bleepstore.core.ownership.check import first_blobs, token_of
 from bleepstore.core.ownership.marker import OwnershipMarker, dump
 from bleepstore.core.ownership.marker_store import HEARTBEATS_MIN, home_in
@@ -19,9 +20,6 @@ from bleepstore.metadata.sqlite.commit_log import LAST_COMMIT, NEXT_POSITION
 from bleepstore.metadata.sqlite.connections import has_commit_log
 from bleepstore.storage.base import MAIN, ObjectStorage
 from bleepstore.storage.local.backend import LocalStorage
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 # False after a migration or a rebuild, and after a release without the log has written to the database.
 _IS_COMPLETE: Final = f"""

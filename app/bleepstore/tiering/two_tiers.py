@@ -8,9 +8,10 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
 from itertools import islice
 from logging import getLogger
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import runtime
+from bleepstore.config import Config
 from bleepstore.config.paths.description import describe_locations
 from bleepstore.core.mode import AWAITS_REBUILD, FENCED, UNREAD, Mode
 from bleepstore.core.objects.read import chunks
@@ -25,9 +26,6 @@ from bleepstore.tiering.cold import ColdTier, reason_of
 from bleepstore.tiering.hot import HotTier
 from bleepstore.tiering.log import PAGE_ROWS, Blob, CommitLog
 from bleepstore.tiering.refills import Refills
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 EVICTION_WAIT_MAX_S: Final = 5.0
 EVICTION_POLL_S: Final = 0.01

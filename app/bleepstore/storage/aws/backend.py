@@ -16,15 +16,17 @@ from __future__ import annotations
 import base64
 import threading
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 import botocore.auth
 import botocore.session
 from botocore.config import Config as ClientConfig
 from botocore.exceptions import BotoCoreError, ClientError
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError, chosen
 from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
+from bleepstore.config.sections.storage import Aws
 from bleepstore.storage.aws import errors
 from bleepstore.storage.aws.bodies import AwsDownload, Etags, body_of, md5_of, skip_expect_if_small
 from bleepstore.storage.aws.credentials import ChainCredentials, chain_credentials
@@ -34,10 +36,6 @@ from bleepstore.storage.remote.backend import GARBAGE_GRACE_S, RemoteStorage
 from bleepstore.storage.remote.part_memory import CAPACITY_BYTES, PartMemory
 from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, JOIN_TIMEOUT_S, READ_TIMEOUT_S, Kind, Trouble
 from bleepstore.storage.remote.upstream import CONNECTIONS_MAX, Download, Entry, Page, Upload, Upstream
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.config.sections.storage import Aws
 
 ABANDONED_AFTER_S = 7 * 86_400  # applies if no minimum upload rate is configured
 # An upload counts as abandoned only if it has been idle for as long as the slowest permitted client needs to send this

@@ -20,7 +20,7 @@ from __future__ import annotations
 
 import base64
 import logging
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 from urllib.parse import quote
 
 import requests
@@ -29,7 +29,9 @@ from azure.core.pipeline.transport import RequestsTransport
 from azure.core.rest import HttpRequest
 from azure.storage.blob import ContainerClient
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError, chosen
+from bleepstore.config.sections.storage import Azure
 from bleepstore.domain.digests import checksum_of
 from bleepstore.storage.azure import errors
 from bleepstore.storage.azure.identity import ManagedIdentity
@@ -44,10 +46,6 @@ from bleepstore.storage.remote.retry import (
     UpstreamError,
 )
 from bleepstore.storage.remote.upstream import Download, Entry, Page, Upload, Upstream
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.config.sections.storage import Azure
 
 BLOCKS_MAX = 50_000
 LIST_MAX_S = 60  # the longest timeout that the service allows for committing a block list

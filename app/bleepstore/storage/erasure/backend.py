@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Final, Self
+from typing import Final, Self
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Health
@@ -23,9 +24,6 @@ from bleepstore.storage.erasure.quick_reader import QuickReader
 from bleepstore.storage.erasure.reader import BlobReader
 from bleepstore.storage.erasure.scan import scan
 from bleepstore.storage.erasure.writer import ErasureWriter, plan_for
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 GARBAGE_GRACE_S: Final = 3_600  # a download holds no file open, so it has this long to finish after a delete
 CHECK_EVERY_S: Final = 2.0

@@ -16,6 +16,7 @@ from contextlib import suppress
 from logging import getLogger
 from typing import TYPE_CHECKING, Final, Self
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.runtime.may_hang import Job, run_all
@@ -30,7 +31,6 @@ from bleepstore.storage.erasure.layout import LAYOUT_FILE, Layout, Member, Unrea
 from bleepstore.storage.erasure.mount_point import MountPoint
 
 if TYPE_CHECKING:
-    from bleepstore.config import Config
     from bleepstore.storage.erasure.disks.remote import RemoteDisks
 
 REFRESH_EVERY_S: Final = 1.0  # how often a busy pool looks at its directories and probes the disks that have failed

@@ -21,12 +21,14 @@ from __future__ import annotations
 import json
 import secrets
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 from urllib.parse import quote, urlencode
 
 import requests
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError, chosen
+from bleepstore.config.sections.storage import Gcp
 from bleepstore.domain.digests import checksum_of
 from bleepstore.storage.gcp import errors
 from bleepstore.storage.gcp.sdk import PreconditionFailed, from_http_response
@@ -37,10 +39,6 @@ from bleepstore.storage.remote.http_pool import BodyChunks, ResponseDownload
 from bleepstore.storage.remote.part_memory import PART_BYTES
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Download, Entry, Page, Upload, Upstream
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.config.sections.storage import Gcp
 
 OBJECT_MAX_BYTES = 5 << 40
 PAGE_ENTRIES_MAX = 1_000

@@ -4,21 +4,19 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import urlsplit
 
 import requests
 from google.auth.credentials import AnonymousCredentials, Credentials
 
+from bleepstore.config.sections.storage import Gcp
 from bleepstore.config.values.gcp_accounts import credentials_in
 from bleepstore.storage.gcp import errors
 from bleepstore.storage.gcp.sdk import storage as sdk
 from bleepstore.storage.remote.credentials import Source
 from bleepstore.storage.remote.http_pool import BodyChunks, prepare
 from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
-
-if TYPE_CHECKING:
-    from bleepstore.config.sections.storage import Gcp
 
 GOOGLE_HOST_SUFFIX = ".googleapis.com"  # identifies Google's own hosts, including private endpoints
 SCOPE = "https://www.googleapis.com/auth/devstorage.read_write"

@@ -20,12 +20,13 @@ import re
 import secrets
 import time
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import chosen
-from bleepstore.domain.errors import DamagedData, ServiceUnavailable, SlowDown
+from bleepstore.domain.errors import BlobMissing, DamagedData, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, FileSpan, Health
-from bleepstore.storage.base import MARK_MAX_BYTES, BlobInfo, BlobMissing, BlobWriter, ObjectStorage
+from bleepstore.storage.base import MARK_MAX_BYTES, BlobInfo, BlobWriter, ObjectStorage
 from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.local import files
 from bleepstore.storage.local.directories import LocalDirectories
@@ -34,9 +35,6 @@ from bleepstore.storage.local.temp_dir import remove_dead
 from bleepstore.storage.local.writer import LocalWriter
 from bleepstore.util import durable_files
 from bleepstore.util.syscalls import open_cached
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 GARBAGE_GRACE_S = 60  # after looking up an object, a reader has this long to open the blobs of its later parts
 PROBE_EVERY_S = 2.0

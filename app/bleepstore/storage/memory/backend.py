@@ -10,16 +10,14 @@ import secrets
 import threading
 import time
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import chosen
-from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
+from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, Health
-from bleepstore.storage.base import BlobInfo, BlobMissing, BlobWriter, ObjectStorage
+from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage
 from bleepstore.storage.memory.snapshot import READ_BYTES, Blob, Chunks, PeriodicSaver, Snapshot
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 SIZE_MAX_BYTES = 1 << 30
 CHUNK_BYTES = READ_BYTES  # size of a blob's chunks; the last one may be shorter

@@ -22,9 +22,9 @@ from functools import partial
 
 from bleepstore import runtime
 from bleepstore.config.kinds import ConfigError
-from bleepstore.domain.errors import InternalError
+from bleepstore.domain.errors import BlobMissing, InternalError
 from bleepstore.domain.types import BlobRef, Body, Health
-from bleepstore.storage.base import CHUNK_MAX_BYTES, MARK_MAX_BYTES, MARK_NAME, BlobInfo, BlobMissing, ObjectStorage
+from bleepstore.storage.base import CHUNK_MAX_BYTES, MARK_MAX_BYTES, MARK_NAME, BlobInfo, ObjectStorage
 from bleepstore.storage.probe import Probe
 from bleepstore.storage.remote.download import ENDS_EARLY, RemoteBody
 from bleepstore.storage.remote.part_memory import PartMemory

@@ -16,15 +16,16 @@ import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import Any, Final, Self
 
 import apsw
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import chosen
-from bleepstore.domain.errors import DamagedData, InternalError
+from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
 from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.runtime.transfer_memory import BUDGET
-from bleepstore.storage.base import BlobInfo, BlobMissing, ObjectStorage
+from bleepstore.storage.base import BlobInfo, ObjectStorage
 from bleepstore.storage.local import files as local_files
 from bleepstore.storage.local.backend import new_reference
 from bleepstore.storage.local.temp_dir import ProcessTempDir, remove_dead
@@ -41,9 +42,6 @@ from bleepstore.storage.sqlite.database import (
 )  # fmt: skip
 from bleepstore.storage.sqlite.writer import SqliteWriter
 from bleepstore.util import file_modes
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 GARBAGE_GRACE_S: Final = 60  # after looking up an object, a reader has this long to open the blobs of its later parts
 READERS_MAX_S: Final = 900  # how long a download in progress can continue after its blob was deleted

@@ -14,9 +14,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from itertools import chain, islice
 from math import inf
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import runtime
+from bleepstore.config import Config
 from bleepstore.config.kinds import chosen
 from bleepstore.config.paths.description import describe_locations
 from bleepstore.core.ownership.check import FAR_FUTURE_MS
@@ -33,9 +34,6 @@ from bleepstore.storage.erasure.locate import locate
 from bleepstore.tiering.hot import HotTier
 from bleepstore.tiering.log import PAGE_ROWS, REFS, Blob
 from bleepstore.tiering.raft.log import RaftLog
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 MEASURE_EVERY_S: Final = 2.0
 DATABASE_COPIES: Final = 2  # each disk keeps space free for a checkpoint, and for the snapshot that a voter may receive
