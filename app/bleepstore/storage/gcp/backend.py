@@ -21,7 +21,7 @@ from __future__ import annotations
 import json
 import secrets
 from datetime import datetime
-from typing import Any, Self
+from typing import Self
 from urllib.parse import quote, urlencode
 
 import requests
@@ -31,9 +31,9 @@ from bleepstore.config.kinds import ConfigError, chosen
 from bleepstore.config.sections.storage import Gcp
 from bleepstore.domain.digests import checksum_of
 from bleepstore.storage.gcp import errors
-from bleepstore.storage.gcp.sdk import PreconditionFailed, from_http_response
+from bleepstore.storage.gcp.sdk import PreconditionFailed
 from bleepstore.storage.gcp.session import GcpSession
-from bleepstore.storage.gcp.upload import ResumableUpload, Stored
+from bleepstore.storage.gcp.upload import UNEXPECTED, ResumableUpload, Stored, require_same, require_success, stored
 from bleepstore.storage.remote.backend import GARBAGE_GRACE_S, RemoteStorage
 from bleepstore.storage.remote.http_pool import BodyChunks, ResponseDownload
 from bleepstore.storage.remote.part_memory import PART_BYTES
@@ -46,8 +46,6 @@ BYTES = "application/octet-stream"
 _LISTED = "items(name,size,timeCreated),nextPageToken"
 
 _NO_BUCKET = Trouble(Kind.REFUSED, "NoSuchBucket", "create the bucket, or set storage.gcp.bucket to an existing one")
-_UNEXPECTED = Trouble(Kind.WRONG, "UnexpectedAnswer")
-_DIFFERS = Trouble(Kind.WRONG, "StoredBytesDiffer")
 
 
 class GcpStorage(RemoteStorage):
@@ -87,7 +85,7 @@ class GcpUpstream(Upstream):
             self._put(name, content, ifGenerationMatch="0")
         except PreconditionFailed:
             # An earlier attempt, whose response was lost, may have stored the object.
-            self.require_same(self.find(name), Stored(len(content), checksum_of("CRC32C", content)))
+            require_same(self._find(name), Stored(len(content), checksum_of("CRC32C", content)))
 
     def replace(self, name: str, content: memoryview) -> None:
         self._put(name, content)
@@ -108,7 +106,7 @@ class GcpUpstream(Upstream):
             BodyChunks((head.encode(), content, f"\r\n--{boundary}--".encode())),
         )
         self._require_bucket_in(response)
-        self.require_same(self.stored(response.json()), wanted)
+        require_same(stored(response), wanted)
 
     def begin(self, name: str) -> Upload:
         url = self._url("upload/", uploadType="resumable", ifGenerationMatch="0", fields="size,crc32c")
@@ -119,8 +117,8 @@ class GcpUpstream(Upstream):
         self._require_bucket_in(response)
         session_url = response.headers.get("Location")
         if session_url is None:
-            raise UpstreamError(_UNEXPECTED)
-        return ResumableUpload(self, name, self.session.reachable(session_url))
+            raise UpstreamError(UNEXPECTED)
+        return ResumableUpload(self.session, self.session.reachable(session_url), lambda: self._find(name))
 
     # -- reading -------------------------------------------------------------------------------------------------
 
@@ -137,7 +135,7 @@ class GcpUpstream(Upstream):
     def size(self, name: str) -> int:
         response = self.session.send("GET", self._url("", name, fields="size,crc32c"))
         self._require_object(response)
-        return self.stored(response.json()).size_bytes
+        return stored(response).size_bytes
 
     def page(self, prefix: str, cursor: str | None) -> Page:
         query = {"prefix": prefix, "maxResults": str(PAGE_ENTRIES_MAX), "fields": _LISTED}
@@ -153,23 +151,11 @@ class GcpUpstream(Upstream):
         if response.status_code == errors.MISSING:
             self._require_bucket()
         else:
-            self.require_success(response)
+            require_success(response)
 
-    # -- response handling, also used by uploads -----------------------------------------------------------------
+    # -- response handling ---------------------------------------------------------------------------------------
 
-    def require_success(self, response: requests.Response) -> None:
-        """Raise GoogleAPICallError unless the status is 2xx."""
-        if not 200 <= response.status_code < 300:
-            raise from_http_response(response)
-
-    def stored(self, resource: dict[str, Any]) -> Stored:
-        """Return the size and checksum from an object's JSON resource. Raises: UpstreamError."""
-        try:
-            return Stored(int(resource["size"]), str(resource["crc32c"]))
-        except (KeyError, ValueError) as error:
-            raise UpstreamError(_UNEXPECTED) from error
-
-    def find(self, name: str) -> Stored | None:
+    def _find(self, name: str) -> Stored | None:
         """Return an object's size and checksum, or None if it does not exist.
 
         Raises: GoogleAPICallError, and the same as `GcpSession.send`.
@@ -177,13 +163,8 @@ class GcpUpstream(Upstream):
         response = self.session.send("GET", self._url("", name, fields="size,crc32c"))
         if response.status_code == errors.MISSING:
             return None
-        self.require_success(response)
-        return self.stored(response.json())
-
-    def require_same(self, found: Stored | None, wanted: Stored) -> None:
-        """Raise UpstreamError unless the stored object has the expected size and checksum."""
-        if found != wanted:
-            raise UpstreamError(_DIFFERS)
+        require_success(response)
+        return stored(response)
 
     def _require_object(self, response: requests.Response) -> None:
         """Check that a request for an object succeeded.
@@ -192,7 +173,7 @@ class GcpUpstream(Upstream):
         """
         if response.status_code == errors.MISSING:
             self._require_bucket()
-        self.require_success(response)
+        require_success(response)
 
     def _require_bucket(self) -> None:
         """Raise UpstreamError if the bucket is missing.
@@ -212,7 +193,7 @@ class GcpUpstream(Upstream):
         """
         if response.status_code == errors.MISSING:
             raise UpstreamError(_NO_BUCKET)
-        self.require_success(response)
+        require_success(response)
 
     def _url(self, service: str, name: str | None = None, **query: str) -> str:
         path = self._path if name is None else f"{self._path}/{quote(name, safe='')}"
@@ -225,4 +206,4 @@ def _entry(resource: dict[str, str]) -> Entry:
         created_s = datetime.fromisoformat(resource["timeCreated"]).timestamp()
         return Entry(resource["name"], int(resource["size"]), int(created_s * 1_000))
     except (KeyError, ValueError) as error:
-        raise UpstreamError(_UNEXPECTED) from error
+        raise UpstreamError(UNEXPECTED) from error

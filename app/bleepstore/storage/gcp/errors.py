@@ -49,7 +49,7 @@ def _classify_response(error: GoogleAPICallError) -> Trouble:
     kind = Kind.MISSING if status == MISSING else kind_of_status(status)
     if kind is not None:
         return Trouble(kind, code)
-    if status == 400 and _CHECKSUM.search(_message(error.response)):
+    if status == 400 and _CHECKSUM.search(str(_error_object(error.response).get("message", ""))):
         return Trouble(Kind.WRONG, f"{code} checksum")
     return Trouble(Kind.REFUSED, code, "check the bucket, and the permissions of the credentials for its objects")
 
@@ -65,10 +65,6 @@ def _reason(error: GoogleAPICallError) -> str:
         if isinstance(reason, str) and _WORD.fullmatch(reason):
             return reason
     return ""
-
-
-def _message(response: Any) -> str:
-    return str(_error_object(response).get("message", ""))
 
 
 def _error_object(response: Any) -> dict[str, Any]:

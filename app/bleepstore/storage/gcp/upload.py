@@ -16,12 +16,13 @@ Source: "Resumable uploads", Google Cloud documentation.
 from __future__ import annotations
 
 import re
-from typing import Any, NamedTuple, Protocol
+from collections.abc import Callable
+from typing import NamedTuple
 
 import requests
 
 from bleepstore.domain.digests import Digests
-from bleepstore.storage.gcp.sdk import GoogleAPICallError, PreconditionFailed
+from bleepstore.storage.gcp.sdk import GoogleAPICallError, PreconditionFailed, from_http_response
 from bleepstore.storage.gcp.session import GcpSession
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Upload
@@ -30,6 +31,8 @@ _RESUME = 308
 _ABORTED = 499
 _GONE = frozenset({404, 410})
 _RANGE = re.compile(r"bytes=0-(\d+)", re.ASCII)
+UNEXPECTED = Trouble(Kind.WRONG, "UnexpectedAnswer")
+_DIFFERS = Trouble(Kind.WRONG, "StoredBytesDiffer")
 _GOES_BACK = Trouble(Kind.WRONG, "UploadGoesBack")
 _UNFINISHED = Trouble(Kind.WRONG, "UploadUnfinished")
 _LOST = Trouble(Kind.AWAY, "UploadLost")
@@ -42,29 +45,33 @@ class Stored(NamedTuple):
     crc32c: str
 
 
-class Bucket(Protocol):
-    """The interface of `GcpUpstream` that a resumable upload depends on.
+def require_success(response: requests.Response) -> None:
+    """Raise GoogleAPICallError unless the status is 2xx."""
+    if not 200 <= response.status_code < 300:
+        raise from_http_response(response)
 
-    Its methods raise the exceptions of Google's client library.
-    """
 
-    session: GcpSession
+def stored(response: requests.Response) -> Stored:
+    """Return the size and checksum from a response with an object's JSON resource. Raises: UpstreamError."""
+    resource = response.json()
+    try:
+        return Stored(int(resource["size"]), str(resource["crc32c"]))
+    except (KeyError, ValueError) as error:
+        raise UpstreamError(UNEXPECTED) from error
 
-    def require_success(self, response: requests.Response) -> None: ...
 
-    def stored(self, resource: dict[str, Any]) -> Stored: ...
-
-    def find(self, name: str) -> Stored | None: ...
-
-    def require_same(self, found: Stored | None, wanted: Stored) -> None: ...
+def require_same(found: Stored | None, wanted: Stored) -> None:
+    """Raise UpstreamError unless the stored object has the expected size and checksum."""
+    if found != wanted:
+        raise UpstreamError(_DIFFERS)
 
 
 class ResumableUpload(Upload):
     """Sends a blob's parts in order through one upload session. Only one thread at a time may use it."""
 
-    def __init__(self, upstream: Bucket, name: str, session_url: str) -> None:
-        self._upstream = upstream
-        self._name = name
+    def __init__(self, session: GcpSession, session_url: str, find_object: Callable[[], Stored | None]) -> None:
+        self._session = session
+        self._find_object = find_object
         self._session_url = session_url
         self._digests = Digests(("CRC32C",))
         self._number = 0  # number of the current or most recent part
@@ -93,9 +100,9 @@ class ResumableUpload(Upload):
         assert size_bytes == self._end, "the size matches the bytes sent"
 
     def abort(self) -> None:
-        response = self._upstream.session.send("DELETE", self._session_url)
+        response = self._session.send("DELETE", self._session_url)
         if response.status_code != _ABORTED and response.status_code not in _GONE:
-            self._upstream.require_success(response)
+            require_success(response)
 
     # -- one request ---------------------------------------------------------------------------------------------
 
@@ -107,11 +114,11 @@ class ResumableUpload(Upload):
         headers = {"Content-Range": f"bytes {position}-{self._end - 1}/{self._end if is_last else '*'}"}
         if is_last:
             headers["X-Goog-Hash"] = f"crc32c={self._crc32c}"
-        return self._position(self._upstream.session.send("PUT", self._session_url, headers, content), is_last)
+        return self._position(self._session.send("PUT", self._session_url, headers, content), is_last)
 
     def _query_position(self, is_last: bool) -> int:
         headers = {"Content-Range": f"bytes */{self._end if is_last else '*'}"}
-        position = self._position(self._upstream.session.send("PUT", self._session_url, headers), is_last)
+        position = self._position(self._session.send("PUT", self._session_url, headers), is_last)
         if position < self._start:
             raise UpstreamError(_GOES_BACK)
         return position
@@ -125,18 +132,18 @@ class ResumableUpload(Upload):
             received = _RANGE.fullmatch(response.headers.get("Range", ""))
             return int(received[1]) + 1 if received else 0
         try:
-            self._upstream.require_success(response)
-            found = self._upstream.stored(response.json()) if is_last else None
+            require_success(response)
+            found = stored(response) if is_last else None
         except PreconditionFailed:
             # An earlier attempt may have stored the object, but lost its response.
-            found = self._upstream.find(self._name)
+            found = self._find_object()
         except GoogleAPICallError as error:
             if error.code not in _GONE:
                 raise
-            found = self._upstream.find(self._name) if is_last else None
+            found = self._find_object() if is_last else None
             if found is None:
                 raise UpstreamError(_LOST) from error
-        self._upstream.require_same(found, Stored(self._end, self._crc32c))
+        require_same(found, Stored(self._end, self._crc32c))
         self._is_finished = True
         return self._end
 
