@@ -28,7 +28,6 @@ class Tier:
     hot: HotTier
     cold: ColdTier
     ownership: Ownership
-    transfers_max: int = TRANSFERS_MAX
 
     @classmethod
     def of(cls, store: Store) -> Self:
@@ -46,7 +45,5 @@ class Tier:
 
     def concurrently(self, transfer: Callable[[T], R], items: Iterable[T]) -> list[R]:
         """Run `transfer` on the items in threads, and return the results in order. An error cancels those not begun."""
-        if self.transfers_max == 1:
-            return list(map(transfer, items))
-        with ThreadPoolExecutor(self.transfers_max) as pool:
+        with ThreadPoolExecutor(TRANSFERS_MAX) as pool:
             return list(pool.map(transfer, items))

@@ -114,6 +114,13 @@ def name_of(ref):
     return f"p/blobs/{ref[:2]}/{ref}"
 
 
+class SerialTier(Tier):
+    """Transfers without threads, so that a seed decides the order of all faults."""
+
+    def concurrently(self, transfer, items):
+        return list(map(transfer, items))
+
+
 class Machine:
     """An open tiered store without a server. Its tasks run when the test calls them."""
 
@@ -131,7 +138,7 @@ class Machine:
         of_tasks, self.storage.refills = copy.copy(self.storage), True  # only workers refill
         store = store_of(self.metadata, of_tasks, clock, monotonic=lambda: clock.ms / 1_000)
         store.features.provide(self.storage, TwoTiers, ColdCopies, Confirmation)
-        self.tier = replace(Tier.of(store), transfers_max=1)
+        self.tier = SerialTier.of(store)
         self.restart_tasks()
 
     @classmethod
