@@ -34,15 +34,14 @@ class ChainCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
     method = "found"
     account_id = None
 
-    def __init__(self, find: Callable[[], Any], *, monotonic: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, find: Callable[[], Any]) -> None:
         """Set up the credentials without looking them up yet.
 
         The function `find` does the lookup. It returns a botocore Credentials object (which refreshes itself if it
         can), or None if it finds no credentials.
         """
         self._find = find
-        self._monotonic = monotonic
-        self._source = Source(errors.classify_credential_error, monotonic=monotonic)
+        self._source = Source(errors.classify_credential_error)
         self._found: Any = None
         self._frozen: Any = None  # the access key, secret key and token that `_found` last returned
         self._replace_from_s = 0.0
@@ -64,7 +63,7 @@ class ChainCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
 
         The call is ignored if credentials were already dropped within the last RETRY_DELAY_S seconds.
         """
-        now_s = self._monotonic()
+        now_s = time.monotonic()
         if now_s >= self._replace_from_s:
             self._replace_from_s = now_s + RETRY_DELAY_S
             self._found = self._frozen = None

@@ -29,11 +29,7 @@ class PeerRejected(PeerUnavailable):
 
 
 class RemoteError(Exception):
-    """The handler raised an exception of a class that the caller does not know. `name` is the name of that class."""
-
-    def __init__(self, message: str, name: str = "RemoteError") -> None:
-        super().__init__(message)
-        self.name = name
+    """The handler raised an exception of a class that the caller does not know."""
 
 
 class UnknownRoute(RemoteError):
@@ -63,4 +59,4 @@ def rebuild(fields: dict[str, Any], expected: ErrorClasses = ()) -> Exception:
         found = getattr(s3_errors, name, None)
         if isinstance(found, type) and issubclass(found, S3Error):
             return found(message)
-    return RemoteError(message, *names[:1])
+    return RemoteError(message)

@@ -24,11 +24,8 @@ class Source:
     The function `explain` converts an exception to a `Trouble`, which describes the failure for the operator.
     """
 
-    def __init__(
-        self, explain: Callable[[Exception], Trouble], *, monotonic: Callable[[], float] = time.monotonic
-    ) -> None:
+    def __init__(self, explain: Callable[[Exception], Trouble]) -> None:
         self._explain = explain
-        self._monotonic = monotonic
         self._lock = threading.Lock()
         self._trouble: Trouble | None = None
         self._ask_from_s = 0.0  # calls that began before this time reuse the last failure
@@ -41,7 +38,7 @@ class Source:
 
         Raises: UpstreamError for every kind of failure, unless there is a fallback.
         """
-        began_s = self._monotonic()
+        began_s = time.monotonic()
         if not self._lock.acquire(blocking=spare is None):
             assert spare is not None, "acquire blocks if there is no spare"
             return spare
@@ -54,7 +51,7 @@ class Source:
                 except Exception as error:
                     self._trouble = error.trouble if isinstance(error, UpstreamError) else self._explain(error)
                     pause_s = 0.0 if self._trouble.kind is Kind.AWAY else RETRY_DELAY_S
-                    self._ask_from_s = self._monotonic() + pause_s
+                    self._ask_from_s = time.monotonic() + pause_s
             if spare is None:
                 raise UpstreamError(self._trouble)
             return spare

@@ -12,7 +12,6 @@ from __future__ import annotations
 import mmap
 import threading
 import time
-from collections.abc import Callable
 from typing import Protocol
 
 from bleepstore.domain.errors import SlowDown
@@ -41,16 +40,9 @@ class IdleWriter(Protocol):
 class PartMemory:
     """A thread-safe pool of buffers for upload parts, with a memory limit. Each backend has one pool per process."""
 
-    def __init__(
-        self,
-        limit_bytes: int = PARTS_MAX * CAPACITY_BYTES,
-        *,
-        wait_max_s: float = WAIT_MAX_S,
-        monotonic: Callable[[], float] = time.monotonic,
-    ) -> None:
+    def __init__(self, limit_bytes: int = PARTS_MAX * CAPACITY_BYTES, *, wait_max_s: float = WAIT_MAX_S) -> None:
         self._limit_bytes = limit_bytes
         self._wait_max_s = wait_max_s
-        self._monotonic = monotonic
         self._changed = threading.Condition()
         self._share = Share()
         self._idle: dict[int, IdleWriter] = {}  # keyed by `id`, longest idle first
@@ -65,13 +57,13 @@ class PartMemory:
 
         The caller must not already hold a buffer. Otherwise writers could deadlock, each waiting for another's memory.
         """
-        deadline_s = self._monotonic() + self._wait_max_s
+        deadline_s = time.monotonic() + self._wait_max_s
         while True:
             buffer = self.take_at_once(size_bytes)
             if buffer is not None:
                 return buffer
             with self._changed:
-                left_s = deadline_s - self._monotonic()
+                left_s = deadline_s - time.monotonic()
                 if left_s <= 0:
                     raise SlowDown("The storage service accepts data too slowly. Please reduce your request rate.")
                 if not self._idle and not self._has_room(size_bytes):

@@ -34,10 +34,6 @@ class Sender:
     def has_begun(self) -> bool:
         return self._upload is not None
 
-    @property
-    def sent_bytes(self) -> int:
-        return self._sent_bytes
-
     def require_size(self, size_bytes: int) -> None:
         """Raise EntityTooLarge if a blob of this size needs more parts than the service allows."""
         limit_bytes = self._upstream.parts_max * PART_BYTES

@@ -72,19 +72,15 @@ class Database:
     """
 
     def __init__(self, path: str) -> None:
-        self._path = os.path.abspath(path)
+        self.path = os.path.abspath(path)
         self._readers: list[apsw.Connection] = []
         self._writer: apsw.Connection | None = None
         self._mutex = threading.Lock()
         self._lock_fd = -1
-        self._log = WalGuard(self._path)
+        self._log = WalGuard(self.path)
         self._log_pages = 0  # pages in the log after the last commit
         self._files: OpenFiles | None = None  # set while the database is open
         self.had_marker = False  # once an ownership marker was seen, a missing file is never recreated
-
-    @property
-    def path(self) -> str:
-        return self._path
 
     @property
     def is_open(self) -> bool:
@@ -95,19 +91,19 @@ class Database:
 
         Raises: ServiceUnavailable if it is not a usable storage database.
         """
-        with self._mutex, as_s3_errors(self._path):
+        with self._mutex, as_s3_errors(self.path):
             if self._writer is not None:
                 return
-            if self.had_marker and not exists(self._path):
+            if self.had_marker and not exists(self.path):
                 raise PlaceGone(_GONE)
-            spare_space.release(self._path)
+            spare_space.release(self.path)
             self._create_file()
-            lock_fd = file_modes.open_file(f"{self._path}.turn", os.O_RDWR)
+            lock_fd = file_modes.open_file(f"{self.path}.turn", os.O_RDWR)
             try:
                 fcntl.flock(lock_fd, fcntl.LOCK_EX)
                 self._log.begin()
                 writer = self._connect_writer()
-                files = OpenFiles(self._path)
+                files = OpenFiles(self.path)
                 self.had_marker = _has_table(writer, "identity")
                 fcntl.flock(lock_fd, fcntl.LOCK_UN)
             except BaseException:
@@ -129,7 +125,7 @@ class Database:
             if writer is not None:
                 _close(writer)  # close the writer last, because closing it checkpoints the write-ahead log
                 os.close(self._lock_fd)
-                spare_space.keep(self._path)
+                spare_space.keep(self.path)
 
     def settle(self, max_s: float) -> None:
         """Checkpoint the write-ahead log into the database file, and remove the log.
@@ -145,7 +141,7 @@ class Database:
         timer.daemon = True
         timer.start()
         try:
-            with as_s3_errors(self._path):
+            with as_s3_errors(self.path):
                 writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
         except BaseException:
             # `close` would start another checkpoint, which could not be interrupted.
@@ -162,8 +158,8 @@ class Database:
 
         Raises: ServiceUnavailable, SlowDown.
         """
-        with as_s3_errors(self._path):
-            if not exists(self._path):
+        with as_s3_errors(self.path):
+            if not exists(self.path):
                 return False
         with self.reading_current_file() as connection:
             return _has_table(connection, name)
@@ -181,9 +177,9 @@ class Database:
                 yield connection
             return
         # Without a log, the file is complete by itself. `immutable` then keeps SQLite from creating an empty log.
-        is_whole = not os.path.exists(f"{os.path.realpath(self._path)}-wal")
-        uri = f"file:{quote(self._path)}?mode=ro{'&immutable=1' if is_whole else ''}"
-        with as_s3_errors(self._path):
+        is_whole = not os.path.exists(f"{os.path.realpath(self.path)}-wal")
+        uri = f"file:{quote(self.path)}?mode=ro{'&immutable=1' if is_whole else ''}"
+        with as_s3_errors(self.path):
             self._log.require()
             connection = apsw.Connection(uri, flags=apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI)
             with closing(connection):
@@ -201,7 +197,7 @@ class Database:
             with self.reading_current_file() as connection:
                 yield connection
             return
-        with as_s3_errors(self._path):
+        with as_s3_errors(self.path):
             try:
                 connection = self._readers.pop()
             except IndexError:
@@ -222,7 +218,7 @@ class Database:
         If `durable` is False, the commit is not fsynced. It becomes safe from a power cut once a later transaction
         commits with `durable=True`. Commits are never lost out of order: if one is lost, so are all later ones.
         """
-        with self._mutex, as_s3_errors(self._path):
+        with self._mutex, as_s3_errors(self.path):
             writer = self._writer
             if writer is None:
                 raise ServiceUnavailable("The storage is closed.")
@@ -298,12 +294,12 @@ class Database:
 
         SQLite gives the -wal and -shm files the same permissions.
         """
-        file_modes.make_directories(os.path.dirname(self._path))
-        real = os.path.realpath(self._path)
+        file_modes.make_directories(os.path.dirname(self.path))
+        real = os.path.realpath(self.path)
         with suppress(FileExistsError):
             os.close(file_modes.open_file(real, os.O_RDWR | os.O_EXCL))
             sqlite_files.unmark_damaged(real)
-        for path in (real, f"{real}-wal", f"{real}-shm", f"{self._path}.turn"):
+        for path in (real, f"{real}-wal", f"{real}-shm", f"{self.path}.turn"):
             file_modes.restrict(path)
 
     def _connect_writer(self) -> apsw.Connection:
@@ -314,7 +310,7 @@ class Database:
             APPLICATION_ID,
         ):
             connection.close()
-            raise ServiceUnavailable(f"{self._path} is not a storage database that this version can read.")
+            raise ServiceUnavailable(f"{self.path} is not a storage database that this version can read.")
         if version == 0:
             # These only have an effect before the first table exists.
             for pragma in (f"page_size = {PAGE_SIZE_BYTES}", "auto_vacuum = INCREMENTAL", "journal_mode = WAL"):
@@ -336,7 +332,7 @@ class Database:
 
     def _connect(self) -> apsw.Connection:
         # Never create the file here: if it is missing, it has disappeared since `open`.
-        connection = apsw.Connection(self._path, flags=apsw.SQLITE_OPEN_READWRITE)
+        connection = apsw.Connection(self.path, flags=apsw.SQLITE_OPEN_READWRITE)
         connection.set_busy_timeout(BUSY_WAIT_MS)
         for pragma in (f"cache_size = -{CACHE_KIB}", "fullfsync = ON", "mmap_size = 0", "trusted_schema = OFF"):
             connection.execute(f"PRAGMA {pragma}")
@@ -360,8 +356,7 @@ def as_s3_errors(path: str) -> Iterator[None]:
         except (apsw.BusyError, apsw.LockedError, apsw.NoMemError) as error:
             raise SlowDown("The storage is busy. Please reduce your request rate.") from error
         except (apsw.CorruptError, apsw.NotADBError) as error:
-            if path:
-                sqlite_files.mark_damaged(path, error)
+            sqlite_files.mark_damaged(path, error)
             raise DamagedData(f"The storage {sqlite_files.DAMAGED}.") from error
         except apsw.Error as error:
             if spare_space.is_lacking(error):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable
 
 from bleepstore.util.sqlite_files import FileWatch, identity, log_files
 
@@ -12,14 +11,14 @@ from bleepstore.util.sqlite_files import FileWatch, identity, log_files
 class OpenFiles(FileWatch):
     """Watches a database's main, -wal and -shm files for deletion or replacement. Create it after opening them."""
 
-    def __init__(self, path: str, monotonic: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, path: str) -> None:
         """Record the device and inode of the database file and its -wal and -shm files, for later checks to compare.
 
         Raises: OSError.
         """
         opened = {each: identity(each) for each in (path, *log_files(path))}
         directory = os.path.dirname(os.path.realpath(path))
-        super().__init__(path, opened, [directory], monotonic, always_compared=[path])
+        super().__init__(path, opened, [directory], time.monotonic, always_compared=[path])
         self._database = path
 
     def are_same(self) -> bool:

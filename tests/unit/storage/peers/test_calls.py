@@ -71,9 +71,8 @@ def test_only_undeclared_errors_are_logged(plain: Listener, caplog: pytest.LogCa
     plain.server.route("declared", raising(Refused()), errors=[Refused])
     plain.server.route("bug", raising(Refused()))
     for name in ("declared", "bug"):
-        with pytest.raises(RemoteError) as raised:
+        with pytest.raises(RemoteError):
             plain.peer().call(name, {})
-        assert raised.value.name == "Refused"
     assert [(record.message, record.reason) for record in caplog.records] == [("peer.call_failed", "bug")]
 
 
