@@ -28,7 +28,7 @@ Progress = Callable[[str, float, HealReport], object]  # gets the phase, the fra
 class FullScrub:
     """A scrub that needs no lease and can run beside the server. `report` counts the work, even if `run` raises."""
 
-    def __init__(self, store: Store, pool: Pool, progress: Progress = lambda *_: None) -> None:
+    def __init__(self, store: Store, pool: Pool, progress: Progress) -> None:
         self._repairs = Repairs(store, pool, DiskCalls(pool))
         self.report = self._repairs.report
         self.unverified: list[Member] = []  # this node's disks that could not be read to the end

@@ -178,10 +178,8 @@ def _ask(pool: Pool, layout: Layout, member: Member) -> DiskStatus:
     try:
         state = disk.state()
         pending = disk.pending() if state.pending else ()
-        return DiskStatus(
-            member=here, condition="up", reason="", state=state, scrub=scrub_state.read(disk, layout.pool),
-            pending=pending,
-        )  # fmt: skip
+        scrub = scrub_state.read(disk, layout.pool)
+        return DiskStatus(member=here, condition="up", state=state, scrub=scrub, pending=pending)
     except DiskUnavailable as error:
         moved = {located(pool, each) for each in layout.disks} - {*layout.disks}
         is_taken = any(each.id != here.id and (each.node, each.path) == (here.node, here.path) for each in moved)

@@ -141,13 +141,12 @@ def _loaded(record: records.Record, layout: Layout) -> SurveyState:
     if not record:
         return SurveyState((layout,))
     layouts = tuple(Layout.load(each.encode()) for each in record["layouts"])
-    absent, doubted, cursor = tuple(record["absent"]), tuple(record["doubted"]), Cursor(*record["cursor"])
+    checked = None if record.get("checked") is None else tuple(record["checked"])
     state = SurveyState(
-        layouts=layouts, is_known=record["is_known"], cursor=cursor, round=record["round"], absent=absent,
-        doubted=doubted, ticks=record["ticks"],
+        layouts=layouts, is_known=record["is_known"], cursor=Cursor(*record["cursor"]), round=record["round"],
+        absent=tuple(record["absent"]), doubted=tuple(record["doubted"]), ticks=record["ticks"], checked=checked,
+        beats=record.get("beats", 0),
     )  # fmt: skip
-    state = replace(state, checked=None if record.get("checked") is None else tuple(record["checked"]))
-    state = replace(state, beats=record.get("beats", 0))
     return state.awaiting(record.get("awaited", ())).following(layout)
 
 
