@@ -181,22 +181,6 @@ class ObjectStorage(ABC):
     replicates_mark = False
     deletes_at_once = 1
 
-    def copy_attributes(self, below: ObjectStorage) -> None:
-        """Give this wrapper the same attributes as the backend that it wraps (`below`)."""
-        self.name = below.name
-        self.shared = below.shared
-        self.garbage_grace_s = below.garbage_grace_s
-        self.threads = below.threads
-        self.has_checksums = below.has_checksums
-        self.verifies_reads = below.verifies_reads
-        self.needs_scrub = below.needs_scrub
-        self.heals = below.heals
-        self.reads_ahead = below.reads_ahead
-        self.cleans_at_start = below.cleans_at_start
-        self.keeps_mark = below.keeps_mark
-        self.replicates_mark = below.replicates_mark
-        self.deletes_at_once = below.deletes_at_once
-
     @abstractmethod
     def open(self) -> None:
         """Prepare the backend for use, and create its storage location (a directory or bucket) if the location is new.
@@ -348,7 +332,19 @@ class Wrapper(ObjectStorage):
     """A layer over another backend, whose attributes and ownership marker it shares."""
 
     def __init__(self, below: ObjectStorage) -> None:
-        self.copy_attributes(below)
+        self.name = below.name
+        self.shared = below.shared
+        self.garbage_grace_s = below.garbage_grace_s
+        self.threads = below.threads
+        self.has_checksums = below.has_checksums
+        self.verifies_reads = below.verifies_reads
+        self.needs_scrub = below.needs_scrub
+        self.heals = below.heals
+        self.reads_ahead = below.reads_ahead
+        self.cleans_at_start = below.cleans_at_start
+        self.keeps_mark = below.keeps_mark
+        self.replicates_mark = below.replicates_mark
+        self.deletes_at_once = below.deletes_at_once
         self._below = below
 
     def check(self) -> Health:

@@ -95,17 +95,14 @@ class AwsStorage(RemoteStorage):
         if its writer is merely slow, in which case the writer's next request fails. Uploads that other programs started
         in the bucket are left alone.
         """
-        client, count = self._client(), 0
+        upstream = self.upstream
+        assert isinstance(upstream, S3Upstream), "__init__ connects with S3Upstream"
+        client, count = upstream.client, 0
         where = {"Bucket": self._bucket, "Prefix": f"{self.prefix}blobs/"}
         for upload in abandoned(self.calls, client, where, self.is_blob, self._abandoned_after_s):
             self.calls.run("abort", abort, client, upload)
             count += 1
         return count
-
-    def _client(self) -> Any:
-        upstream = self.upstream
-        assert isinstance(upstream, S3Upstream), "__init__ connects with S3Upstream"
-        return upstream.client
 
 
 class S3Upstream(Upstream):
@@ -113,7 +110,7 @@ class S3Upstream(Upstream):
 
     flights_max = 2
 
-    def __init__(self, settings: Aws, certificate: ClientCertificate = NO_CERTIFICATE) -> None:
+    def __init__(self, settings: Aws, certificate: ClientCertificate) -> None:
         """Create the client without sending any request, even for credentials. Raises: ConfigError."""
         self._settings = settings
         self._client_cert = certificate.paths()
@@ -174,16 +171,9 @@ class S3Upstream(Upstream):
         except ClientError as error:
             trouble = errors.classify(error)
             if trouble is not None and trouble.kind is Kind.MISSING:
-                self._require_bucket()
+                # HeadObject's 404 does not say whether the bucket is missing too. If it is, this raises NoSuchBucket.
+                self.client.list_objects_v2(Bucket=self._bucket, MaxKeys=1)
             raise
-
-    def _require_bucket(self) -> None:
-        """Raise ClientError (NoSuchBucket) if the bucket is missing.
-
-        Call this after HeadObject has returned 404, because that response does not say whether the bucket or only the
-        object is missing.
-        """
-        self.client.list_objects_v2(Bucket=self._bucket, MaxKeys=1)
 
     def delete(self, name: str) -> None:
         self.client.delete_object(Bucket=self._bucket, Key=name)
@@ -203,10 +193,7 @@ class S3Upstream(Upstream):
 
 
 def make_client(
-    settings: Aws,
-    credentials: ChainCredentials | None,
-    read_timeout_s: float,
-    client_cert: tuple[str, str] | None = None,
+    settings: Aws, credentials: ChainCredentials | None, read_timeout_s: float, client_cert: tuple[str, str] | None
 ) -> Any:
     """Return a botocore S3 client. botocore's retries and checksums are disabled, because the backend has its own.
 

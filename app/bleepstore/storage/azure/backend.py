@@ -78,6 +78,7 @@ class AzureUpstream(Upstream):
 
     parts_max = BLOCKS_MAX
     flights_max = 2
+    classify = staticmethod(errors.classify)
 
     def __init__(self, settings: Azure, *, is_anonymous: bool = False) -> None:
         self._session = requests.Session()
@@ -85,9 +86,6 @@ class AzureUpstream(Upstream):
         prepare(self._session, self._container.url)
         # A connection string may hold a shared access signature instead of a key.
         self._url, _, self._signature = self._container.url.partition("?")
-
-    def classify(self, error: Exception) -> Trouble | None:
-        return errors.classify(error)
 
     def close(self) -> None:
         self._container.close()

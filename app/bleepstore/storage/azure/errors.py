@@ -18,7 +18,7 @@ NO_BLOB = "BlobNotFound"
 ALREADY_STORED = frozenset({"BlobAlreadyExists", "ConditionNotMet", "InvalidBlockList", "UnauthorizedBlobOverwrite"})
 
 _BUSY = frozenset({"ServerBusy", "TooManyRequests"})
-_WRONG = frozenset({"Md5Mismatch", "Crc64Mismatch"})
+_KINDS = {NO_BLOB: Kind.MISSING, "Md5Mismatch": Kind.WRONG, "Crc64Mismatch": Kind.WRONG}
 _CHECK_ACCOUNT = "check the account, the container, and the permissions of the credentials"
 _IDENTITY = "check the account's managed identity; AZURE_CLIENT_ID selects one of several"
 _WORD = re.compile(r"\w{1,64}", re.ASCII)
@@ -65,20 +65,11 @@ def code_of(error: HttpResponseError) -> str:
 
 
 def _classify_response(error: HttpResponseError) -> Trouble:
+    if error.response is None:  # either a failed authentication or a broken connection
+        if isinstance(error, ClientAuthenticationError):
+            return Trouble(Kind.REFUSED, describe(error), _CHECK_ACCOUNT)
+        return Trouble(Kind.AWAY, describe(error))
     status, word = error.status_code or 0, code_of(error)
     code = f"{status} {word}".rstrip()
-    if error.response is None:
-        return _classify_without_response(error)
-    kind = Kind.THROTTLED if word in _BUSY else kind_of_status(status)
-    if kind is None and word == NO_BLOB:
-        kind = Kind.MISSING
-    if kind is None and word in _WRONG:
-        kind = Kind.WRONG
+    kind = Kind.THROTTLED if word in _BUSY else kind_of_status(status) or _KINDS.get(word)
     return Trouble(Kind.REFUSED, code, _CHECK_ACCOUNT) if kind is None else Trouble(kind, code)
-
-
-def _classify_without_response(error: HttpResponseError) -> Trouble:
-    """Classify an error that carries no HTTP response, as either a failed authentication or a broken connection."""
-    if isinstance(error, ClientAuthenticationError):
-        return Trouble(Kind.REFUSED, describe(error), _CHECK_ACCOUNT)
-    return Trouble(Kind.AWAY, describe(error))

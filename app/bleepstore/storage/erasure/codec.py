@@ -109,10 +109,10 @@ def _factors(code: Code, sources: tuple[int, ...], position: int) -> bytes:
 
 def _reconstruct(code: Code, blocks: Mapping[int, bytes | memoryview], position: int) -> bytes:
     driver, chosen = _driver(code), _choose(code, blocks)
-    pieces = []
-    for start in _block_starts(chosen):
+    size_bytes, pieces = len(chosen[min(chosen)]), []
+    for start in range(0, size_bytes, BLOCK_BYTES):
         (block,) = driver.reconstruct(_with_headers(code, chosen, start), [position])
-        pieces.append(memoryview(block)[-min(BLOCK_BYTES, len(chosen[min(chosen)]) - start) :])
+        pieces.append(memoryview(block)[-min(BLOCK_BYTES, size_bytes - start) :])
     return b"".join(pieces)
 
 
@@ -122,10 +122,6 @@ def _choose(code: Code, blocks: Mapping[int, bytes | memoryview]) -> dict[int, m
     if len(chosen) < code.data or len(set(map(len, chosen.values()))) != 1:
         raise ValueError(f"the code {code} needs equally many blocks from {code.data} positions")
     return chosen
-
-
-def _block_starts(blocks: Mapping[int, memoryview]) -> range:
-    return range(0, len(next(iter(blocks.values()))), BLOCK_BYTES)
 
 
 def _with_headers(code: Code, blocks: Mapping[int, memoryview], start: int) -> list[bytes]:

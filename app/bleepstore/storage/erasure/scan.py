@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterator, Sequence
-from functools import partial
 from itertools import groupby
 
 from bleepstore.domain.errors import ServiceUnavailable
@@ -12,7 +11,7 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import BlobInfo
 from bleepstore.storage.erasure import calls as limits
 from bleepstore.storage.erasure.calls import Batch, DiskCalls
-from bleepstore.storage.erasure.disk import Disk, Listed, is_full
+from bleepstore.storage.erasure.disk import Listed, is_full
 from bleepstore.storage.erasure.layout import SETS, Layout, Member
 from bleepstore.storage.erasure.locate import locate
 
@@ -73,15 +72,11 @@ def _pages(
 ) -> dict[Member, Sequence[Listed] | Exception]:
     batch = Batch[Sequence[Listed]](calls)
     for member in members:
-        batch.start(member, partial(_page, set_number, after))
+        batch.start(member, lambda disk: disk.fragments(set_number, after))
     pages: dict[Member, Sequence[Listed] | Exception] = {}
     while batch.running and (page := batch.next(limits.WAIT_MAX_S)):  # a healthy disk may take seconds for a page
         pages[page[0]] = page[1]
     return pages | batch.give_up(batch.running)
-
-
-def _page(set_number: int, after: str, disk: Disk) -> Sequence[Listed]:
-    return disk.fragments(set_number, after)
 
 
 def _exact_size(calls: DiskCalls, ref: BlobRef, holders: Holders, estimate: int) -> int:

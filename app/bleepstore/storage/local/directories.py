@@ -14,7 +14,7 @@ import errno
 import os
 import stat
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import MARK_NAME, PlaceGone
@@ -82,11 +82,8 @@ class LocalDirectories:
             for directory in (self.root, self.tmp):
                 self._make(directory)
         # Use a separate temporary directory, because another thread may call `open` or `close` meanwhile.
-        own = LockedDirectory(self.tmp)
-        try:
+        with closing(LockedDirectory(self.tmp)) as own:
             durable_files.replace(self.mark, mark, os.path.join(own.path, temporary_name))
-        finally:
-            own.close()
         self._had_mark = True
 
     def close(self) -> None:

@@ -82,7 +82,6 @@ class MemoryStorage(ObjectStorage):
         else:
             self._load(snapshot)
         self._saver = PeriodicSaver(self.save, self._snapshot_interval_s)
-        self._saver.start()
 
     def close(self) -> None:
         """Stop writing snapshots. The blobs stay in memory for as long as this object exists.

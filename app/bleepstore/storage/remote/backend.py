@@ -214,10 +214,8 @@ class RemoteStorage(ObjectStorage):
             yield self._opened
             return
         upstream, calls = self._connection_before_open()
-        try:
+        with closing(upstream):
             yield upstream, calls
-        finally:
-            upstream.close()
 
     def _open(self) -> tuple[Upstream, Calls]:
         if self._opened is None:

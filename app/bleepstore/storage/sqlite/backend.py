@@ -180,7 +180,8 @@ class SqliteStorage(ObjectStorage):
         with as_s3_errors(self._database.path):
             remove_dead(self._owners)
             dead = [owner for owner in owners if not os.path.isdir(os.path.join(self._owners, owner))]
-        left = [row for owner in dead for row in self._unfinished(owner) if self._abandon(row)]
+        unfinished = (row for owner in dead for row in self._values("SELECT id FROM blobs WHERE owner = ?", owner))
+        left = [row for row in unfinished if self._abandon(row)]
         for blob_id in left:
             self.remove(blob_id)
         while self._reap(REAPED_BLOBS_MAX):
@@ -290,9 +291,6 @@ class SqliteStorage(ObjectStorage):
         """Return the results of a query that selects one column."""
         with self._database.reading() as connection:
             return [value for (value,) in rows(connection, query, parameters)]
-
-    def _unfinished(self, owner: str) -> list[int]:
-        return self._values("SELECT id FROM blobs WHERE owner = ?", owner)
 
     def _reap(self, limit: int) -> int:
         """Permanently remove up to `limit` blobs that have been marked as deleted for more than READERS_MAX_S seconds.

@@ -20,7 +20,7 @@ import re
 import secrets
 import shlex
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from typing import Final
 
 from bleepstore.config.minio.data_dir import why_incomplete_volume
@@ -105,12 +105,9 @@ def prepare(root: str, *, adopts_blobs: bool = False, pool: str | None = None) -
                 raise
         make_top_level(root)
         disk_id = secrets.token_hex(16)
-        own = LockedDirectory(os.path.join(root, TMP))
-        try:
+        with closing(LockedDirectory(os.path.join(root, TMP))) as own:
             content = sealed.dump({"id": disk_id}, FORMAT)
             durable_files.replace(os.path.join(root, IDENTITY), content, os.path.join(own.path, disk_id))
-        finally:
-            own.close()
         return disk_id
 
 
