@@ -14,7 +14,7 @@ _STATES = {"Active": True, "Inactive": False}
 
 
 def create_access_key(call: Call) -> str:
-    user = targets.target(call, User)
+    user = targets.target(call, User, or_caller=True)
     key, secret = users.create_key(call.identities, call.by, user.name, call.request.store.now_ms())
     return (
         f"<AccessKey>{element('UserName', user.name)}{element('AccessKeyId', key.name)}<Status>Active</Status>"
@@ -23,7 +23,7 @@ def create_access_key(call: Call) -> str:
 
 
 def list_access_keys(call: Call) -> str:
-    user = targets.target(call, User)
+    user = targets.target(call, User, or_caller=True)
     now_ms = call.request.store.now_ms()
 
     def render(name: str) -> str:
@@ -72,7 +72,7 @@ def _key(call: Call) -> str:
 
     Raises: AccessDenied, NoSuchEntity, UnmodifiableEntity.
     """
-    user, name = targets.target(call, User), call.need("AccessKeyId")
+    user, name = targets.target(call, User, or_caller=True), call.need("AccessKeyId")
     if name not in user.keys:
         raise NoSuchEntity(f"The Access Key with id {shown(name)} cannot be found.")
     if user.is_fixed and call.identities.find(AccessKey, name) is None:

@@ -116,7 +116,7 @@ def _in_detail(call: Call, found: IdentityRecord, uses: Uses) -> str:
     policies_of = f"{own}{responses.members('AttachedManagedPolicies', managed)}"
     if isinstance(found, User):
         names = responses.members("GroupList", found.groups)
-        return f"{responses.user_in_full(found, identities)}{names}{policies_of}"
+        return f"{responses.in_full(found, identities)}{names}{policies_of}"
     if isinstance(found, Role):
-        return f"{responses.role_in_full(found, identities)}{responses.members('InstanceProfileList', ())}{policies_of}"
-    return f"{responses.group(found)}{policies_of}"
+        return f"{responses.in_full(found, identities)}{responses.members('InstanceProfileList', ())}{policies_of}"
+    return f"{responses.summary(found)}{policies_of}"

@@ -38,7 +38,7 @@ def _with_policy(of: type[PolicyTarget], call: Call, parameter: str, key: str) -
 
 
 def _list_attached(of: type[PolicyTarget], call: Call) -> str:
-    names, prefix = responses.after(call, _named(of, call).policies), call.get("PathPrefix", "/")
+    names, prefix = responses.after(call, targets.target(call, of).policies), call.get("PathPrefix", "/")
     found = (name for name in names if _path_of(call, name).startswith(prefix))
     return responses.page(call, "AttachedPolicies", found, lambda name: responses.attached(name, call.identities))
 
@@ -50,11 +50,11 @@ def _path_of(call: Call, policy: str) -> str:
 
 def _put(of: type[PolicyTarget], call: Call) -> None:
     name, text = call.need("PolicyName"), call.need("PolicyDocument")
-    attachments.put_inline_policy(call.identities, call.by, of, _named(of, call).name, name, text)
+    attachments.put_inline_policy(call.identities, call.by, of, targets.target(call, of).name, name, text)
 
 
 def _get(of: type[PolicyTarget], call: Call) -> str:
-    name, identity = call.need("PolicyName"), _named(of, call)
+    name, identity = call.need("PolicyName"), targets.target(call, of)
     if name not in identity.inline:
         raise NoSuchEntity(f"The {of.kind} policy with name {shown(name)} cannot be found.")
     return f"{element(targets.PARAMETERS[of], identity.name)}{responses.inline(identity, name)}"
@@ -62,20 +62,13 @@ def _get(of: type[PolicyTarget], call: Call) -> str:
 
 def _delete(of: type[PolicyTarget], call: Call) -> None:
     name = call.need("PolicyName")
-    attachments.delete_inline_policy(call.identities, call.by, of, _named(of, call).name, name)
+    attachments.delete_inline_policy(call.identities, call.by, of, targets.target(call, of).name, name)
 
 
 def _list(of: type[PolicyTarget], call: Call) -> str:
-    return responses.page(call, "PolicyNames", responses.after(call, _named(of, call).inline), lambda name: name)
-
-
-def _named(of: type[PolicyTarget], call: Call) -> PolicyTarget:
-    """Return the user, group or role that the call names.
-
-    These actions require the name parameter, as they do in AWS IAM. It does not default to the caller.
-    """
-    call.need(targets.PARAMETERS[of])
-    return targets.target(call, of)
+    return responses.page(
+        call, "PolicyNames", responses.after(call, targets.target(call, of).inline), lambda name: name
+    )
 
 
 def _put_boundary(of: type[User | Role], call: Call) -> None:
@@ -83,7 +76,7 @@ def _put_boundary(of: type[User | Role], call: Call) -> None:
 
 
 def _delete_boundary(of: type[User | Role], call: Call) -> None:
-    attachments.set_boundary(call.identities, call.by, of, _named(of, call).name, "")
+    attachments.set_boundary(call.identities, call.by, of, targets.target(call, of).name, "")
 
 
 attach_user_policy, attach_group_policy, attach_role_policy = _for_each(_attach)

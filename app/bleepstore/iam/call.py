@@ -25,7 +25,7 @@ _NOT_IN_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 _NUMBER = re.compile("[0-9]{1,9}")
 
 Keys = Mapping[str, tuple[str, ...] | None]  # values of condition keys, by lower-case name
-_NO_KEYS: Keys = {}
+NO_KEYS: Keys = {}
 
 
 class MissingAuthenticationToken(S3Error):
@@ -113,7 +113,7 @@ class Call:
         """The IAM action name of this call, such as "iam:CreateUser"."""
         return f"iam:{self.request.operation}"
 
-    def require(self, action: str, resource: str, keys: Keys = _NO_KEYS, named: str = "") -> None:
+    def require(self, action: str, resource: str, keys: Keys = NO_KEYS, named: str = "") -> None:
         """Check that the caller may perform `action`, such as "iam:CreateUser", on `resource`.
 
         * `resource` is "*", an ARN, or the part of an ARN after ARN_PREFIX.
@@ -133,7 +133,7 @@ class Call:
             f"User: {self.arn} is not authorized to perform: {action} on resource: {shown(named or arn, ARN_SHOWN_MAX)}"
         )
 
-    def may(self, action: str, arn: str, keys: Keys = _NO_KEYS) -> bool:
+    def may(self, action: str, arn: str, keys: Keys = NO_KEYS) -> bool:
         """Return whether the caller may perform `action`.
 
         Users defined in the server configuration, other than root, have no IAM permissions.

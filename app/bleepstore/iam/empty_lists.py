@@ -5,7 +5,6 @@ They return an empty list or NoSuchEntity, because tools check for these resourc
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
 
 from bleepstore.domain.identities import User
@@ -15,7 +14,7 @@ from bleepstore.iam.call import Call
 
 
 def _none_of_user(name: str, call: Call) -> str:
-    targets.target(call, User)
+    targets.target(call, User, or_caller=True)
     return f"{responses.members(name, ())}{responses.rest('')}"
 
 
@@ -24,21 +23,19 @@ def _none(name: str, call: Call) -> str:
     return f"{responses.members(name, ())}{responses.rest('')}"
 
 
-View = Callable[[Call], str]
-
-list_mfa_devices: View = partial(_none_of_user, "MFADevices")
-list_ssh_public_keys: View = partial(_none_of_user, "SSHPublicKeys")
-list_signing_certificates: View = partial(_none_of_user, "Certificates")
-list_service_specific_credentials: View = partial(_none_of_user, "ServiceSpecificCredentials")
-list_account_aliases: View = partial(_none, "AccountAliases")
-list_instance_profiles: View = partial(_none, "InstanceProfiles")
-list_saml_providers: View = partial(_none, "SAMLProviderList")
-list_server_certificates: View = partial(_none, "ServerCertificateMetadataList")
-list_virtual_mfa_devices: View = partial(_none, "VirtualMFADevices")
+list_mfa_devices = partial(_none_of_user, "MFADevices")
+list_ssh_public_keys = partial(_none_of_user, "SSHPublicKeys")
+list_signing_certificates = partial(_none_of_user, "Certificates")
+list_service_specific_credentials = partial(_none_of_user, "ServiceSpecificCredentials")
+list_account_aliases = partial(_none, "AccountAliases")
+list_instance_profiles = partial(_none, "InstanceProfiles")
+list_saml_providers = partial(_none, "SAMLProviderList")
+list_server_certificates = partial(_none, "ServerCertificateMetadataList")
+list_virtual_mfa_devices = partial(_none, "VirtualMFADevices")
 
 
 def get_login_profile(call: Call) -> str:
-    user = targets.target(call, User)
+    user = targets.target(call, User, or_caller=True)
     raise NoSuchEntity(f"Login Profile for User {user.name} cannot be found.")
 
 

@@ -12,21 +12,21 @@ from bleepstore.runtime import paced
 def create_group(call: Call) -> str:
     name, path = targets.new(call, Group)
     found = groups.create_group(call.identities, call.by, name, call.request.store.now_ms(), path=path)
-    return f"<Group>{responses.group(found)}</Group>"
+    return f"<Group>{responses.summary(found)}</Group>"
 
 
 def get_group(call: Call) -> str:
     group = targets.target(call, Group)
     members = groups.members_of(call.identities, group.name, call.get("Marker"))
-    users = responses.page(call, "Users", members, responses.user, lambda user: user.name)
-    return f"<Group>{responses.group(group)}</Group>{users}"
+    users = responses.page(call, "Users", members, responses.summary)
+    return f"<Group>{responses.summary(group)}</Group>{users}"
 
 
 def list_groups(call: Call) -> str:
     prefix = call.get("PathPrefix", "/")
     call.require(call.action, f"group{prefix}")
     found = (each for each in paced(call.identities.all(Group, call.get("Marker"))) if each.path.startswith(prefix))
-    return responses.page(call, "Groups", found, responses.group, lambda group: group.name)
+    return responses.page(call, "Groups", found, responses.summary)
 
 
 def update_group(call: Call) -> None:

@@ -65,13 +65,7 @@ def list_policies(call: Call) -> str:
 
     first = (each for each in built_in if each.name > marker)
     found = filter(is_wanted, merge(first, own, key=lambda policy: policy.name))
-    return responses.page(
-        call,
-        "Policies",
-        found,
-        lambda policy: responses.policy(policy, *uses.counts(policy)),
-        lambda policy: policy.name,
-    )
+    return responses.page(call, "Policies", found, lambda policy: responses.policy(policy, *uses.counts(policy)))
 
 
 def delete_policy(call: Call) -> None:

@@ -19,20 +19,19 @@ ITEMS_DEFAULT: Final = 100
 ITEMS_MAX: Final = 1_000
 
 T = TypeVar("T")
+N = TypeVar("N", bound=str | IdentityRecord)
 
 
-def page(
-    call: Call, name: str, items: Iterable[T], render: Callable[[T], str], marker: Callable[[T], str] = str
-) -> str:
-    """Render one page of a list: up to MaxItems items, followed by IsTruncated and Marker.
+def page(call: Call, name: str, items: Iterable[N], render: Callable[[N], str]) -> str:
+    """Render one page of a list of names or identities: up to MaxItems items, followed by IsTruncated and Marker.
 
-    The caller must already have skipped the items up to the request's Marker.
+    The caller must already have skipped the items up to the request's Marker, which is the last name of a page.
 
-    `name` is the XML tag that encloses the items, such as "Users". The function `marker` converts the last item of the
-    page to the Marker for the next page.
+    `name` is the XML tag that encloses the items, such as "Users".
     """
     found, is_truncated = first(call, items)
-    return f"{members(name, map(render, found))}{rest(marker(found[-1]) if is_truncated else '')}"
+    last: str | IdentityRecord = found[-1] if is_truncated else ""
+    return f"{members(name, map(render, found))}{rest(last if isinstance(last, str) else last.name)}"
 
 
 def first(call: Call, items: Iterable[T]) -> tuple[list[T], bool]:
@@ -73,36 +72,23 @@ def tags(found: Tags) -> str:
 # -- identities ------------------------------------------------------------------------------------------------------
 
 
-def user(found: User) -> str:
-    """Render the fields of a user that appear in listings."""
-    return _common("User", found)
-
-
-def user_in_full(found: User, identities: Identities) -> str:
-    return f"{user(found)}{boundary(found, identities)}{tags(found.tags) if found.tags else ''}"
-
-
-def group(found: Group) -> str:
-    return _common("Group", found)
-
-
-def role(found: Role) -> str:
-    """Render the fields of a role that appear in listings."""
+def summary(found: User | Group | Role) -> str:
+    """Render the fields of a user, group or role that appear in listings."""
+    kind = found.kind.title()
+    common = (
+        f"{element('Path', found.path)}{element(f'{kind}Name', found.name)}{element(f'{kind}Id', found.id)}"
+        f"{element('Arn', found.arn)}{date('CreateDate', found.created_ms)}"
+    )
+    if not isinstance(found, Role):
+        return common
     return (
-        f"{_common('Role', found)}{document('AssumeRolePolicyDocument', found.trust)}"
+        f"{common}{document('AssumeRolePolicyDocument', found.trust)}"
         f"{optional('Description', found.description)}{element('MaxSessionDuration', str(found.session_max_s))}"
     )
 
 
-def role_in_full(found: Role, identities: Identities) -> str:
-    return f"{role(found)}{boundary(found, identities)}{tags(found.tags) if found.tags else ''}"
-
-
-def _common(kind: str, found: IdentityRecord) -> str:
-    return (
-        f"{element('Path', found.path)}{element(f'{kind}Name', found.name)}{element(f'{kind}Id', found.id)}"
-        f"{element('Arn', found.arn)}{date('CreateDate', found.created_ms)}"
-    )
+def in_full(found: User | Role, identities: Identities) -> str:
+    return f"{summary(found)}{boundary(found, identities)}{tags(found.tags) if found.tags else ''}"
 
 
 def boundary(found: User | Role, identities: Identities) -> str:

@@ -26,18 +26,18 @@ def create_role(call: Call) -> str:
         tags=tags,
         boundary=targets.need_policy(call.identities, boundary).name if boundary else "",
     )
-    return f"<Role>{responses.role_in_full(found, call.identities)}</Role>"
+    return f"<Role>{responses.in_full(found, call.identities)}</Role>"
 
 
 def get_role(call: Call) -> str:
-    return f"<Role>{responses.role_in_full(targets.target(call, Role), call.identities)}</Role>"
+    return f"<Role>{responses.in_full(targets.target(call, Role), call.identities)}</Role>"
 
 
 def list_roles(call: Call) -> str:
     prefix = call.get("PathPrefix", "/")
     call.require(call.action, f"role{prefix}")
     found = (each for each in paced(call.identities.all(Role, call.get("Marker"))) if each.path.startswith(prefix))
-    return responses.page(call, "Roles", found, responses.role, lambda role: role.name)
+    return responses.page(call, "Roles", found, responses.summary)
 
 
 def update_role(call: Call) -> str:
@@ -52,7 +52,7 @@ def update_role_description(call: Call) -> str:
     role = targets.target(call, Role)
     roles.update_role(call.identities, call.by, role.name, description=call.get("Description"))
     changed = call.identities.need(Role, role.name)
-    return f"<Role>{responses.role_in_full(changed, call.identities)}</Role>"
+    return f"<Role>{responses.in_full(changed, call.identities)}</Role>"
 
 
 def update_assume_role_policy(call: Call) -> None:

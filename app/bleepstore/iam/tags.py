@@ -8,8 +8,7 @@ from functools import partial
 from bleepstore.core.identities import attachments
 from bleepstore.domain.identities import IdentityRecord, Role, User
 from bleepstore.iam import responses, targets
-from bleepstore.iam.call import Call
-from bleepstore.iam.targets import Keys
+from bleepstore.iam.call import Call, Keys
 
 Find = Callable[[Call, Keys], IdentityRecord]
 
@@ -32,7 +31,6 @@ def _list(find: Find, call: Call) -> str:
 
 
 def _user(call: Call, keys: Keys) -> IdentityRecord:
-    call.need("UserName")
     return targets.target(call, User, keys)
 
 

@@ -18,28 +18,26 @@ from bleepstore.domain.identities import ARN_PREFIX, ROOT, Group, IdentityRecord
 from bleepstore.domain.identity_errors import NoSuchEntity, UnmodifiableEntity, ValidationError
 from bleepstore.domain.names import ACCOUNT_ID, shown
 from bleepstore.domain.types import Tags
-from bleepstore.iam.call import Call
+from bleepstore.iam.call import NO_KEYS, Call, Keys
 
 PARAMETERS: Final[Mapping[type[IdentityRecord], str]] = {User: "UserName", Group: "GroupName", Role: "RoleName"}
 _POLICY_ARN = re.compile(r"arn:aws:iam::(?:aws|[0-9]{12}):policy/(?:[!-~]*/)?[^/]+")
 _PROVIDER_PREFIX = f"{ARN_PREFIX}oidc-provider/"
 
 R = TypeVar("R", bound=IdentityRecord)
-Keys = Mapping[str, tuple[str, ...]]
 
 TAGS_KEY: Final = "aws:tagkeys"
-NO_KEYS: Final[Keys] = {}
 
 
-def target(call: Call, of: type[R], keys: Keys = NO_KEYS) -> R:
+def target(call: Call, of: type[R], keys: Keys = NO_KEYS, *, or_caller: bool = False) -> R:
     """Return the user, group or role that an IAM request names, after authorising the request.
 
-    A missing UserName defaults to the caller. The parameter `keys` holds the request's values for policy condition
-    keys.
+    With `or_caller`, a missing UserName defaults to the caller. The parameter `keys` holds the request's values for
+    policy condition keys.
 
     Raises: AccessDenied, NoSuchEntity, ValidationError.
     """
-    name = call.get(PARAMETERS[of]) or (_own_name(call) if of is User else call.need(PARAMETERS[of]))
+    name = call.get(PARAMETERS[of]) or (_own_name(call) if or_caller else call.need(PARAMETERS[of]))
     found = find(call.identities, of, name)
     arn = f"{ARN_PREFIX}{of.kind}/{name}"
     call.require(

@@ -17,23 +17,23 @@ def create_user(call: Call) -> str:
     limit = targets.need_policy(call.identities, boundary).name if boundary else ""
     now_ms = call.request.store.now_ms()
     found = users.create_user(call.identities, call.by, name, now_ms, path=path, tags=tags, boundary=limit)
-    return f"<User>{responses.user_in_full(found, call.identities)}</User>"
+    return f"<User>{responses.in_full(found, call.identities)}</User>"
 
 
 def get_user(call: Call) -> str:
-    return f"<User>{responses.user_in_full(targets.target(call, User), call.identities)}</User>"
+    return f"<User>{responses.in_full(targets.target(call, User, or_caller=True), call.identities)}</User>"
 
 
 def list_users(call: Call) -> str:
     prefix = call.get("PathPrefix", "/")
     call.require(call.action, f"user{prefix}")
     found = (user for user in call.identities.users(call.get("Marker")) if user.path.startswith(prefix))
-    return responses.page(call, "Users", found, responses.user, lambda user: user.name)
+    return responses.page(call, "Users", found, responses.summary)
 
 
 def update_user(call: Call) -> None:
     """Rename or move a user. As at AWS, the caller needs permission for both the old and the new ARN."""
-    user = targets.target(call, User)
+    user = targets.target(call, User, or_caller=True)
     new_name, path = call.get("NewUserName"), call.get("NewPath")
     if new_name or path:
         call.require(call.action, f"user{path or user.path}{new_name or user.name}")
@@ -41,12 +41,10 @@ def update_user(call: Call) -> None:
 
 
 def delete_user(call: Call) -> None:
-    call.need("UserName")
     users.delete_user(call.identities, call.by, targets.target(call, User).name)
 
 
 def list_groups_for_user(call: Call) -> str:
-    call.need("UserName")
     names = responses.after(call, targets.target(call, User).groups)
     found = (group for name in names if (group := call.identities.find(Group, name)) is not None)
-    return responses.page(call, "Groups", found, responses.group, lambda group: group.name)
+    return responses.page(call, "Groups", found, responses.summary)
