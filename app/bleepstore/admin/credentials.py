@@ -15,7 +15,6 @@ from bleepstore.core.identities.directory import Identities
 from bleepstore.core.mode import Effect
 from bleepstore.domain.identities import ROOT, AccessKey, User
 from bleepstore.domain.identity_errors import UnmodifiableEntity, ValidationError
-from bleepstore.runtime import paced
 
 bp = flask.Blueprint("credentials", __name__, url_prefix="/credentials")
 
@@ -128,5 +127,5 @@ def _configured(identities: Identities) -> dict[str, AccessKey]:
 def _all(identities: Identities, after: str) -> Iterator[AccessKey]:
     """Yield the stored and configured access keys in order of their ids, starting after the id `after`."""
     configured = _configured(identities)
-    kept = (each for each in paced(identities.all(AccessKey, after)) if each.name not in configured)
+    kept = (each for each in identities.all(AccessKey, after) if each.name not in configured)
     return merge((configured[name] for name in sorted(configured) if name > after), kept, key=lambda key: key.name)

@@ -18,7 +18,6 @@ from bleepstore.core.identities.directory import Identities
 from bleepstore.core.mode import Effect
 from bleepstore.domain.identities import Group, ManagedPolicy, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity, UnmodifiableEntity
-from bleepstore.runtime import paced
 
 bp = flask.Blueprint("policies", __name__, url_prefix="/policies")
 
@@ -51,7 +50,7 @@ def list_policy_attachments(name: str) -> dict[str, Any]:
     for kind, field in ((User, "users"), (Group, "groups"), (Role, "roles")):
         found[field] = [
             each.name
-            for each in paced(call().identities.all(kind, containing=f'"{name}"'))
+            for each in call().identities.all(kind, containing=f'"{name}"')
             if name in each.policies or (isinstance(each, User | Role) and name == each.boundary)
         ]
     return found

@@ -12,21 +12,20 @@ from bleepstore.domain.policy.identity import IDENTITY_POLICY_MAX_CHARS
 from bleepstore.iam import responses
 from bleepstore.iam.call import Call
 from bleepstore.iam.policies import Uses
-from bleepstore.runtime import paced
 
 
 def get_account_summary(call: Call) -> str:
     """Return the account's entity counts and quotas. AWS quotas that this server does not have are omitted."""
     call.require(call.action, "*")
     identities = call.identities
-    own = [len(policy.versions) for policy in paced(identities.all(ManagedPolicy))]
+    own = [len(policy.versions) for policy in identities.all(ManagedPolicy)]
     numbers = {
         "Users": _count(identities.users()),
-        "Groups": _count(paced(identities.all(Group))),
-        "Roles": _count(paced(identities.all(Role))),
+        "Groups": _count(identities.all(Group)),
+        "Roles": _count(identities.all(Role)),
         "Policies": len(own),
         "PolicyVersionsInUse": sum(own),
-        "Providers": _count(paced(identities.all(Provider))),
+        "Providers": _count(identities.all(Provider)),
         "AccountAccessKeysPresent": 1,
         "AccountMFAEnabled": 0,
         "AccountPasswordPresent": 0,
@@ -99,7 +98,7 @@ def _of_kind(call: Call, kind: str, marker: str) -> Iterator[tuple[str, Identity
     elif kind == "user":
         found = identities.users(after)
     else:
-        found = paced(identities.all({"group": Group, "policy": ManagedPolicy, "role": Role}[kind], after))
+        found = identities.all({"group": Group, "policy": ManagedPolicy, "role": Role}[kind], after)
     for each in found:
         yield kind, each
 

@@ -6,7 +6,6 @@ from bleepstore.core.identities import groups
 from bleepstore.domain.identities import Group
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
-from bleepstore.runtime import paced
 
 
 def create_group(call: Call) -> str:
@@ -25,7 +24,7 @@ def get_group(call: Call) -> str:
 def list_groups(call: Call) -> str:
     prefix = call.get("PathPrefix", "/")
     call.require(call.action, f"group{prefix}")
-    found = (each for each in paced(call.identities.all(Group, call.get("Marker"))) if each.path.startswith(prefix))
+    found = (each for each in call.identities.all(Group, call.get("Marker")) if each.path.startswith(prefix))
     return responses.page(call, "Groups", found, responses.summary)
 
 

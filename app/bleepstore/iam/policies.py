@@ -17,7 +17,6 @@ from bleepstore.domain.names import shown
 from bleepstore.domain.xml_text import element, optional
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
-from bleepstore.runtime import paced
 
 _VERSION = re.compile("v([0-9]{1,9})")
 _USAGES = ("", "PermissionsPolicy", "PermissionsBoundary")
@@ -55,7 +54,7 @@ def list_policies(call: Call) -> str:
     call.require(call.action, f"policy{prefix}")
     marker = call.get("Marker")
     built_in = [] if scope == "Local" else [*call.identities.built_in_policies()]
-    own = () if scope == "AWS" else paced(call.identities.all(ManagedPolicy, marker))
+    own = () if scope == "AWS" else call.identities.all(ManagedPolicy, marker)
     uses = Uses.of(call.identities, built_in)
 
     def is_wanted(policy: ManagedPolicy) -> bool:
@@ -114,7 +113,7 @@ def all_policy_targets(identities: Identities, after: str = "", containing: str 
     kinds: tuple[type[PolicyTarget], ...] = (Group, Role, User)
     for of in kinds:
         if of.kind >= kind:
-            yield from paced(identities.all(of, name if of.kind == kind else "", containing))
+            yield from identities.all(of, name if of.kind == kind else "", containing)
 
 
 # -- versions --------------------------------------------------------------------------------------------------------

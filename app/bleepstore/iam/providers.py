@@ -14,7 +14,6 @@ from bleepstore.domain.names import shown
 from bleepstore.domain.xml_text import element, escape
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
-from bleepstore.runtime import paced
 
 URL_MAX_CHARS: Final = 255
 CLIENTS_MAX: Final = 100
@@ -50,7 +49,7 @@ def get_open_id_connect_provider(call: Call) -> str:
 
 def list_open_id_connect_providers(call: Call) -> str:
     call.require(call.action, "oidc-provider/*")
-    found = (element("Arn", provider.arn) for provider in paced(call.identities.all(Provider)))
+    found = (element("Arn", provider.arn) for provider in call.identities.all(Provider))
     return responses.members("OpenIDConnectProviderList", found)
 
 

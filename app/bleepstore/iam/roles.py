@@ -6,7 +6,6 @@ from bleepstore.core.identities import roles
 from bleepstore.domain.identities import Role
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
-from bleepstore.runtime import paced
 
 _SESSION_DEFAULT_S = 3_600
 
@@ -36,7 +35,7 @@ def get_role(call: Call) -> str:
 def list_roles(call: Call) -> str:
     prefix = call.get("PathPrefix", "/")
     call.require(call.action, f"role{prefix}")
-    found = (each for each in paced(call.identities.all(Role, call.get("Marker"))) if each.path.startswith(prefix))
+    found = (each for each in call.identities.all(Role, call.get("Marker")) if each.path.startswith(prefix))
     return responses.page(call, "Roles", found, responses.summary)
 
 

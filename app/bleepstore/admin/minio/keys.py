@@ -137,7 +137,7 @@ def list_all(call: Call) -> S3Response:
     owners = [call.user_name(name) for name in call.all("users")]
     if call.get("all") == "true":
         call.permissions.as_iam("ListAccessKeys", User)
-        stored = [user.name for user in runtime.paced(call.identities.all(User)) if user.name != ROOT]
+        stored = [user.name for user in call.identities.all(User) if user.name != ROOT]
         everybody = runtime.paced([ROOT, *call.identities.fixed, *stored])
         owners = [name for name in everybody if not call.permissions.is_denied("ListAccessKeys", User, name)]
     lists_keys = call.get("listType") != "users-only"

@@ -128,7 +128,7 @@ def entities(call: Call) -> S3Response:
         for name in runtime.paced([""] if wants_all else asked[parameter]):
             call.permissions.as_iam(action, of, name)
     groups = {group.name: group for group in call.identities.all(Group)}
-    users = list(runtime.paced(call.identities.all(User)))
+    users = list(call.identities.all(User))
     found: dict[str, Any] = {"timestamp": iso_date(call.now_ms)}
     if wants_all or asked["user"]:
         found["userMappings"] = [

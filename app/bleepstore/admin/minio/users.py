@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from bleepstore import runtime
 from bleepstore.admin.minio.call import Call, joined, json_response, read_status, status
 from bleepstore.core.identities import minio_users, users
 from bleepstore.domain.dates import iso_date
@@ -55,7 +54,7 @@ def list_all(call: Call) -> S3Response:
     call.permissions.as_iam("ListUsers", User)
     identities = call.identities
     found = [identities.user(name) for name in identities.fixed]
-    found += runtime.paced(identities.all(User))
+    found += identities.all(User)
     return call.sealed({user.name: _described(user) for user in found if user is not None and user.id})
 
 
