@@ -66,9 +66,8 @@ def _delete(of: type[PolicyTarget], call: Call) -> None:
 
 
 def _list(of: type[PolicyTarget], call: Call) -> str:
-    return responses.page(
-        call, "PolicyNames", responses.after(call, targets.target(call, of).inline), lambda name: name
-    )
+    names = responses.after(call, targets.target(call, of).inline)
+    return responses.page(call, "PolicyNames", names, lambda name: name)
 
 
 def _put_boundary(of: type[User | Role], call: Call) -> None:
