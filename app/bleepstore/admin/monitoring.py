@@ -6,7 +6,7 @@ import json
 import math
 import os
 import time
-from collections.abc import Iterable
+from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -46,6 +46,13 @@ _LARGEST_MAX = 10_000
 def get_status() -> dict[str, Any]:
     parts, config = _parts(), call().server.config
     began_s, has_metadata = server_start_s(), parts["metadata"]["status"] == "ok"
+
+    def from_metadata(read: Callable[[], object], *errors: type[Exception]) -> object:
+        """Return None if the metadata cannot be read, or if `read` raises one of the further `errors`."""
+        with suppress(S3Error, *errors):
+            return read() if has_metadata else None
+        return None
+
     return {
         "status": "ok" if all(each["status"] == "ok" for each in parts.values()) else "error",
         "version": __version__,
@@ -55,12 +62,12 @@ def get_status() -> dict[str, Any]:
         "workers": _workers(),
         "parts": parts,
         "background": _background(),
-        "integrity": _integrity() if has_metadata else None,
+        "integrity": from_metadata(_integrity),
         "failing_origins": sum(each.is_failing for each in origins.attached()) if has_metadata else None,
-        "tier_problems": _tier_problems() if has_metadata else None,
-        "is_restore_unconfirmed": _is_restore_unconfirmed() if has_metadata else None,
-        "backup": _backup() if has_metadata and config.makes_backups else None,
-        "safety_copies": _safety_copies() if has_metadata and config.makes_safety_copies else None,
+        "tier_problems": from_metadata(_tier_problems) if config.storage.backend == "tiered" else None,
+        "is_restore_unconfirmed": from_metadata(lambda: bool(call().store.mode.refusal(Effect.SEND))),
+        "backup": from_metadata(_backup) if config.makes_backups else None,
+        "safety_copies": from_metadata(_safety_copies, OSError) if config.makes_safety_copies else None,
     }
 
 
@@ -125,66 +132,45 @@ def get_storage_stats() -> dict[str, Any]:
     }
 
 
-def _integrity() -> dict[str, Any] | None:
-    """Return the known damage, or None if the metadata cannot be read.
-
-    It names no keys, because this route's permission does not allow listing objects.
-    """
-    try:
-        record = damage.read(call().store.metadata)
-    except S3Error:
-        return None
+def _integrity() -> dict[str, Any]:
+    """Return the known damage. It names no keys, because this route's permission does not allow listing objects."""
+    record = damage.read(call().store.metadata)
     return {
         "damaged": record.damaged,
-        "last_scrub": None if record.finished_ms is None else date(record.finished_ms),
+        "last_scrub": date(record.finished_ms),
         "is_scrubbing": record.cursor is not None,
     }
 
 
-def _is_restore_unconfirmed() -> bool | None:
-    with suppress(S3Error):
-        return bool(call().store.mode.refusal(Effect.SEND))
-    return None
-
-
-def _backup() -> dict[str, Any] | None:
-    """Return the state of the scheduled backups, or None if the metadata cannot be read."""
+def _backup() -> dict[str, Any]:
+    """Return the state of the scheduled backups."""
     store, planned = call().store, schedule.of_backups(call().server.config)
-    with suppress(S3Error):
-        record = planned.read(store)
-        return {
-            "repository": planned.repository,
-            "last_success": date(record.succeeded_ms) if record.succeeded_ms else None,
-            "is_overdue": planned.is_overdue(record, StoreClock(store).peek().steady_ms),
-            "error": record.error or None,
-        }
-    return None
+    record = planned.read(store)
+    return {
+        "repository": planned.repository,
+        "last_success": date(record.succeeded_ms),
+        "is_overdue": planned.is_overdue(record, StoreClock(store).peek().steady_ms),
+        "error": record.error or None,
+    }
 
 
-def _safety_copies() -> dict[str, Any] | None:
+def _safety_copies() -> dict[str, Any]:
     config = call().server.config
-    with suppress(S3Error, OSError):
-        copies = runtime.offload(safety_copies.listed, config.metadata.path)
-        return {
-            "copies": len(copies),
-            "held": sum(each.is_held for each in copies),
-            "size_bytes": sum(each.size_bytes for each in copies),
-            "error": schedule.of_safety_copies(config).read(call().store).error or None,
-        }
-    return None
+    copies = runtime.offload(safety_copies.listed, config.metadata.path)
+    return {
+        "copies": len(copies),
+        "held": sum(each.is_held for each in copies),
+        "size_bytes": sum(each.size_bytes for each in copies),
+        "error": schedule.of_safety_copies(config).read(call().store).error or None,
+    }
 
 
-def _tier_problems() -> list[str] | None:
-    """Return the kinds of problems that `tier status` reports, or None if there is no tier or no metadata to ask."""
-    store = call().store
-    if call().server.config.storage.backend != "tiered":
-        return None
+def _tier_problems() -> list[str]:
+    """Return the kinds of problems that `tier status` reports."""
     from bleepstore.tiering.status import read_status
     from bleepstore.tiering.tier import Tier
 
-    with suppress(S3Error):
-        return list(runtime.offload_scan(read_status, Tier.of(store)).problems)
-    return None
+    return list(runtime.offload_scan(read_status, Tier.of(call().store)).problems)
 
 
 def _parts() -> dict[str, dict[str, Any]]:
@@ -219,7 +205,7 @@ def _background() -> dict[str, dict[str, Any]] | None:
     tasks: dict[str, dict[str, Any]] = {
         task: {"last_run": None, "runs": 0, "failed_runs": 0, "actions": {}} for task in TASKS
     }
-    for sample in _samples(runtime.offload_scan(metrics.counted)):
+    for sample in (each for metric in runtime.offload_scan(metrics.counted) for each in metric.samples):
         task = tasks.get(sample.labels.get("task", ""))
         if task is None:
             continue
@@ -231,10 +217,6 @@ def _background() -> dict[str, dict[str, Any]] | None:
             case "actions_total":
                 task["actions"][sample.labels["action"]] = int(sample.value)
     return tasks
-
-
-def _samples(metrics: Iterable[Metric]) -> Iterable[Any]:
-    return (sample for metric in metrics for sample in metric.samples)
 
 
 def _described(metric: Metric) -> dict[str, Any]:
