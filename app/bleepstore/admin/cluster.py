@@ -20,14 +20,12 @@ bp = flask.Blueprint("cluster", __name__, url_prefix="/cluster")
 @bp.get("/status")
 @allowed(Effect.NONE, "admin:ServerInfo")
 def get_cluster_status() -> dict[str, Any]:
-    _node_config()
     return dict(_status())
 
 
 @bp.get("/nodes")
 @allowed(Effect.NONE, "admin:ServerInfo")
 def list_cluster_nodes() -> dict[str, Any]:
-    _node_config()
     return {"nodes": _status()["nodes"]}
 
 
@@ -50,6 +48,7 @@ def take_raft_snapshot() -> dict[str, Any]:
 
 
 def _status() -> Mapping[str, Any]:
+    _node_config()
     return call().store.features[StatusReader]()
 
 

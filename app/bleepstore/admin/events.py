@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import logging
 from contextlib import closing
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import flask
 
 from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.errors import NotFound
 from bleepstore.config.values.queue_target import target_of
+from bleepstore.config.values.targets import TargetSettings
 from bleepstore.core.feed import descriptions, status, subscriptions
 from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error
@@ -22,9 +23,6 @@ from bleepstore.events.queue import CONSUMER, backlog, dead_letters
 from bleepstore.events.queue.broker import Broker
 from bleepstore.events.queue.envelope import envelopes, source_of
 from bleepstore.events.targets.base import TargetError
-
-if TYPE_CHECKING:
-    from bleepstore.config.values.targets import TargetSettings
 
 bp = flask.Blueprint("events", __name__)
 

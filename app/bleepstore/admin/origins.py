@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import flask
 
@@ -15,13 +16,9 @@ from bleepstore.core.mode import Effect
 from bleepstore.domain.config import origins as attachments
 from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.domain.types import Bucket
 from bleepstore.origins import commands, report, status
 from bleepstore.s3.access import denials
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from bleepstore.domain.types import Bucket
 
 bp = flask.Blueprint("origins", __name__)
 

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import flask
 
 from bleepstore.admin.call import allowed, call, date
 from bleepstore.core import lookup
 from bleepstore.core.mode import Effect
+from bleepstore.core.replication_progress import Scan
 from bleepstore.replication import status, targets
-
-if TYPE_CHECKING:
-    from bleepstore.core.replication_progress import Scan
 
 bp = flask.Blueprint("replication", __name__)
 

@@ -33,7 +33,7 @@ def get_state() -> flask.Response:
 @bp.post("")
 @allowed(Effect.WRITE, "admin:GetPolicy", "admin:GetUser", "admin:ListServiceAccounts")
 def apply_state() -> flask.Response:
-    from bleepstore.admin.state_file import access, bodies, plan
+    from bleepstore.admin.state_file import access, plan
 
     fields, space = bodies.offload(bodies.fields_of, call().body), _workspace()
     if fields.flag("prune"):
