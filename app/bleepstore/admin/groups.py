@@ -8,6 +8,7 @@ import flask
 
 from bleepstore.admin import serializers
 from bleepstore.admin.call import PAGED, Paging, allowed, call
+from bleepstore.admin.permissions import ATTACHES
 from bleepstore.core.identities import attachments, groups
 from bleepstore.core.mode import Effect
 from bleepstore.domain.identities import Group
@@ -88,7 +89,7 @@ def remove_group_member(name: str, user: str) -> dict[str, Any]:
 
 
 @bp.put("/<name>/policies/<policy>")
-@allowed(Effect.WRITE, *serializers.ATTACHES)
+@allowed(Effect.WRITE, *ATTACHES)
 def attach_group_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(Group, name, added=[policy])
     attachments.attach_policy(call().identities, call().by, Group, name, policy)
@@ -96,7 +97,7 @@ def attach_group_policy(name: str, policy: str) -> dict[str, Any]:
 
 
 @bp.delete("/<name>/policies/<policy>")
-@allowed(Effect.WRITE, *serializers.ATTACHES)
+@allowed(Effect.WRITE, *ATTACHES)
 def detach_group_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(Group, name, removed=[policy])
     attachments.detach_policy(call().identities, call().by, Group, name, policy)

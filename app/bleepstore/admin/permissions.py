@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import NoReturn
+from typing import Final, NoReturn
 
 from bleepstore.auth.authz import admin_actions
 from bleepstore.auth.authz.identity import IamIdentity
@@ -31,6 +31,9 @@ from bleepstore.domain.identity_errors import SessionMayNotCallIam
 from bleepstore.domain.names import shown
 from bleepstore.s3.access import policy_context
 from bleepstore.s3.request import S3Request
+
+# A caller needs one of these actions to attach or detach policies. The first is the older name.
+ATTACHES: Final = ("admin:AttachUserOrGroupPolicy", "admin:UpdatePolicyAssociation")
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import json
-from typing import Any, Final
+from typing import Any
 
 from bleepstore.admin.call import date
 from bleepstore.core.identities import records
 from bleepstore.domain.identities import AccessKey, Group, ManagedPolicy, User
 
-# A caller needs one of these actions to attach or detach policies. The first is the older name.
-ATTACHES: Final = ("admin:AttachUserOrGroupPolicy", "admin:UpdatePolicyAssociation")
 CONFIGURATION, STORE, BUILT_IN = "configuration", "store", "built-in"
 
 

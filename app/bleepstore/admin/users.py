@@ -11,6 +11,7 @@ import flask
 
 from bleepstore.admin import serializers
 from bleepstore.admin.call import PAGED, Paging, allowed, call
+from bleepstore.admin.permissions import ATTACHES, find_identity
 from bleepstore.core.identities import attachments, minio_users, users
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.mode import Effect
@@ -38,7 +39,7 @@ def create_user() -> tuple[dict[str, Any], int]:
     permissions = call().permissions
     permissions.as_iam("CreateUser", User, name, path=path)
     if policies:
-        permissions.require(*serializers.ATTACHES)
+        permissions.require(*ATTACHES)
         permissions.change_policies(User, name, added=policies[: attachments.POLICIES_MAX], path=path)
     if groups:
         permissions.require("admin:AddUserToGroup")
@@ -88,7 +89,7 @@ def revoke_user_sessions(name: str) -> tuple[str, int]:
 
 
 @bp.put("/<name>/policies/<policy>")
-@allowed(Effect.WRITE, *serializers.ATTACHES)
+@allowed(Effect.WRITE, *ATTACHES)
 def attach_user_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(User, name, added=[policy])
     attachments.attach_policy(call().identities, call().by, User, name, policy)
@@ -96,7 +97,7 @@ def attach_user_policy(name: str, policy: str) -> dict[str, Any]:
 
 
 @bp.delete("/<name>/policies/<policy>")
-@allowed(Effect.WRITE, *serializers.ATTACHES)
+@allowed(Effect.WRITE, *ATTACHES)
 def detach_user_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(User, name, removed=[policy])
     attachments.detach_policy(call().identities, call().by, User, name, policy)
@@ -105,9 +106,8 @@ def detach_user_policy(name: str, policy: str) -> dict[str, Any]:
 
 def need_user(name: str) -> User:
     """Return a stored or configured user, or the root user. Raises: NoSuchEntity."""
-    identities = call().identities
-    user = identities.root_user() if name == ROOT else identities.user(name)
-    if user is None:
+    user = find_identity(call().identities, User, name)
+    if not isinstance(user, User):
         raise NoSuchEntity(f"The user with name {name} cannot be found.")
     return user
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import pytest
 
-from bleepstore.admin.minio.operations import OPERATIONS
+from bleepstore.admin.minio.operations import OPERATIONS, name_of
 from bleepstore.core import mode
 from bleepstore.core.mode import STATES, Effect, State
 from bleepstore.iam.actions import ACTIONS
@@ -78,7 +78,7 @@ def routes() -> Iterator[Route]:
         yield Route(name, Effect.NONE if is_about_caller else kinds, "GET", f"/?Action={name}&Version=1", {}, "iam")
     for path, each in OPERATIONS.items():
         kinds = Effect.NONE if path == "info" else by_method(each.method)
-        yield Route(each.name, kinds, each.method, f"/minio/admin/v3/{path}", {}, "minio")
+        yield Route(name_of(path), kinds, each.method, f"/minio/admin/v3/{path}", {}, "minio")
     for each in operations().values():
         kinds = by_method(each.method) | (Effect.SEND if each.name == "ResendDeadLetter" else 0)
         kinds &= ~Effect.READ if ABOUT_THE_SERVER.fullmatch(each.path) else kinds

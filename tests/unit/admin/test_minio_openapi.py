@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from bleepstore.admin.minio.operations import OPERATIONS
+from bleepstore.admin.minio.operations import OPERATIONS, name_of
 from tests import ROOT
 from tests.support.components import require_python
 
@@ -21,4 +21,4 @@ def test_the_schema_is_valid_and_lists_every_operation() -> None:
         for path, methods in document["paths"].items()
         for method, each in methods.items()
     }
-    assert described == {path: (each.name, each.method, each.actions) for path, each in OPERATIONS.items()}
+    assert described == {path: (name_of(path), each.method, each.actions) for path, each in OPERATIONS.items()}

@@ -18,7 +18,7 @@ import re
 from typing import Final
 
 from bleepstore.admin.minio.call import Call, MinioError, NoSuchOperation, absent
-from bleepstore.admin.minio.operations import OPERATIONS, advice
+from bleepstore.admin.minio.operations import OPERATIONS, advice, name_of
 from bleepstore.core.mode import ContentsUnknown, Effect
 from bleepstore.domain.errors import AccessDenied, MethodNotAllowed, S3Error
 from bleepstore.domain.identity_errors import MalformedPolicyDocument, NoSuchEntity
@@ -74,7 +74,7 @@ def _dispatch(request: S3Request) -> S3Response:
         if not call.permissions.may("admin:*"):  # only administrators learn that an operation does not exist
             raise AccessDenied
         raise NoSuchOperation(f"BleepStore does not have {shown(name)} of MinIO's admin API. {advice(name)}")
-    request.operation = operation.name
+    request.operation = name_of(name)
     call.permissions.require(*operation.actions)
     if request.method != operation.method:
         raise MethodNotAllowed(headers=(("Allow", operation.method),))

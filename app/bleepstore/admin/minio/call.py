@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import parse_qs
@@ -226,11 +226,6 @@ def json_response(value: object = None) -> S3Response:
 def no_content() -> S3Response:
     """Return 204 No Content, which MinIO's clients expect from some operations that make changes."""
     return S3Response(204)
-
-
-def joined(names: Sequence[str]) -> str:
-    """Join policy names with commas, as MinIO's clients expect."""
-    return ",".join(names)
 
 
 def _text(body: bytes) -> str:

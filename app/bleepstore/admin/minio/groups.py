@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.admin.minio.call import NO_USER, Call, MinioError, absent, joined, json_response, status
+from bleepstore.admin.minio.call import NO_USER, Call, MinioError, absent, json_response, status
 from bleepstore.core.identities import groups, minio_users
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Group
@@ -62,7 +62,7 @@ def info(call: Call) -> S3Response:
             "name": group.name,
             "status": status(group.is_enabled),
             "members": [user.name for user in groups.members_of(call.identities, group.name)],
-            "policy": joined(group.policies),
+            "policy": ",".join(group.policies),
             "updatedAt": iso_date(group.created_ms),
         }
     )

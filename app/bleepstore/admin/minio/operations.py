@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from bleepstore.admin.minio import groups, keys, policies, quotas, replication, server, space, targets, users
 from bleepstore.admin.minio.call import NO_GROUP, NO_KEY, NO_POLICY, NO_USER, Call
+from bleepstore.admin.permissions import ATTACHES
 from bleepstore.core.mode import Effect
 from bleepstore.s3.request import S3Response
 
@@ -24,82 +25,61 @@ class Operation(NamedTuple):
     exist.
     """
 
-    name: str
     method: str
     effect: Effect
-    actions: tuple[str, ...]
     view: Callable[[Call], S3Response]
+    actions: tuple[str, ...]
     absent: str = NO_USER
 
 
-def _all(
-    *operations: tuple[str, str, Effect, Callable[[Call], S3Response], str, tuple[str, ...]],
-) -> dict[str, Operation]:
-    return {
-        path: Operation(
-            name=f"Minio{_title(path)}",
-            method=method,
-            effect=effect,
-            actions=tuple(f"admin:{each}" for each in actions),
-            view=view,
-            absent=absent,
-        )
-        for path, method, effect, view, absent, actions in operations
-    }
-
-
-def _title(path: str) -> str:
-    return "".join(part.title() for part in path.replace("/", "-").split("-"))
-
-
 _NONE, _READ, _WRITE = Effect.NONE, Effect.READ, Effect.WRITE
-_ATTACHES: Final = ("AttachUserOrGroupPolicy", "UpdatePolicyAssociation")
 
-OPERATIONS: Final[Mapping[str, Operation]] = _all(
-    ("add-user", "PUT", _WRITE, users.add, NO_USER, ("CreateUser",)),
-    ("list-users", "GET", _READ, users.list_all, NO_USER, ("ListUsers",)),
-    ("user-info", "GET", _READ, users.info, NO_USER, ("GetUser",)),
-    ("remove-user", "DELETE", _WRITE, users.remove, NO_USER, ("DeleteUser",)),
-    ("set-user-status", "PUT", _WRITE, users.set_status, NO_USER, ("EnableUser", "DisableUser")),
-    ("update-group-members", "PUT", _WRITE, groups.update, NO_GROUP, ("AddUserToGroup", "RemoveUserFromGroup")),
-    ("groups", "GET", _READ, groups.list_all, NO_GROUP, ("ListGroups",)),
-    ("group", "GET", _READ, groups.info, NO_GROUP, ("GetGroup",)),
-    ("set-group-status", "PUT", _WRITE, groups.set_status, NO_GROUP, ("EnableGroup", "DisableGroup")),
-    ("add-canned-policy", "PUT", _WRITE, policies.put, NO_POLICY, ("CreatePolicy",)),
-    ("remove-canned-policy", "DELETE", _WRITE, policies.remove, NO_POLICY, ("DeletePolicy",)),
-    ("list-canned-policies", "GET", _READ, policies.list_all, NO_POLICY, ("ListUserPolicies", "GetPolicy")),
-    ("info-canned-policy", "GET", _READ, policies.info, NO_POLICY, ("GetPolicy",)),
-    ("set-user-or-group-policy", "PUT", _WRITE, policies.replace, NO_USER, _ATTACHES),
-    ("idp/builtin/policy/attach", "POST", _WRITE, policies.attach, NO_USER, _ATTACHES),
-    ("idp/builtin/policy/detach", "POST", _WRITE, policies.detach, NO_USER, _ATTACHES),
-    ("idp/builtin/policy-entities", "GET", _READ, policies.entities, NO_USER, ("ListUserPolicies",)),
-    ("add-service-account", "PUT", _WRITE, keys.add, NO_USER, ("CreateServiceAccount",)),
-    ("update-service-account", "POST", _WRITE, keys.update, NO_KEY, ("UpdateServiceAccount",)),
-    ("delete-service-account", "DELETE", _WRITE, keys.delete, NO_KEY, ("RemoveServiceAccount",)),
-    ("info-service-account", "GET", _READ, keys.info, NO_KEY, ("ListServiceAccounts",)),
-    ("info-access-key", "GET", _READ, keys.info, NO_KEY, ("ListServiceAccounts",)),
-    ("list-service-accounts", "GET", _READ, keys.list_of_user, NO_USER, ("ListServiceAccounts",)),
-    ("list-access-keys-bulk", "GET", _READ, keys.list_all, NO_USER, ("ListServiceAccounts",)),
-    (
-        "temporary-account-info",
-        "GET",
-        _READ,
-        keys.info_of_session,
-        NO_KEY,
-        ("ListTemporaryAccounts", "ListServiceAccounts"),
+OPERATIONS: Final[Mapping[str, Operation]] = {
+    "add-user": Operation("PUT", _WRITE, users.add, ("admin:CreateUser",)),
+    "list-users": Operation("GET", _READ, users.list_all, ("admin:ListUsers",)),
+    "user-info": Operation("GET", _READ, users.info, ("admin:GetUser",)),
+    "remove-user": Operation("DELETE", _WRITE, users.remove, ("admin:DeleteUser",)),
+    "set-user-status": Operation("PUT", _WRITE, users.set_status, ("admin:EnableUser", "admin:DisableUser")),
+    "update-group-members": Operation(
+        "PUT", _WRITE, groups.update, ("admin:AddUserToGroup", "admin:RemoveUserFromGroup"), NO_GROUP
     ),
-    ("set-bucket-quota", "PUT", _WRITE, quotas.put, NO_USER, ("SetBucketQuota",)),
-    ("get-bucket-quota", "GET", _READ, quotas.info, NO_USER, ("GetBucketQuota",)),
-    ("set-remote-target", "PUT", _WRITE, replication.put, NO_USER, ("SetBucketTarget",)),
-    ("list-remote-targets", "GET", _READ, replication.list_all, NO_USER, ("GetBucketTarget",)),
-    ("remove-remote-target", "DELETE", _WRITE, replication.remove, NO_USER, ("SetBucketTarget",)),
-    ("info", "GET", _NONE, server.info, NO_USER, ("ServerInfo",)),
-    ("datausageinfo", "GET", _READ, space.usage, NO_USER, ("DataUsageInfo",)),
-    ("set-config-kv", "PUT", _WRITE, targets.put, NO_USER, ("ConfigUpdate",)),
-    ("get-config-kv", "GET", _READ, targets.info, NO_USER, ("ConfigUpdate",)),
-    ("del-config-kv", "DELETE", _WRITE, targets.reset, NO_USER, ("ConfigUpdate",)),
-    ("service", "POST", _WRITE, server.service, NO_USER, ("ServiceRestart", "ServiceStop")),
-)
+    "groups": Operation("GET", _READ, groups.list_all, ("admin:ListGroups",), NO_GROUP),
+    "group": Operation("GET", _READ, groups.info, ("admin:GetGroup",), NO_GROUP),
+    "set-group-status": Operation(
+        "PUT", _WRITE, groups.set_status, ("admin:EnableGroup", "admin:DisableGroup"), NO_GROUP
+    ),
+    "add-canned-policy": Operation("PUT", _WRITE, policies.put, ("admin:CreatePolicy",), NO_POLICY),
+    "remove-canned-policy": Operation("DELETE", _WRITE, policies.remove, ("admin:DeletePolicy",), NO_POLICY),
+    "list-canned-policies": Operation(
+        "GET", _READ, policies.list_all, ("admin:ListUserPolicies", "admin:GetPolicy"), NO_POLICY
+    ),
+    "info-canned-policy": Operation("GET", _READ, policies.info, ("admin:GetPolicy",), NO_POLICY),
+    "set-user-or-group-policy": Operation("PUT", _WRITE, policies.replace, ATTACHES),
+    "idp/builtin/policy/attach": Operation("POST", _WRITE, policies.attach, ATTACHES),
+    "idp/builtin/policy/detach": Operation("POST", _WRITE, policies.detach, ATTACHES),
+    "idp/builtin/policy-entities": Operation("GET", _READ, policies.entities, ("admin:ListUserPolicies",)),
+    "add-service-account": Operation("PUT", _WRITE, keys.add, ("admin:CreateServiceAccount",)),
+    "update-service-account": Operation("POST", _WRITE, keys.update, ("admin:UpdateServiceAccount",), NO_KEY),
+    "delete-service-account": Operation("DELETE", _WRITE, keys.delete, ("admin:RemoveServiceAccount",), NO_KEY),
+    "info-service-account": Operation("GET", _READ, keys.info, ("admin:ListServiceAccounts",), NO_KEY),
+    "info-access-key": Operation("GET", _READ, keys.info, ("admin:ListServiceAccounts",), NO_KEY),
+    "list-service-accounts": Operation("GET", _READ, keys.list_of_user, ("admin:ListServiceAccounts",)),
+    "list-access-keys-bulk": Operation("GET", _READ, keys.list_all, ("admin:ListServiceAccounts",)),
+    "temporary-account-info": Operation(
+        "GET", _READ, keys.info_of_session, ("admin:ListTemporaryAccounts", "admin:ListServiceAccounts"), NO_KEY
+    ),
+    "set-bucket-quota": Operation("PUT", _WRITE, quotas.put, ("admin:SetBucketQuota",)),
+    "get-bucket-quota": Operation("GET", _READ, quotas.info, ("admin:GetBucketQuota",)),
+    "set-remote-target": Operation("PUT", _WRITE, replication.put, ("admin:SetBucketTarget",)),
+    "list-remote-targets": Operation("GET", _READ, replication.list_all, ("admin:GetBucketTarget",)),
+    "remove-remote-target": Operation("DELETE", _WRITE, replication.remove, ("admin:SetBucketTarget",)),
+    "info": Operation("GET", _NONE, server.info, ("admin:ServerInfo",)),
+    "datausageinfo": Operation("GET", _READ, space.usage, ("admin:DataUsageInfo",)),
+    "set-config-kv": Operation("PUT", _WRITE, targets.put, ("admin:ConfigUpdate",)),
+    "get-config-kv": Operation("GET", _READ, targets.info, ("admin:ConfigUpdate",)),
+    "del-config-kv": Operation("DELETE", _WRITE, targets.reset, ("admin:ConfigUpdate",)),
+    "service": Operation("POST", _WRITE, server.service, ("admin:ServiceRestart", "admin:ServiceStop")),
+}
 
 _ADVICE: Final = (
     (("config", "help-config", "list-config", "restore-config"),
@@ -110,6 +90,11 @@ _ADVICE: Final = (
     (("kms", "key"), "Its master keys are in the setting encryption.keys."),
     (("idp/ldap", "idp-config"), "Its users are its own, or come from an OpenID Connect provider."),
 )  # fmt: skip
+
+
+def name_of(path: str) -> str:
+    """Return an operation's name for logs and metrics, such as MinioAddUser for add-user."""
+    return "Minio" + path.title().replace("/", "").replace("-", "")
 
 
 def advice(name: str) -> str:

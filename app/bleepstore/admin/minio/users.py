@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from bleepstore.admin.minio.call import Call, joined, json_response, read_status, status
+from bleepstore.admin.minio.call import Call, json_response, read_status, status
 from bleepstore.core.identities import minio_users, users
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import User
@@ -61,7 +61,7 @@ def list_all(call: Call) -> S3Response:
 def _described(user: User) -> dict[str, Any]:
     return {
         "status": status(user.is_enabled),
-        "policyName": joined(user.policies),
+        "policyName": ",".join(user.policies),
         "memberOf": list(user.groups),
         "updatedAt": iso_date(user.created_ms),
     }

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from bleepstore.admin.permissions import Permissions
-from bleepstore.admin.serializers import ATTACHES
+from bleepstore.admin.permissions import ATTACHES, Permissions
 from bleepstore.admin.state_file.catalogue import SECTIONS
 from bleepstore.admin.state_file.identities import POLICIES, USERS
 from bleepstore.admin.state_file.workspace import Workspace
