@@ -6,12 +6,10 @@ The store keeps its own clock in the metadata, to decide when locks end and obje
 from __future__ import annotations
 
 from bleepstore.bootstrap.command_store import opened
-from bleepstore.bootstrap.failures import print_error
 from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.cli.tables import short_date
 from bleepstore.core.clock.store_clock import DIFFERENCE_MAX_MS, StoreClock
 from bleepstore.core.mode import Effect
-from bleepstore.domain.errors import S3Error
 
 
 def add_command(commands: Commands, text: str) -> None:
@@ -32,10 +30,7 @@ def run(invocation: Invocation) -> int:
     """
     with opened(invocation.config, Effect.NONE) as store:
         clock = StoreClock(store)
-        try:
-            state = clock.accept() if invocation.options.accept else clock.peek()
-        except S3Error as error:
-            return print_error(error)
+        state = clock.accept() if invocation.options.accept else clock.peek()
     print(f"{short_date(state.date_ms)}  the store")
     walls_ms = [each.wall_at(state.steady_ms) for each in reversed(state.machines)]
     for number, wall_ms in enumerate(walls_ms):

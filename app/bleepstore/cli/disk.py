@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import os
 import sys
+from argparse import Namespace
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
+from functools import partial
 from typing import Any
 
 from bleepstore.bootstrap.command_store import opened
-from bleepstore.bootstrap.failures import print_error, reason_of
+from bleepstore.bootstrap.failures import reason_of
 from bleepstore.bootstrap.origin_guard import require_outside
 from bleepstore.cli import tables
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
@@ -36,11 +38,13 @@ def add_command(commands: Commands, text: str) -> None:
         "status", status, "Show each disk, and how many more can be lost. The exit code is 0 if all is well."
     )
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
-    parser = group.add("add", add, "Add a disk, and move a share of the data to it.", "PATH")
+    parser = group.add("add", partial(_change, _add), "Add a disk, and move a share of the data to it.", "PATH")
     parser.add_argument("path", metavar="PATH", help="an empty directory on the new disk")
-    parser = group.add("replace", replace, "Rebuild a missing disk's data on a new disk.", "PATH")
+    parser = group.add("replace", partial(_change, _replace), "Rebuild a missing disk's data on a new disk.", "PATH")
     parser.add_argument("path", metavar="PATH", help="an empty directory on the new disk")
-    parser = group.add("remove", remove, "Move a disk's data to the other disks, and then remove it.", "PATH")
+    parser = group.add(
+        "remove", partial(_change, _remove), "Move a disk's data to the other disks, and then remove it.", "PATH"
+    )
     parser.add_argument("path", metavar="PATH", help="the disk's directory, or its id")
     parser.add_argument(
         "--force", action="store_true", help="abandon a missing disk that is being removed, and any data that needs it"
@@ -64,38 +68,28 @@ def status(invocation: Invocation) -> int:
     return OK if found.is_healthy else PROBLEMS
 
 
-def add(invocation: Invocation) -> int:
-    def change(store: Store, pool: Pool) -> str:
-        require_outside(invocation.config, store, invocation.options.path)
-        new = disk_changes.add(store.metadata, pool, invocation.options.path)
-        _warn_about(invocation.config, pool, new)
-        return f"Added {new.path}. A share of the fragments will be moved to it.\n{FOLLOW}"
-
-    return _change(invocation.config, change)
+def _add(config: Config, options: Namespace, store: Store, pool: Pool) -> str:
+    require_outside(config, store, options.path)
+    new = disk_changes.add(store.metadata, pool, options.path)
+    _warn_about(config, pool, new)
+    return f"Added {new.path}. A share of the fragments will be moved to it.\n{FOLLOW}"
 
 
-def replace(invocation: Invocation) -> int:
-    def change(store: Store, pool: Pool) -> str:
-        require_outside(invocation.config, store, invocation.options.path)
-        old, new = disk_changes.replace(store.metadata, pool, invocation.options.path)
-        _warn_about(invocation.config, pool, new)
-        return f"{new.path} replaces the missing disk {old.id[:8]}. Its fragments will be rebuilt.\n{FOLLOW}"
-
-    return _change(invocation.config, change)
+def _replace(config: Config, options: Namespace, store: Store, pool: Pool) -> str:
+    require_outside(config, store, options.path)
+    old, new = disk_changes.replace(store.metadata, pool, options.path)
+    _warn_about(config, pool, new)
+    return f"{new.path} replaces the missing disk {old.id[:8]}. Its fragments will be rebuilt.\n{FOLLOW}"
 
 
-def remove(invocation: Invocation) -> int:
-    def change(store: Store, pool: Pool) -> str:
-        if invocation.options.force:
-            gone = disk_changes.abandon(store.metadata, pool, invocation.options.path)
-            return f"The disk {gone.id[:8]} has left the pool. Run `bleepstore scrub` to learn whether blobs are lost."
-        config = invocation.config
-        voters = VOTERS if config.manages_rqlite and not config.is_cluster else 0
-        member = disk_changes.remove(store.metadata, pool, invocation.options.path, voters=voters)
-        path = located(pool, member).path
-        return f"{path} will be drained. Keep it mounted until it is gone from the list of disks.\n{FOLLOW}"
-
-    return _change(invocation.config, change)
+def _remove(config: Config, options: Namespace, store: Store, pool: Pool) -> str:
+    if options.force:
+        gone = disk_changes.abandon(store.metadata, pool, options.path)
+        return f"The disk {gone.id[:8]} has left the pool. Run `bleepstore scrub` to learn whether blobs are lost."
+    voters = VOTERS if config.manages_rqlite and not config.is_cluster else 0
+    member = disk_changes.remove(store.metadata, pool, options.path, voters=voters)
+    path = located(pool, member).path
+    return f"{path} will be drained. Keep it mounted until it is gone from the list of disks.\n{FOLLOW}"
 
 
 @contextmanager
@@ -154,12 +148,10 @@ def summary(verdict: ClusterStatus) -> Iterator[str]:
         yield "Once you have replaced or deleted those objects, their blobs stay listed until the sweep removes them."
 
 
-def _change(config: Config, change: Callable[[Store, Pool], str]) -> int:
+def _change(change: Callable[[Config, Namespace, Store, Pool], str], invocation: Invocation) -> int:
+    config = invocation.config
     with opened_pool(config) as pool, opened(config, Effect.NONE) as store:
-        try:
-            print(change(store, pool))
-        except S3Error as error:
-            return print_error(error)
+        print(change(config, invocation.options, store, pool))
     return OK
 
 

@@ -16,12 +16,13 @@ from bleepstore.cli.reporting import Progress, counts, numbers
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.maintenance.fsck import Finding, FsckReport, fsck
-from bleepstore.core.maintenance.lost_and_found import AdoptionReport
+from bleepstore.core.maintenance.lost_and_found import AdoptionReport, adopt_orphans
 from bleepstore.core.mode import SALVAGED, Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe.metrics.store_collector import databases_of
 from bleepstore.observe.terminal import print_json, printable
+from bleepstore.runtime.data_lock import DataLock, DataLocked
 from bleepstore.storage.base import MAIN
 from bleepstore.util.sqlite_files import unmark_damaged
 
@@ -61,15 +62,12 @@ def run(invocation: Invocation) -> int:
     if options.renew_checksums and not _renew_checksums(config):
         return 1
     with opened(config, Effect.READ) as store:
-        try:
-            adoption = _adopt(config, store) if options.adopt else None
-            if adoption and not options.json:
-                _print_adoption(adoption)
-            report = fsck(store, Progress(), verify_bytes=not options.quick)
-            if not report.errors:
-                _warn_of_missing_keys(config, store)
-        except S3Error as error:
-            return print_error(error)
+        adoption = _adopt(config, store) if options.adopt else None
+        if adoption and not options.json:
+            _print_adoption(adoption)
+        report = fsck(store, Progress(), verify_bytes=not options.quick)
+        if not report.errors:
+            _warn_of_missing_keys(config, store)
     if not (options.quick or report.errors):
         for name, path in databases_of(config).items():
             if name != "metadata":
@@ -121,7 +119,6 @@ def _renew_checksums(config: Config) -> bool:
 
     from bleepstore.metadata.sqlite.damaged_log import require_intact
     from bleepstore.metadata.sqlite.rewrite_checksums import renew_checksums_on_request
-    from bleepstore.runtime.data_lock import DataLock, DataLocked
 
     path = config.metadata.sqlite.path
     if config.metadata.engine != "sqlite" or config.data_dir is None or not os.path.exists(path):
@@ -141,8 +138,6 @@ def _renew_checksums(config: Config) -> bool:
 
 def _adopt(config: Config, store: Store) -> _Adoption:
     """Turn orphans (blobs that have no metadata) into objects. Raises: S3Error."""
-    from bleepstore.core.maintenance.lost_and_found import adopt_orphans
-
     if store.mode.why(SALVAGED):
         store.mode.admit(Effect.CHANGE)
     # Only the main backend can be a pool of disks.
