@@ -161,7 +161,6 @@ class Backup:
                     self._count_blob(blob.size_bytes)
                 else:
                     workers.submit(partial(self._save, blob), partial(done, blob))
-            workers.finish()
         if gone and not self._pin.has_lasted():
             self.report.problems = list(gone.values())
             return None

@@ -272,8 +272,8 @@ class _Hashed(io.RawIOBase):
 # -- The owner ---------------------------------------------------------------------------------------------------
 
 
-def claim(repository: Repository, store: str) -> bool:
-    """Reserve the backup repository for the store whose id is `store`. Return True if it had no owner before.
+def claim(repository: Repository, store: str) -> None:
+    """Reserve the backup repository for the store whose id is `store`.
 
     Raises: BackupError if the repository belongs to another store.
     """
@@ -289,7 +289,6 @@ def claim(repository: Repository, store: str) -> bool:
     if owner is None:
         text = json.dumps({"format": FORMAT, "store": store}, indent=1).encode() + b"\n"
         repository.put(OWNER, [text], len(text))
-    return owner is None
 
 
 def owner_of(repository: Repository) -> str | None:

@@ -23,13 +23,12 @@ from bleepstore.backup.workers import Workers
 
 @dataclass(slots=True)
 class Pruned:
-    """The result of pruning: the numbers of snapshots, files and bytes that were removed.
+    """The result of pruning: the numbers of snapshots and bytes that were removed.
 
     If the field `must_wait` is true, nothing was removed because another command is using the backup repository.
     """
 
     snapshots: int = 0
-    files: int = 0
     size_bytes: int = 0
     must_wait: bool = False
     kept: Collection[str] = ()  # the ids of the snapshots that remain
@@ -59,10 +58,8 @@ def prune(
     `known` snapshot whose manifest exists. Raises: BackupError.
     """
     assert keep > 0, "the newest backup is never removed"
-    pruned = Pruned()
     if not repository_lock.may_delete():
-        pruned.must_wait = True
-        return pruned
+        return Pruned(must_wait=True)
     files = _snapshot_files(repository, made, known)
     complete = [backup_format.read_manifest(repository, snapshot) for snapshot in backup_format.complete(files)]
     own = {
@@ -71,7 +68,7 @@ def prune(
     whole = [each.id for each in complete if each.id in own and not each.damaged]
     oldest = whole[-keep:][0] if whole else ""
     manifests = [each for each in complete if each.id not in own or each.id >= oldest]
-    kept = pruned.kept = {each.id for each in manifests}
+    pruned = Pruned(kept={each.id for each in manifests})
     chunks = {
         backup_format.name_of_chunk(each)
         for one in manifests
@@ -80,7 +77,7 @@ def prune(
     for manifest in manifests:  # detect a damaged list before anything is deleted
         for _ in backup_format.read_required_blobs(repository, manifest):
             tick()
-    for snapshot in files.keys() - kept:
+    for snapshot in files.keys() - pruned.kept:
         pruned.snapshots += MANIFEST in files[snapshot]
         for name in sorted(files[snapshot], key=lambda each: each != MANIFEST):
             repository.delete(in_snapshot(snapshot, name))
@@ -93,12 +90,11 @@ def prune(
             tick()
             if backup_format.is_object(entry.name) and not needed.has(entry.name):
                 workers.submit(partial(repository.delete, entry.name), lambda _: None)
-                pruned.files, pruned.size_bytes = pruned.files + 1, pruned.size_bytes + entry.size_bytes
+                pruned.size_bytes += entry.size_bytes
         for entry in repository.list("metadata/"):
             if backup_format.is_chunk(entry.name) and entry.name not in chunks:
                 workers.submit(partial(repository.delete, entry.name), lambda _: None)
-                pruned.files, pruned.size_bytes = pruned.files + 1, pruned.size_bytes + entry.size_bytes
-        workers.finish()
+                pruned.size_bytes += entry.size_bytes
     repository.clean_up()
     return pruned
 

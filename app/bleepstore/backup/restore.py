@@ -139,7 +139,6 @@ class SnapshotReader:
         with Workers(lambda: self._progress(report)) as workers:
             for blob in backup_format.read_required_blobs(self._repository, self._manifest):
                 workers.submit(partial(attempt, blob), partial(done, blob))
-            workers.finish()
 
     def _raise_if_damaged(self, sentence: str) -> None:
         if self.report.problems:

@@ -6,17 +6,15 @@ Intervals are measured in steady time (core/clock/store_clock.py), which no wall
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
+from bleepstore.config import Config
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.metadata import properties
 from bleepstore.metadata.system_property import Property
 from bleepstore.runtime.back_off import pause_after
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 RETRY_FIRST_S: Final = 60
 RETRY_MAX_S: Final = 3_600

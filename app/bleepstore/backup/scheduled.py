@@ -7,14 +7,13 @@ from typing import TYPE_CHECKING
 
 from bleepstore.backup import schedule
 from bleepstore.backup.runner import ScheduleRunner
+from bleepstore.config import Config
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.store import Store
 from bleepstore.observe.metrics.store_collector import gauge
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
-
-    from bleepstore.config import Config
 
 
 def run_backups(config: Config, store: Store, holder: str) -> None:

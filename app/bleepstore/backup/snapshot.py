@@ -45,9 +45,9 @@ class Origin(NamedTuple):
     engine: str
     now_ms: int
     suffix: str
-    run: str = ""  # see lineage.py
-    uncopied: Uncopied = Uncopied()
-    is_scheduled: bool = False
+    run: str  # see lineage.py
+    uncopied: Uncopied
+    is_scheduled: bool
 
 
 def required_blob(blob: CopiedBlob) -> RequiredBlob:
@@ -83,9 +83,7 @@ class SnapshotWriter:
         self._repository.put(in_snapshot(snapshot, METADATA_LIST), [chunks], len(chunks))
         listed = _BlobList(os.path.join(self._scratch, secrets.token_hex(16)))
         if has_objects:
-            for blob in listed.write(copy, without):
-                self._report.size_bytes += blob.size_bytes
-                self._tick()
+            listed.write(copy, without, self._tick)
         sha256 = self._save_file(in_snapshot(snapshot, OBJECT_LIST), listed)
         manifest = Manifest(
             id=snapshot,
@@ -147,7 +145,6 @@ class SnapshotWriter:
                     )
                 self._report.share = len(digests) * CHUNK_BYTES / max(copy.size_bytes, 1)
                 self._tick()
-            workers.finish()
         return digests
 
     def _saved(self, size_bytes: int, _: None) -> None:
@@ -179,10 +176,10 @@ class _BlobList:
         with gzip.open(path, "wb"):
             pass
 
-    def write(self, copy: MetadataCopy, without: Collection[str]) -> Iterator[RequiredBlob]:
+    def write(self, copy: MetadataCopy, without: Collection[str], tick: Callable[[], object]) -> None:
         """Write one line to the file `self.path` for each blob that the copy of the metadata refers to.
 
-        Each blob is yielded after its line has been written. Blobs whose names are in `without` are skipped.
+        `tick` is called after each line. Blobs whose names are in `without` are skipped.
         """
         with gzip.open(self.path, "wb", compresslevel=1) as file:
             for _, backend in backup_format.in_order(copy.backends()):
@@ -192,6 +189,6 @@ class _BlobList:
                         file.write(f"{blob.name}\t{blob.size_bytes}\t{blob.digest}\n".encode())
                         self.blobs += 1
                         self.size_bytes += blob.size_bytes
-                        yield blob
+                        tick()
                 if self.blobs > before:
                     self.backends.append(backend or MAIN)

@@ -44,7 +44,9 @@ Progress = Callable[[BackupReport], object]
 class Workers:
     """A thread pool for jobs that wait for disk or network I/O.
 
-    While `submit` and `finish` wait, they call `tick` in the caller's thread at least every TICK_S.
+    The end of the `with` block waits for all jobs, and raises their first error. If the block itself fails, the queued
+    jobs are cancelled. While the pool waits for room or results, it calls `tick` in the caller's thread at least every
+    TICK_S.
     """
 
     def __init__(self, tick: Callable[[], object]) -> None:
@@ -62,11 +64,6 @@ class Workers:
         self._busy[self._pool.submit(job)] = done
         self._tick()
 
-    def finish(self) -> None:
-        """Wait for all jobs. Raises: the first error."""
-        while self._busy:
-            self._wait_for_one()
-
     def _wait_for_one(self) -> None:
         finished, _ = wait(self._busy, TICK_S, FIRST_COMPLETED)
         for future in finished:
@@ -76,5 +73,9 @@ class Workers:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self._pool.shutdown(cancel_futures=True)
+    def __exit__(self, error_type: object, *_: object) -> None:
+        try:
+            while self._busy and error_type is None:
+                self._wait_for_one()
+        finally:
+            self._pool.shutdown(cancel_futures=True)

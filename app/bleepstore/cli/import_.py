@@ -7,13 +7,12 @@ import sys
 from argparse import Namespace
 from collections.abc import Iterable
 from contextlib import ExitStack, closing
-from functools import partial
 
 from bleepstore import registry
 from bleepstore.backup.export.blob_finder import BlobFinder, find_missing
 from bleepstore.backup.export.file_reader import ImportRefused, open_checked
 from bleepstore.backup.export.import_checks import blobs_in
-from bleepstore.backup.export.importer import Importer, Report, abandon, bucket_being_filled
+from bleepstore.backup.export.importer import Importer, Report, abandon
 from bleepstore.backup.workers import BackupReport
 from bleepstore.bootstrap.command_store import exclusive_use
 from bleepstore.bootstrap.failures import print_error
@@ -23,6 +22,7 @@ from bleepstore.cli.progress import Display
 from bleepstore.cli.spellings import add_confirm
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core import restore_hold
+from bleepstore.core.import_state import PROGRESS
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.base import MetadataStore
@@ -68,7 +68,7 @@ def run(invocation: Invocation) -> int:
             metadata.open()
             exclusive.callback(metadata.close)
             if file is None:
-                bucket = bucket_being_filled(metadata)
+                bucket = PROGRESS.read(metadata).bucket  # the one that was being filled
                 print(ABANDONED if abandon(metadata) else "import: there is no unfinished import")
                 if bucket:
                     print(f"The bucket {bucket} may be incomplete. A later import fills it only with --replace.")
@@ -76,7 +76,10 @@ def run(invocation: Invocation) -> int:
                 return 0
             display = stack.enter_context(Display())
             blobs = stack.enter_context(closing(BlobFinder(config)))
-            show = partial(_show, display)
+
+            def show(share: float) -> None:
+                display(BackupReport("writing the metadata", share))
+
             report = Importer(metadata, file, replaces=options.replace, has_blob=blobs.has, tell=show).run()
             display.end()
             _print(report)
@@ -136,7 +139,3 @@ def _report_missing(finder: BlobFinder, blobs: Iterable[tuple[BlobRef, str]]) ->
     if missing:
         print("import: the metadata is loaded, but the file is outdated or belongs to other storage", file=sys.stderr)
     return 1 if missing else 0
-
-
-def _show(display: Display, share: float) -> None:
-    display(BackupReport("writing the metadata", share))

@@ -69,7 +69,6 @@ def find_missing(finder: BlobFinder, blobs: Iterable[tuple[BlobRef, str]]) -> tu
                 workers.submit(partial(finder.has, blob), partial(done, name))
                 if len(missing) >= PROBLEMS_MAX:
                     break
-            workers.finish()
     except (ConfigError, S3Error, OSError) as error:
         return list(missing), error
     return list(missing), None

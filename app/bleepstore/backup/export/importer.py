@@ -249,7 +249,8 @@ class Importer:
 
     def _save(self, **changed: Any) -> None:
         """Write all buffered changes, and record the import's progress."""
-        self._flush()
+        self._flush_versions()
+        self._flush_identities()
         self._state = self._state._replace(digest=self._digest.hexdigest(), line=self._done, **changed)
         self._saved, self._saved_s = _save_state(self._metadata, self._state, self._saved), time.monotonic()
 
@@ -278,10 +279,6 @@ class Importer:
                 self._settings(*record)
             case LimitsLine():
                 self._limits(*record)
-
-    def _flush(self) -> None:
-        self._flush_versions()
-        self._flush_identities()
 
     def _note(self, name: str, text: str) -> None:
         if name.startswith(BLOCKS_NOTE):
@@ -474,11 +471,6 @@ def abandon(metadata: MetadataStore) -> bool:
     if state.digest:
         _end(metadata, state, saved)
     return bool(state.digest)
-
-
-def bucket_being_filled(metadata: MetadataStore) -> str:
-    """Return the name of the bucket that an unfinished import was loading last, or "" if there is none."""
-    return PROGRESS.read(metadata).bucket
 
 
 def _with_new_origin_ref(version: NewVersion) -> NewVersion:

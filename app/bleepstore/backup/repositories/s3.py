@@ -10,7 +10,7 @@ from bleepstore.backup import format as backup_format
 from bleepstore.backup.repository import Entry, FileMissing, Repository, RepositoryError
 from bleepstore.backup.workers import AT_ONCE
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
+from bleepstore.config.sections.client import ClientCertificate
 from bleepstore.config.sections.storage import Aws
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
@@ -28,19 +28,12 @@ _ADVICE: Final = "check the repository's bucket, its endpoint URL, and the regio
 
 
 class S3Repository(Repository):
-    def __init__(
-        self,
-        bucket: str,
-        prefix: str,
-        endpoint_url: str,
-        region: str = "",
-        certificate: ClientCertificate = NO_CERTIFICATE,
-    ) -> None:
+    def __init__(self, bucket: str, prefix: str, endpoint_url: str, certificate: ClientCertificate) -> None:
         """Create the client, with credentials from boto3's default chain. Raises: ConfigError."""
         self.url = f"s3://{bucket}/{prefix}".rstrip("/")
         self._prefix = f"{prefix.rstrip('/')}/" if prefix else ""
         self._bucket = bucket
-        settings = Aws(bucket=bucket, endpoint_url=endpoint_url, region=region, use_path_style=bool(endpoint_url))
+        settings = Aws(bucket=bucket, endpoint_url=endpoint_url, use_path_style=bool(endpoint_url))
         try:
             self._upstream = S3Upstream(settings, certificate)
         except ConfigError as error:
