@@ -7,7 +7,7 @@ import logging
 import os
 import sys
 import time
-from argparse import Namespace
+from argparse import ArgumentParser, Namespace
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager
 from functools import partial
@@ -60,12 +60,18 @@ CHECK_RECOVERY: Final = (
     "Run it when all surviving disks are back, even if nothing was lost."
 )
 
+Action = Callable[[Config, Namespace], int]
+
 
 def add_command(commands: Commands, text: str) -> None:
     group = commands.group("cluster", text)
-    parser = group.add(
+
+    def add(name: str, command: Action, text: str, arguments: str = "") -> ArgumentParser:
+        return group.add(name, partial(_run, command), text, arguments)
+
+    parser = add(
         "status",
-        partial(_run, _status),
+        _status,
         "Show the nodes and the progress of healing. The exit code is 0 if any one node can be stopped now.",
     )
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
@@ -76,18 +82,10 @@ def add_command(commands: Commands, text: str) -> None:
         metavar="DURATION",
         help="first wait until a node can be stopped, for up to this long, in seconds or as in 30m",
     )
-    group.add(
-        "init",
-        partial(_run, _init),
-        "Turn a stopped store with SQLite and the local backend into the first node of a cluster.",
-    )
-    parser = group.add(
-        "join", partial(_run, _join), "Add a new node, which must be running with an empty data directory.", "HOST:PORT"
-    )
+    add("init", _init, "Turn a stopped store with SQLite and the local backend into the first node of a cluster.")
+    parser = add("join", _join, "Add a new node, which must be running with an empty data directory.", "HOST:PORT")
     parser.add_argument("node_address", metavar="HOST:PORT", help="the new node's cluster.advertise_addr")
-    parser = group.add(
-        "leave", partial(_run, _leave), "Move a node's blobs to the other nodes, and then remove it.", "NODE"
-    )
+    parser = add("leave", _leave, "Move a node's blobs to the other nodes, and then remove it.", "NODE")
     parser.add_argument("node", metavar="NODE", help="the node's id")
     parser.add_argument(
         "--reduce-redundancy",
@@ -95,36 +93,19 @@ def add_command(commands: Commands, text: str) -> None:
         dest="reduces_redundancy",
         help="accept that the remaining nodes survive fewer failures",
     )
-    parser = group.add(
-        "replace",
-        partial(_run, _replace),
-        "Rebuild a node that has lost its data, or was restored from a snapshot.",
-        "NODE",
-    )
+    parser = add("replace", _replace, "Rebuild a node that has lost its data, or was restored from a snapshot.", "NODE")
     parser.add_argument("node", metavar="NODE", help="the id of the node, which must be running again under this id")
     parser.add_argument(
         "--address", default="", dest="node_address", metavar="HOST:PORT", help="the node's address, if it has changed"
     )
-    parser = group.add(
-        "rebalance",
-        partial(_run, _rebalance),
-        "Spread the blobs and voters again, after zones or sizes of disks have changed.",
+    parser = add(
+        "rebalance", _rebalance, "Spread the blobs and voters again, after zones or sizes of disks have changed."
     )
     add_dry_run(parser, "only show what would change, and how much would move")
-    group.add(
-        "move",
-        partial(_run, _move),
-        "Resume a cluster after half of its nodes or more have restarted with new addresses.",
-    )
-    parser = group.add(
-        "snapshot", partial(_run, _snapshot), "Make every node compact its Raft log. This is not a backup."
-    )
+    add("move", _move, "Resume a cluster after half of its nodes or more have restarted with new addresses.")
+    parser = add("snapshot", _snapshot, "Make every node compact its Raft log. This is not a backup.")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
-    parser = group.add(
-        "recover",
-        partial(_run, _recover),
-        "Make the surviving node or disk the only voter, after most voters are lost.",
-    )
+    parser = add("recover", _recover, "Make the surviving node or disk the only voter, after most voters are lost.")
     parser.add_argument(
         "--accept-data-loss",
         action="store_true",
@@ -133,7 +114,7 @@ def add_command(commands: Commands, text: str) -> None:
     )
 
 
-def _run(command: Callable[[Config, Namespace], int], invocation: Invocation) -> int:
+def _run(command: Action, invocation: Invocation) -> int:
     config, action = invocation.config, invocation.options.action
     if config.has_unused_cluster:
         raise ConfigError(f"cluster: {UNUSED}")

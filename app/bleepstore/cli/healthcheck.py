@@ -10,7 +10,6 @@ from contextlib import closing
 from bleepstore.admin_client.endpoint import LOOPBACK_FOR_WILDCARD
 from bleepstore.cli.invocation import Commands, Invocation
 from bleepstore.config import Config
-from bleepstore.config.sections.client import ClientCertificate
 from bleepstore.minio import roles
 from bleepstore.server.local_probe import QUERY
 from bleepstore.util.tls_client import tls_context
@@ -68,16 +67,15 @@ def _probe(config: Config, path: str) -> tuple[int, str]:
 
 def _get(config: Config, path: str, *, is_secure: bool) -> tuple[int, str]:
     host = LOOPBACK_FOR_WILDCARD.get(config.server.host, config.server.host)
-    with closing(_connection(host, config.server.port, config.client, is_secure=is_secure)) as connection:
+    connection: http.client.HTTPConnection
+    if is_secure:
+        # Skip verification: the certificate does not cover this address, and the request contains no secrets.
+        context = config.client.add_to(tls_context())
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        connection = http.client.HTTPSConnection(host, config.server.port, timeout=TIMEOUT_S, context=context)
+    else:
+        connection = http.client.HTTPConnection(host, config.server.port, timeout=TIMEOUT_S)
+    with closing(connection):
         connection.request("GET", path)
         response = connection.getresponse()
         return response.status, response.read(4_096).decode(errors="replace")
-
-
-def _connection(host: str, port: int, own: ClientCertificate, *, is_secure: bool) -> http.client.HTTPConnection:
-    if not is_secure:
-        return http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)
-    # Skip verification: the certificate does not cover this address, and the request contains no secrets.
-    context = own.add_to(tls_context())
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    return http.client.HTTPSConnection(host, port, timeout=TIMEOUT_S, context=context)

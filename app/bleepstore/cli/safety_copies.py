@@ -15,12 +15,11 @@ from bleepstore.util.sizes import decimal_size
 
 def add_command(commands: Commands, text: str) -> None:
     group = commands.group("safety-copies", text)
-    parser = group.add("list", list_copies, "List the safety copies, oldest first.")
-    parser.set_defaults(is_anonymous=True)
+    group.parser.set_defaults(is_anonymous=True)
+    group.add("list", list_copies, "List the safety copies, oldest first.")
     text = "Delete the held copies, which date from before damage, a salvage or a restore."
     parser = group.add("release", release, text, "[COPY …]")
     parser.add_argument("names", nargs="*", metavar="COPY", help="delete these copies instead, whether held or not")
-    parser.set_defaults(is_anonymous=True)
 
 
 def list_copies(invocation: Invocation) -> int:

@@ -79,13 +79,6 @@ def run(invocation: Invocation) -> int:
     return OK
 
 
-def options_for(config: Config) -> procedure.Options:
-    region = config.server.region or DEFAULT_REGION
-    return procedure.Options(
-        is_intact, partial(_notes, config), region, partial(print, "…", file=sys.stderr, flush=True)
-    )
-
-
 def _database_of(config: Config) -> str:
     engine, path = config.metadata.engine, config.metadata.sqlite.path
     if engine != "sqlite":
@@ -101,7 +94,8 @@ def _database_of(config: Config) -> str:
 
 
 def _salvage(config: Config, path: str) -> None:
-    report = procedure.salvage(path, options_for(config))
+    region, tell = config.server.region or DEFAULT_REGION, partial(print, "…", file=sys.stderr, flush=True)
+    report = procedure.salvage(path, procedure.Options(is_intact, partial(_notes, config), region, tell))
     if report is None:
         print(f"salvage: {path} is not damaged. Nothing was changed")
         if (report := procedure.unaccepted_report(path)) is not None:

@@ -36,15 +36,13 @@ from bleepstore.util.sizes import binary_size
 def add_command(commands: Commands, text: str) -> None:
     group = commands.group("tier", text)
     group.parser.set_defaults(is_anonymous=True)
-    parser = group.add(
-        "status", partial(_run, _status), "Show how far the cold tier is behind. The exit code is 0 if all is well."
-    )
+
+    def add(name: str, command: Command, text: str) -> argparse.ArgumentParser:
+        return group.add(name, partial(_run, command), text)
+
+    parser = add("status", _status, "Show how far the cold tier is behind. The exit code is 0 if all is well.")
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
-    parser = group.add(
-        "flush",
-        partial(_run, _flush),
-        "Wait until the cold tier has every write so far. Works with or without a server.",
-    )
+    parser = add("flush", _flush, "Wait until the cold tier has every write so far. Works with or without a server.")
     parser.add_argument(
         "--timeout",
         type=seconds,
@@ -55,11 +53,7 @@ def add_command(commands: Commands, text: str) -> None:
     parser.add_argument(
         "--checkpoint", action="store_true", help="then take a checkpoint, and do the cold tier's other maintenance"
     )
-    parser = group.add(
-        "rebuild",
-        partial(_run, _rebuild),
-        "Recreate the store in an empty directory or cluster, from the cold tier alone.",
-    )
+    parser = add("rebuild", _rebuild, "Recreate the store in an empty directory or cluster, from the cold tier alone.")
     parser.add_argument(
         "--time", type=_time_ms, metavar="TIME", help="rebuild an earlier state, such as 2026-03-01T14:30:00Z"
     )
@@ -67,7 +61,7 @@ def add_command(commands: Commands, text: str) -> None:
         "--read-only", action="store_true", help="make a copy that leaves the cold tier to the server that uses it"
     )
     add_confirm(parser)
-    parser = group.add("detach", partial(_run, _detach), "Copy all data to the hot tier, and stop using the cold one.")
+    parser = add("detach", _detach, "Copy all data to the hot tier, and stop using the cold one.")
     parser.add_argument("--skip-damaged", action="store_true", help="accept the loss of blobs that the cold tier lacks")
 
 

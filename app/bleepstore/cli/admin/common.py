@@ -52,6 +52,10 @@ def named(parser: argparse.ArgumentParser, kind: str, **details: Any) -> argpars
     return parser
 
 
+def add_no_wait(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--no-wait", action="store_false", dest="waits", help="return without waiting for the result")
+
+
 def add_enable_disable(add: Add, kind: str, what: str) -> None:
     for name, is_enabled in (("enable", True), ("disable", False)):
         named(add(name, partial(_switch, kind, is_enabled), f"{name.title()} {what}.", _NAMES[kind][0]), kind)

@@ -11,7 +11,7 @@ from typing import Final
 from bleepstore.cli import tables
 from bleepstore.cli.admin import history_results
 from bleepstore.cli.admin.client import AdminClient, AdminError
-from bleepstore.cli.admin.common import Action, Add, Options, command_line, named, prints_json
+from bleepstore.cli.admin.common import Action, Add, Options, add_no_wait, command_line, named, prints_json
 from bleepstore.cli.admin.waiting import Activity, Report, Work, wait
 from bleepstore.domain import past_times
 from bleepstore.observe.terminal import printable
@@ -33,9 +33,7 @@ def add_history(add: Add) -> None:
             named(parser, "jobs")
         else:
             named(parser, "buckets", type=_bucket)
-        parser.add_argument(
-            "--no-wait", action="store_false", dest="waits", help="return without waiting for the result"
-        )
+        add_no_wait(parser)
         return parser
 
     rewind = waiting("rewind", _start, "Put a versioned bucket back as it was, by adding versions.", "BUCKET --to TIME")

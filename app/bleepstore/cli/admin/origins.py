@@ -11,7 +11,7 @@ from typing import Final
 
 from bleepstore.cli import tables
 from bleepstore.cli.admin.client import AdminClient, AdminError
-from bleepstore.cli.admin.common import Action, Add, Options, command_line, named, prints_json
+from bleepstore.cli.admin.common import Action, Add, Options, add_no_wait, command_line, named, prints_json
 from bleepstore.cli.admin.waiting import Activity, Report, Work, wait
 from bleepstore.cli.spellings import DURATION, duration_s
 from bleepstore.observe.terminal import printable
@@ -40,9 +40,7 @@ _NEXT_STEPS: Final = {  # by state: the text, and the action whose command follo
 def add_origins(add: Add) -> None:
     def waiting(name: str, action: Action, text: str, more: str = "", **accepts: str) -> argparse.ArgumentParser:
         parser = named(add(name, action, text, f"BUCKET{more}"), "buckets")
-        parser.add_argument(
-            "--no-wait", action="store_false", dest="waits", help="return without waiting for the result"
-        )
+        add_no_wait(parser)
         for what, meaning in accepts.items():
             parser.add_argument(f"--accept-{what}", action="store_true", help=meaning)
         return parser

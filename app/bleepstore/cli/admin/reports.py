@@ -6,7 +6,7 @@ import time
 from typing import Any, Final
 
 from bleepstore.cli.admin.client import AdminClient, AdminError
-from bleepstore.cli.admin.common import Add, Options, print_one, print_rows
+from bleepstore.cli.admin.common import Add, Options, add_no_wait, print_one, print_rows
 
 POLL_EVERY_S: Final = 0.25
 
@@ -22,7 +22,7 @@ def add_reports(add: Add) -> None:
     parser.add_argument(
         "--kind", choices=("inventory", "analytics"), default="inventory", help="the kind of report; default: inventory"
     )
-    parser.add_argument("--no-wait", action="store_false", dest="waits", help="return without waiting for the result")
+    add_no_wait(parser)
 
 
 def _list(client: AdminClient, options: Options) -> None:
