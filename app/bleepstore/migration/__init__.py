@@ -9,6 +9,6 @@ In this package, *here* means the destination, and a *run* is one execution of t
   `further_keys` reads the keys that the operator adds to the listings.
 * `scheduler` and `objects` do that, with `transfer` for new versions and `update` for changed ones.
 * `minio.volume` makes the drives of a stopped MinIO look like a service.
-* `settings` merges the buckets' settings, and the identities that `minio.iam` reads, through `admin_api`.
+* `settings` merges the buckets' settings, and the identities that `minio.iam` reads, through the administration API.
   `minio.policies` rewrites what MinIO and AWS read differently.
 """

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from functools import partial
 from itertools import accumulate, groupby, takewhile
 from typing import Final, NamedTuple
@@ -72,17 +72,11 @@ def pages(bucket: Service, *query: tuple[str, str]) -> Iterator[Page]:
     found = all_pages(lambda markers: _page(bucket, [*query, *markers]) if markers else _first_page(bucket, query))
     fetch: Callable[[], ListingPage | None] = partial(next, found, None)
     following = fetch
-    with _reading(bucket):
+    try:
         while (page := following()) is not None:
             # The service lists while this page is read. A caller with a prefix rarely needs another page.
             following = fetch if page.is_last or "prefix" in dict(query) else _begun(fetch)
             yield Page([_version(each) for each in page.items()], page.folders(), page.is_last)
-
-
-@contextmanager
-def _reading(bucket: Service) -> Iterator[None]:
-    try:
-        yield
     except (ValueError, KeyError) as error:
         raise Rejected(f"a listing of {bucket.title} cannot be read: {error}") from None
 

@@ -12,11 +12,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from bleepstore.admin_client.connection import AdminConnection
 from bleepstore.config import ConfigError
 from bleepstore.config.state_file.bucket_settings import SETTINGS
 from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import Entry
-from bleepstore.migration.admin_api import AdminApi
 from bleepstore.migration.further_keys import read_further_keys
 from bleepstore.migration.identity import identify, is_same_store, recognise
 from bleepstore.migration.journal import Journal
@@ -56,7 +56,7 @@ class Plan:
     copies_settings: bool = True  # and identities; otherwise only the buckets and their versions
 
 
-def migrate(source: Service, here: Service, admin: AdminApi, plan: Plan, report: Report) -> None:
+def migrate(source: Service, here: Service, admin: AdminConnection, plan: Plan, report: Report) -> None:
     """Copy `source` to `here`, whose administration API is `admin`. This needs `runtime.enable_gevent()`.
 
     A problem with a single object or setting goes into the report, and the run continues.

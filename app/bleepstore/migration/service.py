@@ -52,7 +52,6 @@ class Service:
         self.title, self.client, self.name, self.url = title, client, client.bucket, client.endpoint
         self.keys_hint = keys_hint
         self._parent = parent
-        self._known_versioning: Response | None = None
         self._buckets: dict[str, Service] = {}
 
     def bucket(self, name: str) -> Service:
@@ -94,11 +93,9 @@ class Service:
     def is_aws(self) -> bool:
         return bool(_AWS.match(self.url))
 
-    @property
+    @cached_property
     def _versioning(self) -> Response:
-        if self._known_versioning is None:
-            self._known_versioning = self.get_if_any([("versioning", "")]) or Response(200, {}, b"")
-        return self._known_versioning
+        return self.get_if_any([("versioning", "")]) or Response(200, {}, b"")
 
     @cached_property
     def is_minio(self) -> bool:

@@ -10,11 +10,11 @@ from collections.abc import Collection
 from hashlib import sha256
 from typing import Any, Final
 
+from bleepstore.admin_client.connection import AdminConnection
 from bleepstore.config.state_file import bucket_settings
 from bleepstore.config.state_file.schema import Entry, Invalid, Location, State, conformed, name_of
 from bleepstore.domain.admin_error import AdminError
 from bleepstore.domain.config.names import MINIO_VERSIONING_ELEMENTS
-from bleepstore.migration.admin_api import AdminApi
 from bleepstore.migration.comparison import Losses
 from bleepstore.migration.journal import Journal
 from bleepstore.migration.minio import policies as minio_policies
@@ -127,7 +127,7 @@ def _quota(source: Service, name: str) -> Entry | None:
 class SettingsMerge:
     """The methods raise AdminError."""
 
-    def __init__(self, admin: AdminApi, journal: Journal, report: Report) -> None:
+    def __init__(self, admin: AdminConnection, journal: Journal, report: Report) -> None:
         self._admin, self._journal, self._report = admin, journal, report
 
     def can_encrypt(self) -> bool:

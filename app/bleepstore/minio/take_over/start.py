@@ -113,8 +113,7 @@ def _in_child(work: Callable[[], None]) -> None:
         with suppress(ProcessLookupError):
             os.kill(child, signal.SIGTERM)
 
-    handlers = {signal.SIGTERM: stop, signal.SIGINT: stop, signal.SIGQUIT: stop}
-    former = {number: signal.signal(number, handler) for number, handler in handlers.items()}
+    former = {number: signal.signal(number, stop) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT)}
     former[signal.SIGHUP] = signal.signal(signal.SIGHUP, signal.SIG_IGN)
     status = wait_for_exit(child)
     for number, handler in former.items():
