@@ -22,36 +22,24 @@ _CATEGORIES: Final = frozenset("LMN")  # Unicode letters, combining marks and nu
 _RESERVED: Final = ("aws", "s3")
 
 
-class AnnotationLimitExceeded(S3Error):
-    code, status, default = (
-        "AnnotationLimitExceeded",
-        400,
-        f"The request would exceed the maximum number of annotations allowed per object: {COUNT_MAX}.",
-    )
+class AnnotationLimitExceeded(S3Error, status=400):
+    default = f"The request would exceed the maximum number of annotations allowed per object: {COUNT_MAX}."
 
 
-class AnnotationNameTooLong(S3Error):
-    code, status, default = (
-        "AnnotationNameTooLong",
-        400,
-        f"The annotation name exceeds {NAME_MAX_BYTES} bytes.",
-    )
+class AnnotationNameTooLong(S3Error, status=400):
+    default = f"The annotation name exceeds {NAME_MAX_BYTES} bytes."
 
 
-class InvalidAnnotationName(S3Error):
-    code, status, default = "InvalidAnnotationName", 400, "The annotation name you provided is invalid."
+class InvalidAnnotationName(S3Error, status=400):
+    default = "The annotation name you provided is invalid."
 
 
-class InvalidPrefix(S3Error):
-    code, status, default = "InvalidPrefix", 400, "The annotation prefix you provided is invalid."
+class InvalidPrefix(S3Error, status=400):
+    default = "The annotation prefix you provided is invalid."
 
 
-class UnsupportedMediaType(S3Error):
-    code, status, default = (
-        "UnsupportedMediaType",
-        415,
-        "The annotation payload is not valid UTF-8 encoded text. Encode binary data, for example in Base64.",
-    )
+class UnsupportedMediaType(S3Error, status=415):
+    default = "The annotation payload is not valid UTF-8 encoded text. Encode binary data, for example in Base64."
 
 
 class Annotation(NamedTuple):

@@ -8,48 +8,44 @@ from __future__ import annotations
 from bleepstore.domain.errors import AccessDenied, InvalidAccessKeyId, S3Error
 
 
-class NoSuchEntity(S3Error):
-    code, status, default = "NoSuchEntity", 404, "There is no such identity."
+class NoSuchEntity(S3Error, status=404):
+    default = "There is no such identity."
 
 
-class EntityAlreadyExists(S3Error):
-    code, status, default = "EntityAlreadyExists", 409, "The identity exists already."
+class EntityAlreadyExists(S3Error, status=409):
+    default = "The identity exists already."
 
 
-class DeleteConflict(S3Error):
-    code, status, default = "DeleteConflict", 409, "The identity cannot be deleted while other resources belong to it."
+class DeleteConflict(S3Error, status=409):
+    default = "The identity cannot be deleted while other resources belong to it."
 
 
-class LimitExceeded(S3Error):
-    code, status, default = "LimitExceeded", 409, "The request would exceed a limit of the identity."
+class LimitExceeded(S3Error, status=409):
+    default = "The request would exceed a limit of the identity."
 
 
-class ConcurrentModification(S3Error):
-    code, status, default = (
-        "ConcurrentModification",
-        409,
-        "The identity is being changed by another request. Try again.",
-    )
+class ConcurrentModification(S3Error, status=409):
+    default = "The identity is being changed by another request. Try again."
 
 
-class UnmodifiableEntity(S3Error):
-    code, status, default = "UnmodifiableEntity", 400, "This identity cannot be changed."
+class UnmodifiableEntity(S3Error, status=400):
+    default = "This identity cannot be changed."
 
 
-class MalformedPolicyDocument(S3Error):
-    code, status, default = "MalformedPolicyDocument", 400, "The policy document was malformed."
+class MalformedPolicyDocument(S3Error, status=400):
+    default = "The policy document was malformed."
 
 
-class InvalidInput(S3Error):
-    code, status, default = "InvalidInput", 400, "An input parameter was invalid."
+class InvalidInput(S3Error, status=400):
+    default = "An input parameter was invalid."
 
 
-class ValidationError(S3Error):
-    code, status, default = "ValidationError", 400, "An input parameter was invalid."
+class ValidationError(S3Error, status=400):
+    default = "An input parameter was invalid."
 
 
-class ExpiredToken(S3Error):
-    code, status, default = "ExpiredToken", 400, "The provided token has expired."
+class ExpiredToken(S3Error, status=400):
+    default = "The provided token has expired."
 
 
 class SessionEnded(InvalidAccessKeyId):
@@ -66,8 +62,7 @@ class SessionMayNotCallIam(AccessDenied):
     )
 
 
-class PackedPolicyTooLarge(S3Error):
-    code, status = "PackedPolicyTooLarge", 400
+class PackedPolicyTooLarge(S3Error, status=400):
     default = (
         "The session's policies and tags, and the claims from an identity provider such as groups, are too long for a "
         "token. Send fewer of them."
@@ -77,13 +72,13 @@ class PackedPolicyTooLarge(S3Error):
 # Errors about web identity tokens. The caller is not told why a token failed. The reason is logged instead.
 
 
-class InvalidIdentityToken(S3Error):
-    code, status, default = "InvalidIdentityToken", 400, "The web identity token could not be validated."
+class InvalidIdentityToken(S3Error, status=400):
+    default = "The web identity token could not be validated."
 
 
 class ExpiredIdentityToken(S3Error):
     code, status, default = "ExpiredTokenException", 400, "The web identity token has expired."
 
 
-class IDPCommunicationError(S3Error):
-    code, status, default = "IDPCommunicationError", 400, "The identity provider did not respond. Please try again."
+class IDPCommunicationError(S3Error, status=400):
+    default = "The identity provider did not respond. Please try again."

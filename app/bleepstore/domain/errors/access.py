@@ -5,81 +5,55 @@ from __future__ import annotations
 from bleepstore.domain.errors.base import S3Error
 
 
-class AuthorizationHeaderMalformed(S3Error):
-    code, status, default = "AuthorizationHeaderMalformed", 400, "The authorization header is malformed."
+class AuthorizationHeaderMalformed(S3Error, status=400):
+    default = "The authorization header is malformed."
 
 
-class AuthorizationQueryParametersError(S3Error):
-    code, status, default = (
-        "AuthorizationQueryParametersError",
-        400,
+class AuthorizationQueryParametersError(S3Error, status=400):
+    default = (
         "Query-string authentication needs the X-Amz-Algorithm, X-Amz-Credential, X-Amz-Signature, X-Amz-Date, "
-        "X-Amz-SignedHeaders and X-Amz-Expires parameters.",
+        "X-Amz-SignedHeaders and X-Amz-Expires parameters."
     )
 
 
-class InvalidBucketAclWithObjectOwnership(S3Error):
-    code, status, default = (
-        "InvalidBucketAclWithObjectOwnership",
-        400,
-        "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting.",
-    )
+class InvalidBucketAclWithObjectOwnership(S3Error, status=400):
+    default = "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting."
 
 
-class AccessControlListNotSupported(S3Error):
-    code, status, default = "AccessControlListNotSupported", 400, "The bucket does not allow ACLs."
+class AccessControlListNotSupported(S3Error, status=400):
+    default = "The bucket does not allow ACLs."
 
 
-class InvalidToken(S3Error):
-    code, status, default = "InvalidToken", 400, "The provided token is malformed or otherwise invalid."
+class InvalidToken(S3Error, status=400):
+    default = "The provided token is malformed or otherwise invalid."
 
 
-class InvalidPolicyDocument(S3Error):
-    code, status, default = (
-        "InvalidPolicyDocument",
-        400,
-        "The content of the form does not meet the conditions specified in the policy document.",
-    )
+class InvalidPolicyDocument(S3Error, status=400):
+    default = "The content of the form does not meet the conditions specified in the policy document."
 
 
-class MalformedPolicy(S3Error):
-    code, status, default = (
-        "MalformedPolicy",
-        400,
-        "The policy is not valid JSON, or has an element that is not supported.",
-    )
+class MalformedPolicy(S3Error, status=400):
+    default = "The policy is not valid JSON, or has an element that is not supported."
 
 
-class MalformedACLError(S3Error):
-    code, status, default = (
-        "MalformedACLError",
-        400,
-        "The XML you provided was not well-formed or did not validate against our published schema.",
-    )
+class MalformedACLError(S3Error, status=400):
+    default = "The XML you provided was not well-formed or did not validate against our published schema."
 
 
-class MissingSecurityHeader(S3Error):
-    code, status, default = "MissingSecurityHeader", 400, "Your request was missing a required header."
+class MissingSecurityHeader(S3Error, status=400):
+    default = "Your request was missing a required header."
 
 
-class UnresolvableGrantByEmailAddress(S3Error):
-    code, status, default = (
-        "UnresolvableGrantByEmailAddress",
-        400,
-        "The e-mail address you provided does not match any account on record.",
-    )
+class UnresolvableGrantByEmailAddress(S3Error, status=400):
+    default = "The e-mail address you provided does not match any account on record."
 
 
-class XAmzContentSHA256Mismatch(S3Error):
-    code, status, default = (
-        "XAmzContentSHA256Mismatch",
-        400,
-        "The provided 'x-amz-content-sha256' header does not match what was computed.",
-    )
+class XAmzContentSHA256Mismatch(S3Error, status=400):
+    default = "The provided 'x-amz-content-sha256' header does not match what was computed."
 
 
-class AccessDenied(S3Error):
-    code, status, default = "AccessDenied", 403, "Access Denied"
+class AccessDenied(S3Error, status=403):
+    default = "Access Denied"
 
 
 class BucketReadOnly(AccessDenied):
@@ -94,47 +68,33 @@ class ObjectLocked(AccessDenied):
     default = "Access Denied because object protected by object lock."
 
 
-class AccessForbidden(S3Error):
-    code, status, default = (
-        "AccessForbidden",
-        403,
-        "CORSResponse: CORS is not enabled for this bucket.",
-    )
+class AccessForbidden(S3Error, status=403):
+    default = "CORSResponse: CORS is not enabled for this bucket."
 
 
-class InvalidAccessKeyId(S3Error):
-    code, status, default = (
-        "InvalidAccessKeyId",
-        403,
-        "The AWS access key Id you provided does not exist in our records.",
-    )
+class InvalidAccessKeyId(S3Error, status=403):
+    default = "The AWS access key Id you provided does not exist in our records."
 
 
-class QuotaExceeded(S3Error):
+class QuotaExceeded(S3Error, status=403):
     """A write would exceed a quota.
 
     S3 has no quotas, so this error uses Ceph's error code and HTTP status. Clients do not retry it.
     """
 
-    code, status, default = "QuotaExceeded", 403, "The quota of the bucket would be exceeded."
+    default = "The quota of the bucket would be exceeded."
 
 
 class UserQuotaExceeded(QuotaExceeded):
     default = "The quota of the user would be exceeded."
 
 
-class RequestTimeTooSkewed(S3Error):
-    code, status, default = (
-        "RequestTimeTooSkewed",
-        403,
-        "The difference between the request time and the server's time is too large.",
-    )
+class RequestTimeTooSkewed(S3Error, status=403):
+    default = "The difference between the request time and the server's time is too large."
 
 
-class SignatureDoesNotMatch(S3Error):
-    code, status, default = (
-        "SignatureDoesNotMatch",
-        403,
+class SignatureDoesNotMatch(S3Error, status=403):
+    default = (
         "The request signature we calculated does not match the signature you provided. "
-        "Check your key and signing method.",
+        "Check your key and signing method."
     )

@@ -16,6 +16,12 @@ class S3Error(Exception):
     status: ClassVar[int] = 500
     default: ClassVar[str] = "We encountered an internal error. Please try again."
 
+    def __init_subclass__(cls, status: int | None = None) -> None:
+        """Give a class that is declared with a `status` its own name as its code. Other classes inherit both."""
+        super().__init_subclass__()
+        if status is not None:
+            cls.code, cls.status = cls.__name__, status
+
     def __init__(self, message: str | None = None, *, headers: tuple[tuple[str, str], ...] = (), **fields: str) -> None:
         super().__init__(message or self.default)
         self.message = message or self.default
@@ -40,28 +46,24 @@ class DamagedData(InternalError):
     default = "The stored data does not match its checksum."
 
 
-class OriginIsThisStore(S3Error):
-    code, status, default = "OriginIsThisStore", 409, "A store cannot be its own origin."
+class OriginIsThisStore(S3Error, status=409):
+    default = "A store cannot be its own origin."
 
 
-class BadDigest(S3Error):
-    code, status, default = "BadDigest", 400, "The digest you specified did not match what was received."
+class BadDigest(S3Error, status=400):
+    default = "The digest you specified did not match what was received."
 
 
-class BadRequest(S3Error):
-    code, status, default = "BadRequest", 400, "Bad Request"
+class BadRequest(S3Error, status=400):
+    default = "Bad Request"
 
 
-class IncompleteBody(S3Error):
-    code, status, default = (
-        "IncompleteBody",
-        400,
-        "You did not provide the number of bytes specified by the Content-Length HTTP header.",
-    )
+class IncompleteBody(S3Error, status=400):
+    default = "You did not provide the number of bytes specified by the Content-Length HTTP header."
 
 
-class InvalidArgument(S3Error):
-    code, status, default = "InvalidArgument", 400, "Invalid Argument"
+class InvalidArgument(S3Error, status=400):
+    default = "Invalid Argument"
 
     @classmethod
     def about(cls, name: str, value: str, message: str) -> InvalidArgument:
@@ -69,96 +71,77 @@ class InvalidArgument(S3Error):
         return cls(message, ArgumentName=name, ArgumentValue=value)
 
 
-class InvalidDigest(S3Error):
-    code, status, default = "InvalidDigest", 400, "The Content-MD5 you specified is not valid."
+class InvalidDigest(S3Error, status=400):
+    default = "The Content-MD5 you specified is not valid."
 
 
-class InvalidRequest(S3Error):
-    code, status, default = "InvalidRequest", 400, "Invalid Request"
+class InvalidRequest(S3Error, status=400):
+    default = "Invalid Request"
 
 
-class InvalidTag(S3Error):
-    code, status, default = "InvalidTag", 400, "The tag provided was not a valid tag."
+class InvalidTag(S3Error, status=400):
+    default = "The tag provided was not a valid tag."
 
 
-class InvalidURI(S3Error):
-    code, status, default = "InvalidURI", 400, "Couldn't parse the specified URI."
+class InvalidURI(S3Error, status=400):
+    default = "Couldn't parse the specified URI."
 
 
-class MalformedTrailerError(S3Error):
-    code, status, default = "MalformedTrailerError", 400, "The request contained trailing data that was not valid."
+class MalformedTrailerError(S3Error, status=400):
+    default = "The request contained trailing data that was not valid."
 
 
-class MalformedXML(S3Error):
-    code, status, default = (
-        "MalformedXML",
-        400,
-        "The XML you provided was not well-formed or did not validate against our published schema.",
-    )
+class MalformedXML(S3Error, status=400):
+    default = "The XML you provided was not well-formed or did not validate against our published schema."
 
 
-class MaxMessageLengthExceeded(S3Error):
-    code, status, default = "MaxMessageLengthExceeded", 400, "Your request was too big."
+class MaxMessageLengthExceeded(S3Error, status=400):
+    default = "Your request was too big."
 
 
-class RequestHeaderSectionTooLarge(S3Error):
-    code, status, default = (
-        "RequestHeaderSectionTooLarge",
-        400,
-        "Your request header section exceeds the maximum allowed size.",
-    )
+class RequestHeaderSectionTooLarge(S3Error, status=400):
+    default = "Your request header section exceeds the maximum allowed size."
 
 
-class RequestTimeout(S3Error):
-    code, status, default = (
-        "RequestTimeout",
-        400,
-        "Your socket connection to the server was not read from or written to within the timeout period.",
-    )
+class RequestTimeout(S3Error, status=400):
+    default = "Your socket connection to the server was not read from or written to within the timeout period."
 
 
-class UnexpectedContent(S3Error):
-    code, status, default = "UnexpectedContent", 400, "This request does not support content."
+class UnexpectedContent(S3Error, status=400):
+    default = "This request does not support content."
 
 
-class MethodNotAllowed(S3Error):
+class MethodNotAllowed(S3Error, status=405):
     """A 405 response, which must have an `Allow` header (RFC 9110, section 15.5.6).
 
     If `headers` does not include `Allow`, it is added with an empty value.
     """
 
-    code, status, default = "MethodNotAllowed", 405, "The specified method is not allowed against this resource."
+    default = "The specified method is not allowed against this resource."
 
     def __init__(self, message: str | None = None, *, headers: tuple[tuple[str, str], ...] = (), **fields: str) -> None:
         has_allow = any(name == "Allow" for name, _ in headers)
         super().__init__(message, headers=headers if has_allow else (*headers, ("Allow", "")), **fields)
 
 
-class OperationAborted(S3Error):
-    code, status, default = (
-        "OperationAborted",
-        409,
-        "A conflicting conditional operation is currently in progress against this resource. Try again.",
-    )
+class OperationAborted(S3Error, status=409):
+    default = "A conflicting conditional operation is currently in progress against this resource. Try again."
 
 
-class MissingContentLength(S3Error):
-    code, status, default = "MissingContentLength", 411, "You must provide the Content-Length HTTP header."
+class MissingContentLength(S3Error, status=411):
+    default = "You must provide the Content-Length HTTP header."
 
 
 class S3NotImplemented(S3Error):
     """S3's NotImplemented error, renamed so that it does not shadow the Python built-in."""
 
-    code, status, default = (
-        "NotImplemented",
-        501,
-        "A header or query you provided requests functionality that is not implemented.",
-    )
+    code, status = "NotImplemented", 501
+    default = "A header or query you provided requests functionality that is not implemented."
 
 
-class ServiceUnavailable(S3Error):
-    code, status, default = "ServiceUnavailable", 503, "Service is unable to handle request."
+class ServiceUnavailable(S3Error, status=503):
+    default = "Service is unable to handle request."
 
 
-class SlowDown(S3Error):
-    code, status, default = "SlowDown", 503, "Please reduce your request rate."
+class SlowDown(S3Error, status=503):
+    default = "Please reduce your request rate."
