@@ -11,16 +11,14 @@ import os
 import socket
 import time
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import host_and_port
 from bleepstore.config.values.addresses import AUTO
 from bleepstore.s3.routing.service_paths import ADMIN, CONSOLE, WEBSITE
 from bleepstore.server.listeners import GRPC, METRICS, Listener, grpc_bind, listeners, names_of
 from bleepstore.util.file_modes import root_advice
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 WAIT_S: Final = 2.0  # how long to wait for the workers of a killed master to exit and free the port
 _PAUSE_S: Final = 0.05

@@ -8,20 +8,17 @@ do not match.
 from __future__ import annotations
 
 import os
+import ssl
 from collections.abc import Sequence
 from functools import partial
 from logging import getLogger
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError, errors_in
 from bleepstore.server.listeners import METRICS
 from bleepstore.util import pem
 from bleepstore.util.text_files import read_bytes
-
-if TYPE_CHECKING:
-    from ssl import SSLContext, SSLObject, SSLSocket
-
-    from bleepstore.config import Config
 
 FILE_MAX_BYTES: Final = 1 << 20
 CLIENT_CAS_MAX_BYTES: Final = 128 << 10  # they must fit into one message to the gRPC process
@@ -52,7 +49,7 @@ class Certificate:
         self.context, self.open_context = self._contexts(self.contents)
         self._by_name = self._index()
 
-    def context_for(self, listener: str) -> SSLContext:
+    def context_for(self, listener: str) -> ssl.SSLContext:
         """Return a listener's context. Probes and scrapers have no certificate, and their listener serves no data."""
         return self.open_context if listener == METRICS else self.context
 
@@ -72,7 +69,7 @@ class Certificate:
         pairs = (self, *self._further) if self._further else ()
         return {name: each for each in reversed(pairs) for name in names_in(each.contents[0])}
 
-    def _choose(self, is_open: bool, connection: SSLSocket | SSLObject, name: str | None, _: object) -> None:
+    def _choose(self, is_open: bool, connection: ssl.SSLSocket | ssl.SSLObject, name: str | None, _: object) -> None:
         name = (name or "").lower().rstrip(".")
         found = self._by_name.get(name) or self._by_name.get(f"*.{name.partition('.')[2]}")
         if found is not None and found is not self:
@@ -102,9 +99,7 @@ class Certificate:
         except OSError as error:
             raise ConfigError(f"server.tls: cannot read {error.filename}: {error.strerror}") from None
 
-    def _contexts(self, contents: list[bytes]) -> tuple[SSLContext, SSLContext]:
-        import ssl
-
+    def _contexts(self, contents: list[bytes]) -> tuple[ssl.SSLContext, ssl.SSLContext]:
         context = self._load(is_open=False)
         if len(self.files) == 2:
             return context, context
@@ -116,9 +111,7 @@ class Certificate:
         context.num_tickets = 0
         return context, self._load(is_open=True)
 
-    def _load(self, *, is_open: bool) -> SSLContext:
-        import ssl
-
+    def _load(self, *, is_open: bool) -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.options |= ssl.OP_NO_RENEGOTIATION  # so that a read never has to wait for a write, or the reverse
         # A client that has shut down its sending side still gets its response. HTTP's framing reveals truncation.

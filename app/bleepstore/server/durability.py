@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config import Config
 from bleepstore.config.checks.backends import config_of
 from bleepstore.config.kinds import ConfigError
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.util import mounts
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 ANSWER_MAX_S: Final = 5.0
 # Other network file systems only get a warning. One of them, 9p, is how Docker Desktop mounts any directory.

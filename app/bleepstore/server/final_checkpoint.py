@@ -9,18 +9,16 @@ import faulthandler
 import os
 import sys
 from logging import getLogger
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 from bleepstore import registry
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging
 from bleepstore.runtime.data_lock import DataLock, DataLocked
 from bleepstore.runtime.fork import exit_now
 from bleepstore.util import syscalls
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 LOCK_WAIT_MS = 1_000  # how long to wait for a killed worker to exit and release its lock
 CHECKPOINT_MAX_S = 10.0

@@ -14,8 +14,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from logging import getLogger
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.grpc_api.settings import CONTROL_MAX_BYTES, LISTENING, Settings
 from bleepstore.server.certificate import client_cas
@@ -24,9 +25,6 @@ from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.listeners import grpc_bind
 from bleepstore.util.child_python import start_module
 from bleepstore.util.text_files import decoded, read_bytes, read_text
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 START_MAX_S: Final = 120.0
 # The prefixes of the variables that the child inherits. Others may hold secrets, and GRPC_TRACE would log the callers'.

@@ -8,19 +8,17 @@ from __future__ import annotations
 
 import os
 from contextlib import closing, suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.bootstrap import features
 from bleepstore.bootstrap.store_factory import build_store, check_master_keys
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.feature import Start
 from bleepstore.core.identities.sealing_key import IdentityKeyUnknown
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.runtime.fork import fork, wait_for_exit
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 _ACCEPTED: Final = "accepted"
 

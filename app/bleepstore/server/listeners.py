@@ -5,15 +5,13 @@ from __future__ import annotations
 import socket
 from collections.abc import Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import host_and_port
 from bleepstore.config.values.addresses import AUTO
 from bleepstore.s3.routing.service_paths import ADMIN, CONSOLE, WEBSITE
 from bleepstore.util.frozen import frozen_dataclass
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 S3: Final = ""  # the name of the S3 listener
 METRICS: Final = "metrics"

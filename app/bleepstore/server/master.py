@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from bleepstore.bootstrap.declared_state import declared_state_of
 from bleepstore.bootstrap.extensions import front_of
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.observe import logging
 from bleepstore.observe.metrics import registry as metrics
@@ -36,7 +37,6 @@ from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.cluster.node.forker import Supervision
-    from bleepstore.config import Config
     from bleepstore.server.certificate import Certificate
     from bleepstore.server.grpc_process import GrpcProcess
     from bleepstore.server.worker import BleepWorker

@@ -13,10 +13,10 @@ from time import monotonic
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.bootstrap.declared_state import declared_state_of
+from bleepstore.config import Config
 from bleepstore.config.kinds import walk
 
 if TYPE_CHECKING:
-    from bleepstore.config import Config
     from bleepstore.server.worker import BleepWorker
 
 OLD_PER_WORKER_MAX: Final = 3  # old workers for each configured worker

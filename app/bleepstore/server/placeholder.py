@@ -6,17 +6,15 @@ import select
 import socket
 import threading
 from contextlib import ExitStack, suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import host_and_port
 from bleepstore.observe.health import ALIVE, PROBES, HealthChecks
 from bleepstore.s3.routing.service_paths import ADMIN
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.listeners import listeners
 from bleepstore.server.local_probe import probed_path
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 CONNECTIONS_MAX: Final = 64  # a further connection displaces the oldest
 SILENCE_MAX_S: Final = 5.0

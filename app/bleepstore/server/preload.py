@@ -6,10 +6,10 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from bleepstore.bootstrap.extensions import front_of
+from bleepstore.config import Config
 from bleepstore.s3 import xml
 
 if TYPE_CHECKING:
-    from bleepstore.config import Config
     from bleepstore.server.worker import BleepWorker
 
 # Modules that every worker needs, but that building the application does not import.

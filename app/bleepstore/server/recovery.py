@@ -12,7 +12,6 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
-from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap import features
 from bleepstore.bootstrap.lost_database import check_database
@@ -24,11 +23,13 @@ from bleepstore.bootstrap.store_factory import (
     check_tiered,
     ensure_default_buckets,
 )
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.buckets import slashes
 from bleepstore.core.feature import Start
 from bleepstore.core.import_state import require_finished
 from bleepstore.core.ownership.check import PlaceForeign
+from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.runtime.data_lock import DataLock, DataLocked
@@ -36,10 +37,6 @@ from bleepstore.runtime.fork import fork, wait_for_exit
 from bleepstore.server import durability
 from bleepstore.server.permission_errors import with_path
 from bleepstore.storage.base import MAIN, PlaceUnavailable
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.core.store import Store
 
 EXIT_REFUSED = 1
 SHARED_OBJECTS_ADVICE = (

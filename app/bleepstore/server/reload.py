@@ -14,16 +14,16 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from bleepstore.bootstrap.worker_hooks import Lifecycle
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError, walk
 from bleepstore.config.minio.options import check_env_file_remains
 from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY
 from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
-    from bleepstore.config import Config
     from bleepstore.s3.wsgi_app import WsgiApp
 
-Reread = Callable[[], "Config"]
+Reread = Callable[[], Config]
 
 _log = getLogger("bleepstore.server")
 

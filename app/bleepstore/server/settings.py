@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from bleepstore import registry
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.server.http.limits import WireLimits, wire_limits
 from bleepstore.server.listeners import listeners
@@ -16,7 +17,6 @@ from bleepstore.util import syscalls
 
 if TYPE_CHECKING:
     from bleepstore.cluster.node.forker import Supervision
-    from bleepstore.config import Config
 
 HEARTBEAT_TIMEOUT_S = 60  # a worker whose hub is blocked for this long is killed
 BACKLOG = 2_048

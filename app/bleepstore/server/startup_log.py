@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Sequence
 from logging import getLogger
-from typing import TYPE_CHECKING
 
+from bleepstore.config import Config
 from bleepstore.config.checks.new_store import composed, decomposed
 from bleepstore.config.paths.description import describe_locations, origin_location
 from bleepstore.config.sources.variables import names_in
@@ -14,9 +14,6 @@ from bleepstore.observe.logging import json_line, write_stderr
 from bleepstore.server import durability, open_files
 from bleepstore.server.listeners import listeners, names_of
 from bleepstore.util import mounts
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 _log = getLogger("bleepstore.server")
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
 from logging import getLogger
-from typing import TYPE_CHECKING, Final, NoReturn
+from typing import Final, NoReturn
 
 from bleepstore.cluster.machine.disk_voters import Machine
 from bleepstore.cluster.node import forker
@@ -18,6 +18,7 @@ from bleepstore.cluster.node.state import RAFT_DIRECTORY, Refusal
 from bleepstore.cluster.node.steps import ClusterNode
 from bleepstore.cluster.node.supervisor import EXIT_USAGE, Supervisor
 from bleepstore.cluster.voters import joining, rqlited, voter_space
+from bleepstore.config import Config
 from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
 from bleepstore.domain.errors import S3Error
@@ -29,14 +30,11 @@ from bleepstore.server.placeholder import Placeholder
 from bleepstore.server.reload import Reread, reread_or_keep
 from bleepstore.util.file_modes import with_user_advice
 
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-
 # Commands such as `restore` take the data directory's ordinary lock while the supervisor keeps running.
 LOCK_NAME: Final = ".supervisor.lock"
 NOTIFY_SOCKET: Final = "NOTIFY_SOCKET"
 
-RunMaster = Callable[["Config", Reread | None, Supervision], object]
+RunMaster = Callable[[Config, Reread | None, Supervision], object]
 
 
 def supervise(

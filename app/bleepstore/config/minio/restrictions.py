@@ -9,14 +9,12 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.minio import take_over_record as records
 from bleepstore.config.minio.options import ENV_FILE, VARIABLES, is_off, seconds_in
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 ROOT_ACCESS: Final = "root-access"
 CORS: Final = "cors"

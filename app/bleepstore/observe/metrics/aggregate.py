@@ -6,12 +6,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate
 from operator import itemgetter
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
+
+from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
+from prometheus_client.utils import floatToGoString
 
 from bleepstore.observe.metrics.families import FAMILIES, PREFIX, Family
-
-if TYPE_CHECKING:
-    from prometheus_client import Metric
 
 Labels = tuple[str, ...]
 T = TypeVar("T")
@@ -62,8 +62,6 @@ def _with_always(family: Family, samples: Iterable[tuple[Labels, T]], zero: T) -
 
 
 def _numbers(family: Family, samples: Iterable[tuple[Labels, float]]) -> Metric:
-    from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily
-
     family_type = CounterMetricFamily if family.kind == "counter" else GaugeMetricFamily
     metric = family_type(PREFIX + family.name, family.help, labels=family.labels)
     for labels, value in _with_always(family, samples, 0.0):
@@ -72,9 +70,6 @@ def _numbers(family: Family, samples: Iterable[tuple[Labels, float]]) -> Metric:
 
 
 def _histogram(family: Family, samples: Iterable[tuple[Labels, list[float]]]) -> Metric:
-    from prometheus_client.metrics_core import HistogramMetricFamily
-    from prometheus_client.utils import floatToGoString
-
     metric = HistogramMetricFamily(PREFIX + family.name, family.help, labels=family.labels)
     bounds = [*map(floatToGoString, family.buckets), "+Inf"]
     for labels, values in _with_always(family, samples, [0.0] * (len(bounds) + 1)):

@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+
+from prometheus_client import Metric
 
 from bleepstore.observe.metrics import families, worker_files
 from bleepstore.observe.metrics.aggregate import Tally
@@ -13,9 +14,6 @@ from bleepstore.observe.metrics.instruments import LIVE_GAUGES, lag_at
 from bleepstore.observe.metrics.mmap_values import Key, MmapValues, read
 from bleepstore.observe.metrics.request_samples import RequestSamples
 from bleepstore.version import __version__
-
-if TYPE_CHECKING:
-    from prometheus_client import Metric
 
 Records = Iterator[tuple[Key, list[float]]]
 

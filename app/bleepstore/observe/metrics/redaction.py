@@ -5,15 +5,14 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable, Iterator, Sequence
 from copy import copy
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from prometheus_client import Metric
+from prometheus_client.registry import Collector
+from prometheus_client.samples import Sample
 
 from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS
 from bleepstore.observe.metrics.families import PREFIX
-
-if TYPE_CHECKING:
-    from prometheus_client import Metric
-    from prometheus_client.registry import Collector
-    from prometheus_client.samples import Sample
 
 # Every other label is redacted, so a new one is private until it is listed here.
 OPEN_LABELS: Final = frozenset(
