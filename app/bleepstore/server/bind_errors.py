@@ -17,12 +17,13 @@ from bleepstore.config import Config
 from bleepstore.config.kinds import host_and_port
 from bleepstore.config.values.addresses import AUTO
 from bleepstore.s3.routing.service_paths import ADMIN, CONSOLE, WEBSITE
-from bleepstore.server.listeners import GRPC, METRICS, Listener, grpc_bind, listeners, names_of
+from bleepstore.server.listeners import GRPC, METRICS, S3, Listener, grpc_bind, listeners, names_of
 from bleepstore.util.file_modes import root_advice
 
 WAIT_S: Final = 2.0  # how long to wait for the workers of a killed master to exit and free the port
 _PAUSE_S: Final = 0.05
 _SETTINGS = {
+    S3: "--port (server.port)",
     METRICS: "observability.metrics_bind",
     CONSOLE: "server.console_bind",
     ADMIN: "server.admin_bind",
@@ -62,7 +63,7 @@ def bind_problem(settings: Any, config: Config) -> str | None:
             time.sleep(_PAUSE_S)
         if error is None:
             continue
-        reason = explained(error, address, _setting_of(name))
+        reason = explained(error, address, _SETTINGS[name])
         if _is_needed(config, name):
             return reason
         _log.warning("server.no_administration" if name == ADMIN else "server.no_console", extra={"reason": reason})
@@ -76,15 +77,11 @@ def bind_failures(config: Config) -> Iterator[tuple[OSError, str]]:
     for each in (*listeners(config), *grpc):
         address = host_and_port(each.bind)
         if _is_needed(config, each.name) and (error := try_bind(address)) is not None:
-            yield error, explained(error, address, _setting_of(each.name))
+            yield error, explained(error, address, _SETTINGS[each.name])
 
 
 def _is_needed(config: Config, name: str) -> bool:
     return {ADMIN: config.server.admin_bind, CONSOLE: config.server.console_bind}.get(name) != AUTO
-
-
-def _setting_of(name: str) -> str:
-    return _SETTINGS.get(name, "--port (server.port)")
 
 
 def try_bind(address: Sequence[Any]) -> OSError | None:

@@ -115,7 +115,7 @@ class MasterHooks:
         server.manage_workers = partial(_manage_with_certificate, server, server.manage_workers)
         server.handle_usr2 = _ignoring_handler("usr2", "two masters must not share one directory")
         if self.reloading is not None:
-            server.handle_hup = partial(reload, server, server.handle_hup, self.reloading, self.config)
+            server.handle_hup = partial(reload, server, server.handle_hup, self.reloading, self.config, self.config)
         if self.config.server.workers == 0:
             _keep_the_only_worker(server, "with server.workers: 0, changed settings and users need a restart")
         elif not self.shared:

@@ -67,7 +67,9 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
     for feature in enabled:
         feature.create_metadata(start)
     _migrate(store.metadata, master_pid)
-    _refuse_weak_service(config, master_pid)
+    # The database has answered by now. Only a server refuses a weak one, so a restore or a rebuild does not.
+    if master_pid is not None:
+        durability.require_none(durability.service_problems(config))
     store.metadata.open()
     with closing(store.metadata):
         require_finished(store.metadata)
@@ -142,12 +144,6 @@ def _migrate(metadata: MetadataStore, master_pid: int | None) -> None:
             # The master has died. Stop waiting, because this process's lock would block the next start.
             if master_pid not in (None, os.getppid()):
                 raise MetadataUnavailable("the server was stopped") from error
-
-
-def _refuse_weak_service(config: Config, master_pid: int | None) -> None:
-    """Call this once the database has answered. Only a server refuses it, so a restore or a rebuild does not."""
-    if master_pid is not None:
-        durability.require_none(durability.service_problems(config))
 
 
 def _warn_of_unread_sqlite(config: Config, metadata: MetadataStore) -> None:

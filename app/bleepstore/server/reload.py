@@ -7,11 +7,11 @@ the reason is logged and the workers keep the current configuration.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from logging import getLogger
-from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Any
 
 from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.config import Config
@@ -40,22 +40,8 @@ class Reloading:
     settings_of: Callable[[Config], dict[str, Any]]
 
 
-@runtime_checkable
-class _HasSettings(Protocol):
-    """A Gunicorn application that takes its settings from its `settings` attribute instead of a file.
-
-    `bleepstore serve` creates such an application (see run.py).
-    """
-
-    settings: Mapping[str, Any]
-
-
 def reload(
-    server: Any,
-    replace_workers: Callable[[], None],
-    reloading: Reloading,
-    at_startup: Config,
-    in_force: Config | None = None,
+    server: Any, replace_workers: Callable[[], None], reloading: Reloading, at_startup: Config, in_force: Config
 ) -> None:
     """Reload the configuration and replace the workers, or log why the new configuration is unusable.
 
@@ -68,8 +54,8 @@ def reload(
     from bleepstore.server.key_check import check_in_child
 
     try:
-        wanted = _with_former_key(in_force or at_startup, reloading.reread())
-        _check_credentials_remain(in_force or at_startup, wanted)
+        wanted = _with_former_key(in_force, reloading.reread())
+        _check_credentials_remain(in_force, wanted)
         config = _with_data_of(at_startup, wanted)
         if config.server.workers == 0:
             raise ConfigError("server.workers: a change to 0 needs a restart")
@@ -78,7 +64,7 @@ def reload(
         if config.server.tls.client_ca_file and grpc is not None and not grpc.is_secure:
             raise ConfigError("server.tls.client_ca_file: gRPC was started without TLS, so this needs a restart")
         application = create_front(config)
-        check_in_child(config, has_new_keys=config.encryption != (in_force or at_startup).encryption)
+        check_in_child(config, has_new_keys=config.encryption != in_force.encryption)
     except (ConfigError, OSError) as error:
         _log_rejected(str(error))
         return
@@ -87,7 +73,7 @@ def reload(
     kept = [each.path for each, used in zip(walk(wanted), walk(config), strict=True) if each.default != used.default]
     if kept:
         _log.warning("reload.needs_restart", extra={"settings": ",".join(kept)})
-    if isinstance(server.app, _HasSettings):  # otherwise Gunicorn rereads its configuration file
+    if hasattr(server.app, "settings"):  # as in run.py; otherwise Gunicorn rereads its configuration file
         server.app.settings = reloading.settings_of(config)
     before = front_of(server.app.wsgi())
     _put_in_force(server, application, before)

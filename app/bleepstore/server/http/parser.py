@@ -99,16 +99,11 @@ _KNOWN_MAX_BYTES = 1 << 20
 _known_names = sized_cache(_KNOWN_MAX_BYTES, lambda names: parsed_bytes(": ".join(names)))(HeaderNames.of)
 
 
-def parse_head(block: bytes, limits: WireLimits) -> RequestHead:
-    """Parse the request line and headers of a single request. See `HeadReader.read` for the input and the errors."""
-    return HeadReader(limits).read(block)
-
-
 def check_arriving(received: bytes, limits: WireLimits) -> None:
     """Reject a request whose headers are still arriving, if the data received so far is malformed or too long.
 
     Without this check, the server would wait until its timeout for the rest of a request that cannot become valid.
-    `received` does not yet contain the empty line that ends the headers. Raises the same errors as `parse_head`.
+    `received` does not yet contain the empty line that ends the headers. Raises the same errors as `HeadReader.read`.
     """
     end = received.find(b"\n")
     if end < 0:

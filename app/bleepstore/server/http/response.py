@@ -400,23 +400,6 @@ def _length(value: str) -> int:
     return int(value)
 
 
-class _DateCache:
-    """Caches the Date header for a second, because formatting it costs more than all the other headers together."""
-
-    def __init__(self) -> None:
-        self._second = -1
-        self._text = ""
-
-    def __call__(self, second: int) -> str:
-        if second != self._second:
-            self._text = dates.http_date(second * 1_000)
-            self._second = second
-        return self._text
-
-
-http_date = _DateCache()
-
-
 def render_head(request: RequestHead, response: S3Response, *, keeps_alive: bool) -> bytes | None:
     """Serialise the status line and headers of the pipeline's response, with the same result as `Response`.
 
@@ -442,7 +425,7 @@ def render_head(request: RequestHead, response: S3Response, *, keeps_alive: bool
 @lru_cache(maxsize=32)
 def _opening(status: str, second: int) -> str:
     """Return the status line and the Date and Server headers, with which every response begins."""
-    return f"HTTP/1.1 {status}\r\nDate: {http_date(second)}\r\nServer: {SERVER_NAME}"
+    return f"HTTP/1.1 {status}\r\nDate: {dates.http_date(second * 1_000)}\r\nServer: {SERVER_NAME}"
 
 
 _OPENING_LINES = 3

@@ -112,7 +112,7 @@ class Service:
             return True
         since_max_s = monotonic() - self.limits.evictable_after_ms / 1_000
         idle = [each for each in self._connections if each.idle_since is not None and each.idle_since <= since_max_s]
-        for connection in heapq.nsmallest(EVICTED_AT_ONCE, idle, key=_idle_since):
+        for connection in heapq.nsmallest(EVICTED_AT_ONCE, idle, key=lambda each: each.idle_since or 0.0):
             connection.give_up()
         return len(self._connections) < self.limits.connections_max
 
@@ -148,7 +148,3 @@ class Service:
 
 def _nothing(value: object) -> None:
     """Do nothing. The default for the `note_connections` and `note_rejected` callbacks of `Service`."""
-
-
-def _idle_since(connection: ManagedConnection) -> float:
-    return connection.idle_since or 0.0

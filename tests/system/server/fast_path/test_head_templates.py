@@ -18,7 +18,7 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.s3.fast_path import FastPath
 from bleepstore.server.http.head_template import MISMATCHES_MAX, SharedTemplates, TemplateMatcher
 from bleepstore.server.http.limits import WireLimits
-from bleepstore.server.http.parser import parse_head
+from bleepstore.server.http.parser import HeadReader
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, Signed, sign
 from tests.system.server.wire import Answer, Wire
@@ -49,7 +49,7 @@ def short_way(tmp_path_factory: pytest.TempPathFactory) -> FastPath:
 
 def learned(short_way: FastPath, request: Signed) -> TemplateMatcher:
     samples, block = TemplateMatcher(SharedTemplates()), request.head()[:-4]
-    head = parse_head(block, LIMITS)
+    head = HeadReader(LIMITS).read(block)
     routed = short_way.route(head.method, head.target, head.fields)
     assert routed is not None
     for _ in range(2):
@@ -62,7 +62,7 @@ def is_read_as_parsed(short_way: FastPath, samples: TemplateMatcher, block: byte
     found = samples.read(block)
     if found is None:
         return False
-    head = parse_head(block, LIMITS)
+    head = HeadReader(LIMITS).read(block)
     routed = short_way.route(head.method, head.target, head.fields)
     assert routed is not None
     assert found.routed is not None

@@ -6,14 +6,14 @@ import contextlib
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.server.http.limits import WireLimits
-from bleepstore.server.http.parser import RequestHead, parse_head
+from bleepstore.server.http.parser import HeadReader, RequestHead
 
 LIMITS = WireLimits()
 
 
 def outcome(block: bytes) -> RequestHead | None:
     with contextlib.suppress(S3Error):
-        return parse_head(block, LIMITS)
+        return HeadReader(LIMITS).read(block)
     return None
 
 

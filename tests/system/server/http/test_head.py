@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, strategies as st
 
 from bleepstore.domain.errors import S3Error
-from bleepstore.server.http.parser import check_arriving, method_and_path, parse_head
+from bleepstore.server.http.parser import HeadReader, check_arriving, method_and_path
 from tests.system.server.http.hostile_heads import HOSTILE_SECTIONS, LIMITS, outcome
 
 HEAD = (
@@ -53,7 +53,7 @@ def test_no_prefix_of_a_valid_head_is_rejected(cut: int) -> None:
 
 
 def test_valid_head_is_parsed() -> None:
-    head = parse_head(HEAD, LIMITS)
+    head = HeadReader(LIMITS).read(HEAD)
     assert (head.method, head.target, head.minor_version) == ("PUT", "/bucket/key?versionId=1", 1)
     assert (head.content_length, head.is_chunked) == (5, False)
     assert head.expects_continue

@@ -21,7 +21,7 @@ from bleepstore.server.http import receiver
 from bleepstore.server.http.body import BodyReader as BodyWire
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.next_tick import NextTick
-from bleepstore.server.http.parser import parse_head
+from bleepstore.server.http.parser import HeadReader
 from bleepstore.server.http.transport import Transport
 from tests.support.waiting import NEVER_S, eventually, takes_at_least
 from tests.system.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp, begin
@@ -131,7 +131,7 @@ def body_in_process(framing: bytes) -> Iterator[tuple[BodyWire, socket.socket]]:
     limits, (ours, theirs) = WireLimits(), socket.socketpair()
     with ours, theirs:
         ours.setblocking(False)
-        head = parse_head(b"PUT /x HTTP/1.1\r\nHost: localhost\r\n" + framing, limits)
+        head = HeadReader(limits).read(b"PUT /x HTTP/1.1\r\nHost: localhost\r\n" + framing)
         yield BodyWire(Transport(ours, NextTick(gevent.get_hub())), head, limits), theirs
 
 
