@@ -5,19 +5,9 @@ May import `domain` and `util`.
 
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.loading import load_config, load_with_sources
-from bleepstore.config.model import (
-    DEFAULT_SECRET_KEY,
-    Auth,
-    Config,
-    Metadata,
-    Observability,
-    Server,
-    ServerLimits,
-    Sqlite,
-    Storage,
-    Tls,
-    all_settings,
-)
+from bleepstore.config.model import Config, Metadata, Observability, Sqlite, Storage, all_settings
+from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY, Auth
+from bleepstore.config.sections.server import Server, ServerLimits, Tls
 from bleepstore.config.values.backends import Backend
 from bleepstore.config.values.users import User
 

@@ -7,8 +7,9 @@ from typing import NamedTuple
 
 from bleepstore.config.checks.general import MASK
 from bleepstore.config.kinds import walk, without_logins
-from bleepstore.config.model import DEFAULT_SECRET_KEY, Config, entry_settings
+from bleepstore.config.model import Config, entry_settings
 from bleepstore.config.paths.files import absolute
+from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY
 from bleepstore.config.values.backends import Backend
 from bleepstore.config.values.buckets import DefaultBucket
 from bleepstore.config.values.keys import MasterKey

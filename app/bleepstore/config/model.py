@@ -27,7 +27,7 @@ from bleepstore.config.kinds import (
     walk,
 )
 from bleepstore.config.paths.relative import DataPath, FilePath
-from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY as DEFAULT_SECRET_KEY, Auth as Auth  # noqa: PLC0414 - re-exported
+from bleepstore.config.sections.auth import Auth
 from bleepstore.config.sections.backup import Backup
 from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.sections.cluster import Cluster, Erasure
@@ -39,8 +39,6 @@ from bleepstore.config.sections.server import (
     PORT_MAX as PORT_MAX,  # noqa: PLC0414 - re-exported
     SECONDS_MAX,
     Server as Server,  # noqa: PLC0414 - re-exported
-    ServerLimits as ServerLimits,  # noqa: PLC0414 - re-exported
-    Tls as Tls,  # noqa: PLC0414 - re-exported
 )
 from bleepstore.config.sections.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
 from bleepstore.config.sections.tiered import Tiered
@@ -49,7 +47,7 @@ from bleepstore.config.values.addresses import (
     bind,
     token,
 )
-from bleepstore.config.values.backends import Backend, Backends, settings_of_entries
+from bleepstore.config.values.backends import Backend, Backends
 from bleepstore.config.values.keys import MasterKey, MasterKeyRing
 from bleepstore.config.values.origins import Origin, Origins
 from bleepstore.util.frozen import frozen_dataclass
@@ -59,6 +57,7 @@ ADMIN_PORT_DISTANCE = 2  # added to the S3 port if server.admin_bind is auto
 INLINE_MAX_BYTES = 131_072  # above this size, a file is cheaper than a database row
 GRACE_MAX_S = 30 * 86_400
 SIZE_MAX_BYTES = 1 << 50
+_OVERRIDABLE = ("garbage_grace_s", "reserve_bytes")  # top-level `storage` settings that a named backend may override
 
 
 @frozen_dataclass
@@ -108,7 +107,8 @@ def entry_settings() -> dict[str, Setting]:
 
     The keys are setting names without the "storage." prefix, such as "local.root_dir".
     """
-    return settings_of_entries(walk(Storage()))
+    allowed = (each for each in walk(Storage()) if "." in each.path or each.path in _OVERRIDABLE)
+    return {each.path: each for each in allowed if not each.path.startswith("erasure.")}
 
 
 @frozen_dataclass

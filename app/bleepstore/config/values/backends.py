@@ -10,7 +10,7 @@ backends:
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from typing import Final
 
 from bleepstore.config.kinds import Flag, Kind, Setting, Text, TextList, shown
@@ -28,7 +28,6 @@ _OWN_KINDS: Final[dict[str, Kind[object]]] = {
     "backend": Text(), "buckets": TextList(), "location": Text(), "default": Flag(), "storage_class": Text(),
 }  # fmt: skip
 _EXAMPLE: Final = '{"cold": {"backend": "local", "local": {"root_dir": "…"}}}'
-_COMMON: Final = ("garbage_grace_s", "reserve_bytes")  # top-level `storage` settings that an entry may override
 
 
 @frozen_dataclass
@@ -66,15 +65,6 @@ class Backends:
         entries = named_entries(value, "backends", BACKENDS_MAX, _EXAMPLE)
         kinds = {path: each.kind for path, each in self.settings().items()} | _OWN_KINDS
         return tuple(_backend(name, entry, kinds) for name, entry in entries.items())
-
-
-def settings_of_entries(storage: Iterable[Setting]) -> dict[str, Setting]:
-    """Return the `storage` settings that are allowed in an entry of `storage.backends`.
-
-    Each is keyed by its dotted name without the "storage." prefix, such as "aws.bucket".
-    """
-    allowed = (each for each in storage if "." in each.path or each.path in _COMMON)
-    return {each.path: each for each in allowed if not each.path.startswith("erasure.")}
 
 
 def _backend(name: str, entry: object, kinds: Kinds) -> Backend:
