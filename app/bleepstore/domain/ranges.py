@@ -20,10 +20,6 @@ class ByteRange(NamedTuple):
     start: int
     length: int
 
-    @property
-    def last(self) -> int:
-        return self.start + self.length - 1
-
     def content_range(self, size_bytes: int) -> str:
         return f"bytes {self.start}-{self.start + self.length - 1}/{size_bytes}"
 

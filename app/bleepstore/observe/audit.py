@@ -69,10 +69,9 @@ class AuditFile:
 
     def _is_same_file(self) -> bool:
         try:
-            at_path, opened = os.stat(self._path), os.fstat(self._fd)
+            return os.path.samestat(os.stat(self._path), os.fstat(self._fd))
         except FileNotFoundError:
             return False
-        return (at_path.st_dev, at_path.st_ino) == (opened.st_dev, opened.st_ino)
 
     def _log_error(self, error: OSError) -> None:
         now_s = self._monotonic()

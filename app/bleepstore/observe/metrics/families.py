@@ -93,7 +93,6 @@ S3_REJECTED = Family(
     "connection_limit (each time a full worker finds waiting connections), descriptors (no free file descriptor), "
     "too_slow (slow client), failed (no whole response could be produced), slow_down (503; also counted in other metrics)",
     labels=("reason",),
-    buckets=(),
     always=tuple((reason,) for reason in REASONS),
 )
 BYTES_RECEIVED = Family("bytes_received_total", "counter", "Bytes received in S3 request bodies")
@@ -108,7 +107,6 @@ BROKEN_RESPONSES = Family(
     help="Responses that were not sent to their end, by cause: server (it could not read or verify the data) or client (it "
     "left, or read too slowly)",
     labels=("by",),
-    buckets=(),
     always=(("server",), ("client",)),
 )
 OBJECT_SIZE = Family("object_size_bytes", "histogram", "Sizes of objects that were written", (), SIZE_BUCKETS_BYTES)
@@ -121,7 +119,7 @@ AUTH_DURATION = Family(
 AUTH_FAILURE_REASONS = ("unknown_key", "wrong_signature", "invalid_token", "expired", "wrong_time")
 AUTH_FAILURES = Family(
     name="auth_failures_total", kind="counter", help="Requests that failed authentication, regardless of the response",
-    labels=("reason",), buckets=(), always=tuple((reason,) for reason in AUTH_FAILURE_REASONS),
+    labels=("reason",), always=tuple((reason,) for reason in AUTH_FAILURE_REASONS),
 )  # fmt: skip
 LIMITS = ("user", "address", "failures", "transfer_memory")
 LIMITED_REQUESTS = Family(
@@ -130,7 +128,6 @@ LIMITED_REQUESTS = Family(
     help="Requests that got SlowDown from a limit: requests per user, requests per address, failures per address or the "
     "memory for transfers",
     labels=("limit",),
-    buckets=(),
     always=tuple((limit,) for limit in LIMITS),
 )
 IDENTITY_CHANGES = Family(
@@ -169,7 +166,7 @@ BACKEND_RETRIES = Family(
 )
 BACKGROUND_RUNS = Family(
     name="background_runs_total", kind="counter", help="Finished runs of background tasks, by outcome (ok or failed)",
-    labels=("task", "outcome"), buckets=(),
+    labels=("task", "outcome"),
     always=(("sweep", "ok"), ("sweep", "failed"), ("lifecycle", "ok"), ("lifecycle", "failed")),
 )  # fmt: skip
 BACKGROUND_ACTIONS = Family(

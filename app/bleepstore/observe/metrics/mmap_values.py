@@ -82,10 +82,6 @@ class MmapValues:
             self._offsets[key] = added, width
             return added
 
-    def count(self) -> int:
-        """Return the number of records."""
-        return len(self._offsets)
-
     def read(self) -> Iterator[tuple[Key, list[float]]]:
         """Yield the key and the values of each record.
 
