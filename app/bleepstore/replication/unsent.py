@@ -6,18 +6,16 @@ With replication in both directions, the other site's comparison would take such
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import runtime
+from bleepstore.config import Config
 from bleepstore.core.feed import descriptions
+from bleepstore.core.store import Store
 from bleepstore.domain.config.replication import DOCUMENT, consumer_name, rules_of
+from bleepstore.domain.types import Bucket
 from bleepstore.metadata.base import CHANGES_PAGE_MAX
 from bleepstore.replication.status import is_sent
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.core.store import Store
-    from bleepstore.domain.types import Bucket
 
 PAGES_MAX: Final = 20  # of the feed, for one question
 VERSIONS_MAX: Final = 10_000  # of one backlog

@@ -17,6 +17,7 @@ from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import LIFECYCLE, REPLICATION
+from bleepstore.domain.config.origins import State
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Removal
@@ -132,7 +133,6 @@ class Controls:
 
     def _is_indexing(self) -> bool:
         """Return whether a bucket's first scan has neither finished nor failed."""
-        from bleepstore.domain.config.origins import State
         from bleepstore.origins import status
 
         return any(

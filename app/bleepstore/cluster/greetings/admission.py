@@ -8,17 +8,14 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.cluster.greetings.hello import Hello
 from bleepstore.cluster.greetings.neighbours import Answers, Rejection, differences, greetings
 from bleepstore.cluster.membership.zones import require_all_or_none
 from bleepstore.cluster.node.state import NodeState, Refusal, Waiting, raft_id, replace_advice
 from bleepstore.cluster.recovery.continuation import are_related
-from bleepstore.storage.erasure.layout import Node
-
-if TYPE_CHECKING:
-    from bleepstore.storage.erasure.layout import Layout
+from bleepstore.storage.erasure.layout import Layout, Node
 
 OLDEST_RELEASE: Final = (0, 28)  # that may serve beside this one; see "Rules for releases" in specs/cluster.md
 REASONS_MAX: Final = 3  # a message explains at most this many nodes that do not answer

@@ -11,8 +11,9 @@ import hashlib
 import os
 import re
 from logging import getLogger
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError, Given
 from bleepstore.config.minio.options import NODE_DIRECTORY
 from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY, Auth
@@ -20,9 +21,6 @@ from bleepstore.config.sources.readers import DEFAULT
 from bleepstore.storage.erasure.disks.directory import IDENTITY
 from bleepstore.storage.peers.credentials import write_private
 from bleepstore.util import durable_files, file_modes
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 FILE: Final = f"{NODE_DIRECTORY}/cluster-secret"
 PUBLIC_PASSWORDS: Final = (DEFAULT_SECRET_KEY, "minioadmin")

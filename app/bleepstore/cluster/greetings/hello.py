@@ -15,17 +15,15 @@ import hmac
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import astuple, dataclass, field, fields
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from bleepstore.cluster.node.state import Refusal
+from bleepstore.config import Config
 from bleepstore.config.paths.description import describe_locations
 from bleepstore.storage.erasure.layout import Layout, Member, Node
 from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.credentials import derive_key
 from bleepstore.storage.peers.handshake import Identity
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 COLD_TIER: Final = "the cold tier"  # in `Hello.settings`
 HELLO_MAX_S: Final = 5.0

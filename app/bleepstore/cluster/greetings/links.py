@@ -11,9 +11,10 @@ import socket
 import time
 from collections.abc import Callable, Sequence
 from contextlib import closing
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from bleepstore.cluster.greetings import hello
+from bleepstore.config import Config
 from bleepstore.config.kinds import host_and_port
 from bleepstore.domain.errors import S3Error
 from bleepstore.managed_rqlite import http_address, raft_address
@@ -22,9 +23,6 @@ from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.errors import RemoteError
 from bleepstore.storage.peers.handshake import Identity
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 ROUTE: Final = "node.links"
 TEST_MAX_S: Final = 3.0

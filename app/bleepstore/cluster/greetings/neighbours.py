@@ -6,9 +6,10 @@ import socket
 import time
 from collections.abc import Callable, Collection, Mapping
 from logging import getLogger
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.cluster.greetings.hello import HELLO_MAX_S, Hello
+from bleepstore.config import Config
 from bleepstore.config.kinds import host_and_port
 from bleepstore.domain.errors import S3Error
 from bleepstore.managed_rqlite import joined
@@ -16,9 +17,6 @@ from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.errors import PeerRejected, RemoteError
 from bleepstore.storage.peers.handshake import Identity
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 ROUND_MAX_S: Final = 0.3  # how long `greet` waits; a later call returns any slower answer
 CLOCK_DIFFERENCE_MAX_S: Final = 5.0

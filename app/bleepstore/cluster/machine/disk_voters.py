@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from contextlib import closing, suppress
 from dataclasses import replace
 from logging import getLogger
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster.greetings import hello
@@ -22,6 +22,7 @@ from bleepstore.cluster.voters import rqlited, voter_reports
 from bleepstore.cluster.voters.joining import Joiner
 from bleepstore.cluster.voters.repair import CheckedProcess
 from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
+from bleepstore.config import Config
 from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.kinds import host_and_port
 from bleepstore.metadata.rqlite.connections import RaftMember
@@ -29,9 +30,6 @@ from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.handshake import Identity
 from bleepstore.storage.peers.server import PeerServer
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 MAJORITY: Final = VOTERS // 2 + 1
 DISK_MAX_S: Final = 15.0  # a disk that takes longer to sync a small file counts as lost

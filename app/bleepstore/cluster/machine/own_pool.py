@@ -7,15 +7,13 @@ shows that a pool exists, but not which.
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import Waiting
+from bleepstore.config import Config
 from bleepstore.managed_rqlite import SECRET_FILE
 from bleepstore.storage.erasure.pool import Pool
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 POOL_FILE: Final = "pool"
 UNKNOWN: Final = "unknown"

@@ -5,16 +5,14 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final, TypeVar
 
 from bleepstore.cluster.greetings import hello
 from bleepstore.cluster.node.state import Refusal, Waiting
+from bleepstore.config import Config
 from bleepstore.runtime.back_off import every, retry
 from bleepstore.storage.erasure.layout import Node
 from bleepstore.storage.peers.errors import PeerUnavailable
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 POLL_S: Final = 0.5
 ANSWER_WAIT_S: Final = 90.0  # Kubernetes caches an answer from DNS for 30 seconds, and may do so twice

@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster.greetings import admission, hello
@@ -20,6 +20,7 @@ from bleepstore.cluster.node.state import Refusal, Waiting, raft_id, replace_adv
 from bleepstore.cluster.status.cluster_view import NodeReport, Nodes
 from bleepstore.cluster.status.report import current_nodes
 from bleepstore.cluster.voters.voter_reports import NOT_RUNNING, Report
+from bleepstore.config import Config
 from bleepstore.healing import layout_changes, survey_state
 from bleepstore.healing.status import PoolStatus, pool_status
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
@@ -29,9 +30,6 @@ from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.layout import Layout, Member, Node
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.errors import PeerUnavailable
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 POLL_S: Final = 0.5
 LEADER_WAIT_S: Final = 60.0

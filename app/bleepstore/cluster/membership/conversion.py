@@ -21,13 +21,14 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import Refusal
 from bleepstore.cluster.status.cluster_view import rqlite_of
 from bleepstore.cluster.voters import rqlited, voter
+from bleepstore.config import Config
 from bleepstore.config.kinds import chosen
 from bleepstore.core.access_logs.spool import DIRECTORY_NAME as SPOOL
 from bleepstore.core.ownership import marker
@@ -43,9 +44,6 @@ from bleepstore.storage.erasure.layout import LAYOUT_FILE, Node
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.local import files
 from bleepstore.util import durable_files, file_modes
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 KEPT_SUFFIX: Final = ".converted"
 PIECE_BYTES: Final = 1 << 20

@@ -7,19 +7,17 @@ import secrets
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from logging import getLogger
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.cluster.greetings.hello import Hello
 from bleepstore.cluster.node.state import Refusal
 from bleepstore.cluster.node.url_checks import has_urls
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError, chosen
 from bleepstore.storage.erasure import codec, placement
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import PoolRefused
-
-if TYPE_CHECKING:
-    from bleepstore.cluster.greetings.hello import Hello
-    from bleepstore.config import Config
-    from bleepstore.storage.erasure.layout import Layout, Member, Node
+from bleepstore.storage.erasure.layout import Layout, Member, Node
 
 HALF: Final = Code(2, 2)  # survives two losses, as three copies do
 

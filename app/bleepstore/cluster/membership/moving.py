@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster.greetings import hello, neighbours
@@ -21,17 +21,15 @@ from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import Refusal, raft_id
 from bleepstore.cluster.voters import log_end
 from bleepstore.cluster.voters.log_end import LogEnd
+from bleepstore.config import Config
 from bleepstore.healing import layout_changes
+from bleepstore.metadata.base import MetadataStore
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.errors import PeerUnavailable
 from bleepstore.storage.peers.handshake import Identity
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.metadata.base import MetadataStore
 
 ANSWER_MAX_S: Final = 2 * hello.HELLO_MAX_S
 

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import Refusal
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
+from bleepstore.config import Config
 
 
 def own_state(config: Config) -> state.NodeState:

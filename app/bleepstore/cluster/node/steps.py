@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import asdict, replace
 from logging import getLogger
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster.greetings import admission, derived_secret, hello, links, master_keys, neighbours, record_format
@@ -27,6 +27,7 @@ from bleepstore.cluster.recovery import continuation
 from bleepstore.cluster.voters import log_end, rqlited
 from bleepstore.cluster.voters.gaps import Operation
 from bleepstore.cluster.voters.voter import Voter, set_aside
+from bleepstore.config import Config
 from bleepstore.domain.errors import S3Error
 from bleepstore.runtime.may_hang import Job
 from bleepstore.storage.erasure.disk import PoolRefused
@@ -39,9 +40,6 @@ from bleepstore.storage.peers.handshake import Identity
 from bleepstore.storage.peers.server import PeerServer
 from bleepstore.tiering.raft.read_check import last_error
 from bleepstore.version import __version__
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 TICK_RETRY_S: Final = 60.0
 ACCEPT_RESTORED: Final = "accept-restored"  # an operator creates this file after restoring *all* nodes

@@ -10,18 +10,16 @@ from __future__ import annotations
 
 import os
 from logging import getLogger
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.cluster.machine import own_pool
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import Refusal, Waiting
+from bleepstore.config import Config
 from bleepstore.config.checks.cluster import DISKS
 from bleepstore.config.minio.options import ARGUMENTS, NODE_DIRECTORY, VOLUMES
+from bleepstore.storage.erasure.layout import Layout
 from bleepstore.util import durable_files, file_modes
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.storage.erasure.layout import Layout
 
 _URLS: Final = (ARGUMENTS, VOLUMES)  # the sources of the settings that the URLs imply
 _UNPROTECTED: Final = "set --data-dir to a writable directory, or the node cannot tell unmounted drives from new ones"

@@ -17,18 +17,16 @@ import re
 from contextlib import suppress
 from logging import getLogger
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.cluster.machine import own_pool
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import Waiting
 from bleepstore.cluster.node.url_checks import has_urls
+from bleepstore.config import Config
 from bleepstore.config.minio.options import NODE_DIRECTORY
 from bleepstore.util import durable_files, file_modes
 from bleepstore.util.mounts import mount_of, mounts
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 FSTAB: Final = "/etc/fstab"
 HASH_CHARS: Final = 12

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster.greetings.hello import REFUSED
@@ -14,9 +13,7 @@ from bleepstore.cluster.recovery import continuation, flag as recovery_flag
 from bleepstore.cluster.recovery.lost_writes import Survivor
 from bleepstore.cluster.voters import rqlited, voter_space
 from bleepstore.cluster.voters.voter import check_stamp
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
+from bleepstore.config import Config
 
 
 def make_only_voter(config: Config) -> tuple[Survivor, list[str]]:

@@ -7,11 +7,12 @@ import os
 from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress
 from itertools import islice
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from bleepstore.cluster.node.state import RAFT_DIRECTORY, Waiting
 from bleepstore.cluster.voters import log_end, rqlite_files
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
+from bleepstore.config import Config
 from bleepstore.config.kinds import host_and_port
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import S3Error
@@ -21,9 +22,6 @@ from bleepstore.metadata.sql.garbage import UNREFERENCED
 from bleepstore.storage.erasure.disk import DiskUnavailable, is_full
 from bleepstore.storage.erasure.layout import SETS
 from bleepstore.storage.erasure.pool import Pool
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 BLOBS_MAX: Final = 200_000  # the store is down during the comparison, so fsck checks any further blobs
 

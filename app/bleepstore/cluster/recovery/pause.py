@@ -6,17 +6,15 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster.greetings import hello
 from bleepstore.cluster.node.state import Refusal
 from bleepstore.cluster.status.report import nodes_of
+from bleepstore.config import Config
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.runtime.may_hang import in_parallel
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 LEASE_S: Final = 60.0  # the nodes resume by themselves this long after the command was killed
 RENEW_EVERY_S: Final = 5.0

@@ -8,22 +8,20 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from bleepstore import managed_rqlite, runtime
 from bleepstore.cluster.greetings import hello
 from bleepstore.cluster.greetings.hello import Hello
 from bleepstore.cluster.node.state import raft_id
 from bleepstore.cluster.voters import build
+from bleepstore.config import Config
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.rqlite.admin import STATUS_MAX_S, RaftStats, RqliteAdmin
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.peers.errors import RemoteError
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 DOWN: Final = "down"
 ANSWER_MAX_S: Final = hello.HELLO_MAX_S + STATUS_MAX_S

@@ -5,10 +5,11 @@ A node first asks the others which cold tier they use, so that one wrong setting
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster.greetings import hello
+from bleepstore.config import Config
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
@@ -20,9 +21,6 @@ from bleepstore.tiering.raft import startup
 from bleepstore.tiering.startup import mark_empty_hot_tier
 from bleepstore.tiering.status import shared_problems
 from bleepstore.tiering.tier import Tier
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 _FENCED: Final = (
     "The cluster is read-only and heals nothing, because it does not own its cold tier. "

@@ -6,14 +6,12 @@ import math
 import time
 from collections.abc import Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from bleepstore import runtime
+from bleepstore.config import Config
+from bleepstore.metadata.base import MetadataStore
 from bleepstore.observe.singleflight import SingleFlight
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.metadata.base import MetadataStore
 
 KEEP_S: Final = 1.0
 

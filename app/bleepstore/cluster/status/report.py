@@ -13,7 +13,7 @@ from functools import lru_cache
 from operator import attrgetter
 from pathlib import Path
 from shlex import quote
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from bleepstore import runtime
 from bleepstore.cluster.greetings import hello
@@ -24,6 +24,7 @@ from bleepstore.cluster.node.state import Refusal, raft_id
 from bleepstore.cluster.node.url_checks import join_advice
 from bleepstore.cluster.status.cluster_view import DOWN, LAG_MAX_ENTRIES, Nodes, ask_nodes, rqlite_of
 from bleepstore.cluster.voters import build, voter_reports
+from bleepstore.config import Config
 from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.paths.description import describe_locations
 from bleepstore.config.paths.relative import METADATA_PATHS
@@ -41,9 +42,6 @@ from bleepstore.storage.erasure.layout import Layout
 from bleepstore.storage.erasure.placement import zone_shortfall
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.handshake import WRONG_SECRET
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 CLOCK_OFFSET_MAX_MS: Final = 5_000
 

@@ -13,15 +13,13 @@ response has the same framing. Source: cluster/proto/message.proto and cluster/c
 from __future__ import annotations
 
 import socket
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.cluster.voters.rqlite_api import REPLY_MAX_S
+from bleepstore.config import Config
 from bleepstore.config.kinds import host_and_port
 from bleepstore.managed_rqlite import USER, raft_address
 from bleepstore.storage.peers import credentials
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 ERROR_MAX_BYTES: Final = 200
 

@@ -16,19 +16,17 @@ import shutil
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import Waiting
 from bleepstore.cluster.voters import join_request, rqlite_files, rqlited, voter_space
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
+from bleepstore.config import Config
 from bleepstore.managed_rqlite import certificates, raft_address, with_port_offset
 from bleepstore.metadata import properties
 from bleepstore.storage.local import files
 from bleepstore.storage.peers import credentials
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 COPIES: Final = 2  # rqlited keeps a snapshot beside its database
 CATCH_UP_MAX_S: Final = 0.5  # a member has caught up if it reaches the leader's last commit within this time

@@ -20,13 +20,14 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster.greetings import hello
 from bleepstore.cluster.membership.zones import voters_of
 from bleepstore.cluster.voters import voter_space
 from bleepstore.cluster.voters.joining import ALONE, JOINING
+from bleepstore.config import Config
 from bleepstore.config.checks.cluster import VOTERS_MAX
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
@@ -35,9 +36,6 @@ from bleepstore.metadata.rqlite.admin import SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sql.operations import Statement
 from bleepstore.metadata.sql.remote import RemoteSqlStore
 from bleepstore.metadata.sqlite import rqlite_format
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 COPIES: Final = 3  # a voter's database, its snapshot, and the file that is about to replace one of them
 POLL_S: Final = 0.5

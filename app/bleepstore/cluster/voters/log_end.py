@@ -6,15 +6,13 @@ import os
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import NodeState, Refusal, Waiting, raft_id
 from bleepstore.cluster.voters import rqlited
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
+from bleepstore.config import Config
 
 OPEN_MAX_S: Final = 3_600.0  # rqlited first copies its database
 POLL_S: Final = 0.1

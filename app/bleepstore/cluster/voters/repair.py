@@ -8,7 +8,7 @@ import time
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from logging import getLogger
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import Waiting
@@ -18,11 +18,9 @@ from bleepstore.cluster.voters.gaps import GapCheck, Operation
 from bleepstore.cluster.voters.rqlited import SOURCE_LOG_ENTRIES, Process, has_log
 from bleepstore.cluster.voters.voter_reports import Remedy, Report
 from bleepstore.cluster.voters.voter_space import AMPLE_BYTES
+from bleepstore.config import Config
 from bleepstore.managed_rqlite import with_port_offset
 from bleepstore.util import voter_flags
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 FAILURES_MAX: Final = 4  # after this many exits in a row because of its files, a voter needs a new copy of the metadata
 REFUSAL_S: Final = 60.0  # a voter that needs the operator tries again after this time

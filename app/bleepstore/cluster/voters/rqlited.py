@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
 from logging import getLogger
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import Refusal, Waiting
@@ -20,6 +20,7 @@ from bleepstore.cluster.voters import build, hung_disk, rqlite_files
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
 from bleepstore.cluster.voters.rqlited_log import LogRelay
 from bleepstore.cluster.voters.voter_space import VoterSpace
+from bleepstore.config import Config
 from bleepstore.managed_rqlite import USER, certificates, http_address, raft_address
 from bleepstore.metadata.rqlite.connections import RaftMember
 from bleepstore.runtime.back_off import STABLE_S, BackOff
@@ -27,9 +28,6 @@ from bleepstore.runtime.lifetime import bound_to_caller
 from bleepstore.storage.peers import credentials
 from bleepstore.util.sqlite_files import has_bytes
 from bleepstore.util.syscalls import usable_cpus
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 MAJOR: Final = 8
 MINOR_MIN: Final = 43

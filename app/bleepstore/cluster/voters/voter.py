@@ -15,8 +15,9 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from logging import getLogger
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.cluster.greetings.hello import Hello
 from bleepstore.cluster.membership.zones import voters_of
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.idle import StepSkipper
@@ -26,16 +27,13 @@ from bleepstore.cluster.voters.gaps import Operation
 from bleepstore.cluster.voters.joining import Joiner
 from bleepstore.cluster.voters.repair import CheckedProcess
 from bleepstore.cluster.voters.voter_reports import Report
+from bleepstore.config import Config
 from bleepstore.managed_rqlite import raft_address
+from bleepstore.metadata.rqlite.connections import RaftMember
 from bleepstore.runtime.back_off import every, retry
 from bleepstore.storage.erasure.layout import Layout
 from bleepstore.storage.local import files
 from bleepstore.util import durable_files, file_modes
-
-if TYPE_CHECKING:
-    from bleepstore.cluster.greetings.hello import Hello
-    from bleepstore.config import Config
-    from bleepstore.metadata.rqlite.connections import RaftMember
 
 DISK_MAX_S: Final = 10.0
 SINGLE_START_MAX_S: Final = 60.0

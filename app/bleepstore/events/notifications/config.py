@@ -5,9 +5,10 @@ from __future__ import annotations
 import logging
 import uuid
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import runtime
+from bleepstore.config.values.targets import TargetSettings
 from bleepstore.core.feed import subscriptions
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
@@ -20,9 +21,6 @@ from bleepstore.domain.types import Bucket
 from bleepstore.events.notifications import records, targets
 from bleepstore.events.targets.base import Message, TargetError
 from bleepstore.events.targets.factory import build_target
-
-if TYPE_CHECKING:
-    from bleepstore.config.values.targets import TargetSettings
 
 VALIDATIONS_MAX: Final = 8  # at a time in one worker
 THREAD_WAIT_MAX_S: Final = 15.0

@@ -8,12 +8,10 @@ from __future__ import annotations
 import socket
 from contextlib import suppress
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore import runtime
-
-if TYPE_CHECKING:
-    from bleepstore.config.model import Server
+from bleepstore.config.model import Server
 
 _ALL_INTERFACES: Final = ("", "0.0.0.0", "::")  # noqa: S104 - nothing is bound here
 

@@ -11,17 +11,14 @@ import json
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from bleepstore.config.values.targets import parse_target
+from bleepstore.config import Config
+from bleepstore.config.values.targets import TargetSettings, parse_target
 from bleepstore.core.store import Store
 from bleepstore.domain.identity_errors import LimitExceeded
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata import properties
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.config.values.targets import TargetSettings
 
 TEXT_MAX_CHARS: Final = 100_000
 

@@ -9,23 +9,21 @@ from __future__ import annotations
 import logging
 from collections.abc import Sequence
 from itertools import takewhile
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config.sections.queue import Queue
 from bleepstore.config.values.queue_target import target_of
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed
 from bleepstore.core.feed.descriptions import position_offset, with_content
+from bleepstore.core.store import Store
+from bleepstore.domain.events import Event
 from bleepstore.events.queue import dead_letters, losses
 from bleepstore.events.queue.broker import Broker
 from bleepstore.events.queue.envelope import DELETIONS, Envelope, envelopes, source_of, type_of
 from bleepstore.events.targets.base import Refused, TargetError
 from bleepstore.metadata.base import CHANGES_PAGE_MAX
+from bleepstore.observe.metrics.feed import QueueMetrics
 from bleepstore.runtime import paced
-
-if TYPE_CHECKING:
-    from bleepstore.config.sections.queue import Queue
-    from bleepstore.core.store import Store
-    from bleepstore.domain.events import Event
-    from bleepstore.observe.metrics.feed import QueueMetrics
 
 ASYNC_LINGER_S: Final = 0.25
 SYNC_POLL_MAX_S: Final = 0.02
