@@ -37,6 +37,8 @@ SERVING: Final = "serving"
 PAUSED: Final = "paused"
 STOPPING: Final = "stopping"
 
+_ANY_NODE: Final = Identity()
+
 
 @dataclass(frozen=True, slots=True)
 class Hello:
@@ -120,12 +122,12 @@ def shared_settings(config: Config) -> dict[str, str]:
 
 def greet(config: Config, address: str) -> Hello:
     """Fetch a node's greeting. This changes nothing on the node. Raises: PeerUnavailable."""
-    return Hello.parse(_call(config, address, "node.hello", {}, HELLO_MAX_S))
+    return Hello.parse(call(config, address, "node.hello", {}, HELLO_MAX_S))
 
 
 def fetch_layout(config: Config, address: str) -> Layout:
     """Return a node's layout. Raises: PeerUnavailable, UnreadableLayout, Refusal if the node has none."""
-    return Layout.load(_call(config, address, "node.layout", {}, HELLO_MAX_S)["layout"].encode())
+    return Layout.load(call(config, address, "node.layout", {}, HELLO_MAX_S)["layout"].encode())
 
 
 def prepare(config: Config, address: str) -> tuple[Node, list[Member]]:
@@ -134,20 +136,23 @@ def prepare(config: Config, address: str) -> tuple[Node, list[Member]]:
     A node that is refused because of its data directory gets a new incarnation. Its disks keep their ids.
     Raises: PeerUnavailable; Refusal if the node is a member already, or if its settings differ from the cluster's.
     """
-    found = _call(config, address, "node.prepare", {}, PREPARE_MAX_S)
+    found = call(config, address, "node.prepare", {}, PREPARE_MAX_S)
     return Node(**found["node"]), [Member(**each) for each in found["disks"]]
 
 
 def pause(config: Config, address: str, seconds: float) -> None:
     """Stop a node's S3 server for `seconds`, and wait until it has exited. 0 ends a pause. Raises: PeerUnavailable."""
-    _call(config, address, "node.pause", {"seconds": seconds}, config.server.shutdown_timeout_s + PREPARE_MAX_S)
+    call(config, address, "node.pause", {"seconds": seconds}, config.server.shutdown_timeout_s + PREPARE_MAX_S)
 
 
 def available_bytes(config: Config, address: str) -> int:
     """Return how much disk space a node has for its metadata. Raises: PeerUnavailable."""
-    return int(_call(config, address, "node.room", {}, HELLO_MAX_S)["bytes"])
+    return int(call(config, address, "node.room", {}, HELLO_MAX_S)["bytes"])
 
 
-def _call(config: Config, address: str, route: str, payload: dict[str, Any], timeout_s: float) -> dict[str, Any]:
-    with closing(Peer(config, address, lambda: Identity(config.cluster.node_id))) as peer:
+def call(
+    config: Config, address: str, route: str, payload: dict[str, Any], timeout_s: float, expected: Identity = _ANY_NODE
+) -> dict[str, Any]:
+    """Call a supervisor's route on a new connection. Raises: Refusal, and the errors of `Peer.call`."""
+    with closing(Peer(config, address, lambda: Identity(config.cluster.node_id), expected)) as peer:
         return peer.call(route, payload, timeout_s, errors=(Refusal,))

@@ -10,7 +10,6 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Callable, Sequence
-from contextlib import closing
 from typing import Any, Final
 
 from bleepstore.cluster.greetings import hello
@@ -20,9 +19,7 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.managed_rqlite import http_address, raft_address
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.layout import Layout, Node
-from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.errors import RemoteError
-from bleepstore.storage.peers.handshake import Identity
 
 ROUTE: Final = "node.links"
 TEST_MAX_S: Final = 3.0
@@ -35,8 +32,7 @@ def broken_links(config: Config, nodes: Sequence[Node]) -> list[str]:
     def ask(node: Node) -> list[str]:
         others = [each.id for each in nodes if each != node]
         try:
-            with closing(Peer(config, node.address, lambda: Identity(config.cluster.node_id))) as peer:
-                broken = peer.call(ROUTE, {"nodes": others}, 2 * TEST_MAX_S)["broken"]
+            broken = hello.call(config, node.address, ROUTE, {"nodes": others}, 2 * TEST_MAX_S)["broken"]
         except (S3Error, RemoteError) as error:
             return [f"{node.id} has not tested its links: {error}"]
         return [f"{node.id} cannot reach {other}: {reason}" for other, reason in broken.items()]

@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
-from functools import partial
 from typing import Any, Final
 
 from bleepstore import managed_rqlite
@@ -27,7 +26,6 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.erasure.pool import Pool
-from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.errors import PeerUnavailable
 from bleepstore.storage.peers.handshake import Identity
 
@@ -140,6 +138,4 @@ def _require_no_original(config: Config, layout: Layout, found: Sequence[Hello])
 
 
 def _call(config: Config, node: Node, route: str, fields: dict[str, Any]) -> dict[str, Any]:
-    own, expected = partial(Identity, config.cluster.node_id), Identity(node.id, node.incarnation)
-    with closing(Peer(config, node.address, own, expected)) as peer:
-        return peer.call(route, fields, log_end.OPEN_MAX_S, errors=(Refusal,))
+    return hello.call(config, node.address, route, fields, log_end.OPEN_MAX_S, Identity(node.id, node.incarnation))
