@@ -16,17 +16,16 @@ import shutil
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
-from typing import Final, NamedTuple
+from typing import Final
 
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.state import Waiting
 from bleepstore.cluster.voters import join_request, rqlite_files, rqlited, voter_space
-from bleepstore.cluster.voters.rqlite_api import RqliteApi
+from bleepstore.cluster.voters.rqlite_api import Position, RqliteApi
 from bleepstore.config import Config
-from bleepstore.managed_rqlite import certificates, raft_address, with_port_offset
+from bleepstore.managed_rqlite import raft_address, with_port_offset
 from bleepstore.metadata import properties
 from bleepstore.storage.local import files
-from bleepstore.storage.peers import credentials
 
 COPIES: Final = 2  # rqlited keeps a snapshot beside its database
 CATCH_UP_MAX_S: Final = 0.5  # a member has caught up if it reaches the leader's last commit within this time
@@ -49,6 +48,7 @@ class Joiner:
 
     def __init__(self, config: Config, process: rqlited.Process) -> None:
         self._config = config
+        self._api_at = process.api_at
         self._directory = process.directory
         self._address = process.address
         self._marker = os.path.join(process.directory, PROMOTING)
@@ -114,23 +114,23 @@ class Joiner:
             files.unlink(self._marker)
             self._is_finished = True
 
-    def _rejoin(self, leader: _Api, raft_id: str, *, is_voter: bool) -> None:
+    def _rejoin(self, leader: RqliteApi, raft_id: str, *, is_voter: bool) -> None:
         self._is_finished = False
         state.write(self._marker, b"")
         leader.remove(raft_id)
         join_request.add_member(self._config, leader.address, raft_id, self._address, is_voter=is_voter)
 
     def _lists_itself(self, raft_id: str, *, is_voter: bool) -> bool:
-        with closing(_Api(self._config, self._address)) as api:
+        with closing(self._api_at(self._address)) as api:
             return any((each.id, each.is_voter) == (raft_id, is_voter) for each in api.members())
 
-    def _progress(self, target: _Position) -> str:
+    def _progress(self, target: Position) -> str:
         """Return how far the member is from `target`, or "" if it has caught up."""
         for activity, pattern in _TRANSFERS.items():
             if done_bytes := rqlite_files.size_bytes(self._directory, pattern):
                 return f"{activity} the metadata: {done_bytes >> 20} of {target.database_bytes >> 20} MiB"
         until_s = time.monotonic() + CATCH_UP_MAX_S
-        with suppress(OSError), closing(_Api(self._config, self._address)) as api:
+        with suppress(OSError), closing(self._api_at(self._address)) as api:
             # A single entry can load a whole database, so the member must have applied every entry.
             while (own := api.position()).applied_index < target.commit_index or own.pending > PENDING_MAX:
                 if time.monotonic() > until_s:
@@ -141,13 +141,13 @@ class Joiner:
         return "waiting for rqlite to open its database"
 
     @contextmanager
-    def _leader(self, guide: str) -> Iterator[_Api]:
+    def _leader(self, guide: str) -> Iterator[RqliteApi]:
         try:
-            with closing(_Api(self._config, guide)) as api:
+            with closing(self._api_at(guide)) as api:
                 address = next((each.address for each in api.members() if each.is_leader), "")
             if not address:
                 raise Waiting("waiting for rqlite to elect a leader")
-            with closing(_Api(self._config, with_port_offset(address, -2))) as leader:
+            with closing(self._api_at(with_port_offset(address, -2))) as leader:
                 yield leader
         except OSError as error:
             raise Waiting(f"waiting to join Raft through {guide}: {error}") from error
@@ -159,29 +159,7 @@ def room_bytes(directory: str) -> int:
     return shutil.disk_usage(existing).free + rqlite_files.size_bytes(directory, *_DATABASES)
 
 
-class _Position(NamedTuple):
-    commit_index: int
-    applied_index: int  # the last entry that Raft has passed on
-    pending: int
-    database_index: int  # the last entry that SQLite has; changes of the members never get there
-    database_bytes: int
-
-
-class _Api(RqliteApi):
-    def __init__(self, config: Config, address: str) -> None:
-        super().__init__(address, certificates(config).ca, credentials.password(config.cluster.secret))
-        self.address = address
-
-    def position(self) -> _Position:
-        store = self.status()
-        try:
-            commit, applied, pending = (store["raft"][key] for key in ("commit_index", "applied_index", "fsm_pending"))
-            return _Position(commit, applied, pending, store["fsm_index"], store["sqlite3"]["db_size"])
-        except (KeyError, TypeError):
-            raise OSError("rqlite has not opened its database yet") from None
-
-
-def _restore_step(leader: _Api) -> str:
+def _restore_step(leader: RqliteApi) -> str:
     """Return the step of an unfinished restore, or "". Raises: Waiting if no node may join."""
     (rows,) = leader.query([[_NOTE, properties.LOADING.name]])
     if rows == [[ALONE]]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from bleepstore.managed_rqlite import USER, http_url
 from bleepstore.metadata.rqlite.connections import (
@@ -21,10 +21,19 @@ REPLY_MAX_S: Final = 5.0
 _MEMBERS: Final = "/nodes?ver=2&nonvoters&timeout=500ms"
 
 
+class Position(NamedTuple):
+    commit_index: int
+    applied_index: int  # the last entry that Raft has passed on
+    pending: int
+    database_index: int  # the last entry that SQLite has; changes of the members never get there
+    database_bytes: int
+
+
 class RqliteApi:
     """Calls rqlite on the node with the given address. Not thread-safe. The methods raise OSError."""
 
     def __init__(self, address: str, ca_file: str, password: str) -> None:
+        self.address = address
         self.errors = ""  # the messages of the statements that failed in the last query
         self._url = http_url(address)
         self._dialer = Dialer(USER, password, ca_file, SERVER_NAME)
@@ -40,6 +49,14 @@ class RqliteApi:
             return json.loads(self._request("GET", "/status"))["store"]
         except (ValueError, KeyError, TypeError) as error:
             raise OSError("rqlite's status is malformed") from error
+
+    def position(self) -> Position:
+        store = self.status()
+        try:
+            commit, applied, pending = (store["raft"][key] for key in ("commit_index", "applied_index", "fsm_pending"))
+            return Position(commit, applied, pending, store["fsm_index"], store["sqlite3"]["db_size"])
+        except (KeyError, TypeError):
+            raise OSError("rqlite has not opened its database yet") from None
 
     def query(self, statements: Sequence[Sequence[str]]) -> list[list[Any]]:
         """Return the rows of each statement in this node's own database. A statement that fails has no rows."""
