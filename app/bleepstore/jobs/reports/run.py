@@ -6,14 +6,17 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from bleepstore.core import iterate, lookup
+from bleepstore.core.buckets import object_lock
+from bleepstore.core.encryption.selection import choose_encryption
 from bleepstore.core.iterate import PAGE_ROWS
-from bleepstore.core.objects.write import Stored, delete_object
+from bleepstore.core.objects.write import NewObject, Stored, delete_object, put_object
 from bleepstore.core.store import Store
 from bleepstore.domain.config.reports import Configuration, Kind
 from bleepstore.domain.errors import NoSuchKey, S3Error
-from bleepstore.domain.types import Bucket, ListQuery, Version, VersionQuery
+from bleepstore.domain.names import check_key
+from bleepstore.domain.payload import BytesPayload
+from bleepstore.domain.types import Attributes, Bucket, ListQuery, Version, VersionQuery
 from bleepstore.jobs.reports import configurations, destinations
-from bleepstore.jobs.reports.report_objects import write_report
 
 
 class Withdrawn(Exception):
@@ -62,10 +65,26 @@ class Run:
         return destinations.bucket_for(self.store, source, self.destination)
 
     def write(self, key: str, data: bytes, content_type: str) -> Stored:
-        """Store one object of the report. Raises: the errors of `destination_bucket` and `write_report`."""
-        bucket, encryption = self.destination_bucket(), destinations.encryption_for(self.destination)
-        writer = self.configuration.writer
-        return write_report(self.store, bucket, key, data, content_type, encryption=encryption, writer=writer)
+        """Store one object of the report, as a private object of the destination bucket's owner.
+
+        The bucket's default retention and quota apply, and so does its default encryption unless the configuration
+        names another. The write also counts against the quota of the configuration's writer.
+        Raises: KeyTooLongError, AccessDenied (the bucket blocks the encryption), and any error of `destination_bucket`,
+        `Keys.make` or `put_object`.
+        """
+        bucket, writer = self.destination_bucket(), self.configuration.writer
+        check_key(key)
+        spec = choose_encryption(self.store, bucket, destinations.encryption_for(self.destination))
+        new = NewObject(
+            bucket.name,
+            key,
+            bucket.owner_id,
+            Attributes(headers=(("Content-Type", content_type),)),
+            object_lock=object_lock.configuration(bucket),
+            data_key=None if spec is None else self.store.keys.make(spec),
+            writer=None if writer == bucket.owner_id else writer,
+        )
+        return put_object(self.store, new, BytesPayload(data), None, bucket)
 
     def require_present(self, key: str) -> None:
         """Check that an object that this run has written still exists (I14). Raises: NoSuchKey."""
