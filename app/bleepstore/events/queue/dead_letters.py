@@ -15,6 +15,7 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
+from bleepstore.core.iterate import identities_of
 from bleepstore.events.queue import CONSUMER as QUEUE
 from bleepstore.metadata.base import MetadataStore, attempts_at
 from bleepstore.metadata.features.identities import IdentityEdit
@@ -39,7 +40,7 @@ class DeadLetter(NamedTuple):
 
 def counts(metadata: MetadataStore) -> dict[str, int]:
     """Return the number of dead letters of each consumer that has any."""
-    found = _records(metadata, _COUNTS, "")
+    found = identities_of(metadata, _COUNTS, PAGE)
     return {QUEUE if name == _QUEUE_COUNT else name: int(text) for name, text in found if int(text)}
 
 
@@ -50,7 +51,8 @@ def find(metadata: MetadataStore, position: int, consumer: str = QUEUE) -> DeadL
 
 def after(metadata: MetadataStore, position: int, consumer: str = QUEUE) -> Iterator[DeadLetter]:
     """Yield the dead letters after a position, oldest first."""
-    return (DeadLetter(**json.loads(text)) for _, text in _records(metadata, _kind(consumer), _name(position)))
+    found = identities_of(metadata, _kind(consumer), PAGE, _name(position))
+    return (DeadLetter(**json.loads(text)) for _, text in found)
 
 
 def add(metadata: MetadataStore, letter: DeadLetter, consumer: str = QUEUE) -> bool:
@@ -61,12 +63,6 @@ def add(metadata: MetadataStore, letter: DeadLetter, consumer: str = QUEUE) -> b
 
 def remove(metadata: MetadataStore, position: int, consumer: str = QUEUE) -> None:
     _change(metadata, consumer, position, None)
-
-
-def _records(metadata: MetadataStore, kind: str, name: str) -> Iterator[tuple[str, str]]:
-    while page := metadata.identities(kind, name, PAGE):
-        yield from page
-        name = page[-1][0]
 
 
 def _change(metadata: MetadataStore, consumer: str, position: int, text: str | None) -> bool:
