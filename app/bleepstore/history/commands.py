@@ -27,8 +27,7 @@ from bleepstore.s3.request import S3Request
 def submit(request: S3Request, order: Order) -> Job:
     """Start a job for the request's caller, or return their identical job that is running. Raises: S3Error."""
     store = request.store
-    metadata = request.store.metadata
-    bucket = metadata.bucket(order.bucket)
+    bucket = store.metadata.bucket(order.bucket)
     action = "admin:RewindBucket" if order.kind is Kind.REWIND else "admin:ForkBucket"
     job = Job(secrets.token_hex(8), order, Caller.of(request, int(time.time()), action), bucket.id, store.now_ms())
     if running := jobs.running_like(store, job):

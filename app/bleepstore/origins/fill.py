@@ -96,10 +96,8 @@ class CopyPass:
         try:
             retry(partial(copy_in, store, version), SlowDown, PAUSES_S)
         except (ObjectChanged, Unreadable, DamagedData, EntityTooLarge) as error:
-            if not is_uncopied(store, version):
-                return 0
             is_left_to_scan = round_.attachment.is_scanned and isinstance(error, ObjectChanged)
-            if not is_left_to_scan:
+            if is_uncopied(store, version) and not is_left_to_scan:
                 status.report_unreadable(store, round_.bucket, version.key, error)
             return 0
         except OriginUnavailable as error:  # a bad sector looks like an outage

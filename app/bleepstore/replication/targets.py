@@ -134,8 +134,8 @@ def remove(store: Store, name: str, target_name: str) -> None:
     """Remove a target of the bucket `name`. Raises: NoSuchBucket, NoSuchTarget, InvalidRequest (a rule uses it)."""
 
     def without(bucket: Bucket) -> dict[str, Target]:
-        target, text = find(bucket, target_name), bucket.documents.get(replication.DOCUMENT)
-        for rule in () if text is None else replication.load(text).rules:
+        target = find(bucket, target_name)
+        for rule in replication.rules_of(bucket).rules:
             if rule.destination.id == target.id:
                 raise InvalidRequest(f"The replication rule {shown(rule.id)} uses this target. Remove the rule first.")
         return {each.id: each for each in of_bucket(bucket).values() if each != target}

@@ -58,14 +58,11 @@ class Plan:
             texts = literal(json.dumps([row[index][1] for row in rows]))
             columns.append(f"unnest(json_extract_string({texts}, '$[*]'))::{type_} AS s{index}")
         totals = ", ".join(f"{each.combine}(s{index}) AS t{index}" for index, each in enumerate(self._subtotals))
-        return f"SELECT {self._record} FROM (SELECT {totals} FROM (SELECT {', '.join(columns)})) {_limit(limit)}"
+        limiting = "" if limit is None else f"LIMIT {limit}"
+        return f"SELECT {self._record} FROM (SELECT {totals} FROM (SELECT {', '.join(columns)})) {limiting}"
 
 
 Planner = Callable[[Table], Plan]
-
-
-def _limit(limit: int | None) -> str:
-    return "" if limit is None else f"LIMIT {limit}"
 
 
 def _selects_all(statement: Statement) -> bool:
