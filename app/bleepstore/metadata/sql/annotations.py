@@ -26,7 +26,7 @@ from bleepstore.metadata.sql import params
 from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.listing import AFTER_ALL_KEYS, successor
-from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
+from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan, unplanned
 from bleepstore.metadata.sql.objects import publish_of, read_only_check
 from bleepstore.metadata.sql.writing import SqlWrites, published_by
 
@@ -144,24 +144,18 @@ SELECT sequence, CASE WHEN sequence < 0 THEN sequence > :staged
     ELSE NOT EXISTS (SELECT 1 FROM versions WHERE versions.sequence = annotated.sequence) END
 FROM annotated WHERE sequence IS NOT NULL
 """  # noqa: S608 - constants
-DROP_ANNOTATIONS: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            f"""
-            DELETE FROM annotations WHERE (sequence, name) IN (
-                SELECT sequence, name FROM (
-                    SELECT sequence, name, sum(size_bytes) OVER (ORDER BY sequence, name) - size_bytes AS before
-                    FROM (
-                        SELECT sequence, name, size_bytes FROM json_each(:gone) AS gone
-                        JOIN annotations ON sequence = gone.value LIMIT {DROPPED_ROWS_MAX}
-                    )
-                ) WHERE before < {DROPPED_BYTES_MAX}
+DROP_ANNOTATIONS: Final = unplanned(
+    f"""
+    DELETE FROM annotations WHERE (sequence, name) IN (
+        SELECT sequence, name FROM (
+            SELECT sequence, name, sum(size_bytes) OVER (ORDER BY sequence, name) - size_bytes AS before
+            FROM (
+                SELECT sequence, name, size_bytes FROM json_each(:gone) AS gone
+                JOIN annotations ON sequence = gone.value LIMIT {DROPPED_ROWS_MAX}
             )
-            """  # noqa: S608 - constants
-        ),
-    ),
+        ) WHERE before < {DROPPED_BYTES_MAX}
+    )
+    """,  # noqa: S608 - constants
 )
 
 

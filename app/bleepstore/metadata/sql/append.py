@@ -11,15 +11,13 @@ from typing import Final
 from bleepstore.domain import encryption, object_lock
 from bleepstore.domain.appends import Append
 from bleepstore.metadata.sql import params, rows
-from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
+from bleepstore.metadata.sql.mutation import Mutation, Step, plan
 from bleepstore.metadata.sql.objects import (
     CONDITION,
     DROP_DOOMED,
-    FOUND,
+    FOUND_FOR_PUBLISH,
     MODIFIED_MS,
-    NEWEST,
     PUBLISHED_BEFORE,
-    earlier_attempt,
     protected,
     read_only_check,
 )
@@ -35,7 +33,7 @@ _ATTRIBUTES: Final = rows.with_replication("source.attributes", ":replication")
 APPEND: Final = Mutation(
     "publish",
     plan(
-        f"SELECT {FOUND}, {earlier_attempt(':version_id')} AS same_id FROM {BUCKET} {NEWEST}",  # noqa: S608 - constants
+        FOUND_FOR_PUBLISH,
         rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
             {read_only_check()}

@@ -7,31 +7,21 @@ from __future__ import annotations
 
 from typing import Final
 
-from bleepstore.metadata.sql.mutation import Mutation, Step
+from bleepstore.metadata.sql.mutation import unplanned
 
 TRIM_ROWS_MAX: Final = 1_000  # change log rows deleted per transaction
 
 # A new consumer starts after everything that was committed before its registration.
-REGISTER: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            """
-            INSERT INTO consumers (name, sequence) SELECT :name, sequence FROM plan WHERE TRUE
-            ON CONFLICT (name) DO NOTHING
-            """
-        ),
-    ),
+REGISTER: Final = unplanned(
+    """
+    INSERT INTO consumers (name, sequence) SELECT :name, sequence FROM plan WHERE TRUE
+    ON CONFLICT (name) DO NOTHING
+    """,
     result="SELECT sequence FROM consumers WHERE name = :name",
     grows=True,
 )
-UNREGISTER: Final = Mutation("", None, (Step("DELETE FROM consumers WHERE name = :name"),))
-ACKNOWLEDGE: Final = Mutation(
-    "",
-    None,
-    (Step("UPDATE consumers SET sequence = :sequence WHERE name = :name AND sequence < :sequence"),),
-)
+UNREGISTER: Final = unplanned("DELETE FROM consumers WHERE name = :name")
+ACKNOWLEDGE: Final = unplanned("UPDATE consumers SET sequence = :sequence WHERE name = :name AND sequence < :sequence")
 
 READ_CHANGES: Final = """
 SELECT sequence, op_id, kind, bucket, key, version_id, committed_ms FROM changes
@@ -57,18 +47,12 @@ DELETE FROM changes WHERE sequence IN
 
 # Acquires or renews a lease. Anyone may take over an expired lease, so renewing with a TTL of 0 releases it. A lease
 # with more than twice the TTL remaining must have been written with a wrong clock, and may also be taken over.
-LEASE: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            """
-            INSERT INTO leases (name, holder, expires_ms) VALUES (:name, :holder, :expires_ms)
-            ON CONFLICT (name) DO UPDATE SET holder = excluded.holder, expires_ms = excluded.expires_ms
-            WHERE leases.holder = excluded.holder OR leases.expires_ms <= :now_ms
-                OR (:expires_ms > :now_ms AND leases.expires_ms - :expires_ms > :expires_ms - :now_ms)
-            """
-        ),
-    ),
+LEASE: Final = unplanned(
+    """
+    INSERT INTO leases (name, holder, expires_ms) VALUES (:name, :holder, :expires_ms)
+    ON CONFLICT (name) DO UPDATE SET holder = excluded.holder, expires_ms = excluded.expires_ms
+    WHERE leases.holder = excluded.holder OR leases.expires_ms <= :now_ms
+        OR (:expires_ms > :now_ms AND leases.expires_ms - :expires_ms > :expires_ms - :now_ms)
+    """,
     result="SELECT 1 FROM leases WHERE name = :name AND holder = :holder",
 )

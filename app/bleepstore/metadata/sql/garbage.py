@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from bleepstore.metadata.sql.mutation import Mutation, Step
+from bleepstore.metadata.sql.mutation import unplanned
 
 READ_GARBAGE: Final = """
 SELECT id, kind, ref, created_ms FROM garbage WHERE created_ms < :before_ms ORDER BY created_ms, id LIMIT :limit
@@ -36,22 +36,14 @@ _YOUNGER: Final = """
         ORDER BY younger.id DESC LIMIT 1) IS NOT NULL
 """
 
-CONDEMN_BLOB: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            f"""
-            DELETE FROM garbage WHERE id = :id AND (
-                EXISTS (SELECT 1 FROM versions WHERE versions.blob = garbage.ref)
-                OR EXISTS (SELECT 1 FROM parts WHERE parts.blob = garbage.ref)
-                OR {_YOUNGER})
-            """  # noqa: S608 - constants
-        ),
-        Step(
-            f"INSERT INTO condemned (blob, condemned_ms) SELECT ref, :now_ms FROM garbage WHERE id = :id {_CONDEMN}"  # noqa: S608
-        ),
-    ),
+CONDEMN_BLOB: Final = unplanned(
+    f"""
+    DELETE FROM garbage WHERE id = :id AND (
+        EXISTS (SELECT 1 FROM versions WHERE versions.blob = garbage.ref)
+        OR EXISTS (SELECT 1 FROM parts WHERE parts.blob = garbage.ref)
+        OR {_YOUNGER})
+    """,  # noqa: S608 - constants
+    f"INSERT INTO condemned (blob, condemned_ms) SELECT ref, :now_ms FROM garbage WHERE id = :id {_CONDEMN}",  # noqa: S608
     result="SELECT ref FROM garbage WHERE id = :id",
     frees=True,
 )
@@ -63,88 +55,62 @@ _STILL_GARBAGE: Final = "EXISTS (SELECT 1 FROM garbage WHERE id = :id)"
 _CONDEMN_PARTS: Final = (
     # If another row refers to a part's blob, delete the part row without condemning the blob. If several parts in this
     # batch share a blob, keep only the last part row, through which the next step condemns the blob.
-    Step(
-        f"""
-        DELETE FROM parts WHERE upload_id = :upload_id AND {_NUMBERS} AND {_STILL_GARBAGE} AND (
-            EXISTS (SELECT 1 FROM versions WHERE versions.blob = parts.blob)
-            OR EXISTS (SELECT 1 FROM garbage WHERE ref = parts.blob AND kind = 'blob')
-            OR EXISTS (SELECT 1 FROM parts AS other WHERE other.blob = parts.blob AND (
-                other.upload_id <> parts.upload_id OR other.number > parts.number
-                OR other.number NOT IN (SELECT value FROM json_each(:numbers)))))
-        """  # noqa: S608 - constants
-    ),
-    Step(
-        f"""
-        INSERT INTO condemned (blob, condemned_ms) SELECT DISTINCT blob, :now_ms FROM parts
-        WHERE upload_id = :upload_id AND {_NUMBERS} AND {_STILL_GARBAGE} {_CONDEMN}
-        """  # noqa: S608 - constants
-    ),
+    f"""
+    DELETE FROM parts WHERE upload_id = :upload_id AND {_NUMBERS} AND {_STILL_GARBAGE} AND (
+        EXISTS (SELECT 1 FROM versions WHERE versions.blob = parts.blob)
+        OR EXISTS (SELECT 1 FROM garbage WHERE ref = parts.blob AND kind = 'blob')
+        OR EXISTS (SELECT 1 FROM parts AS other WHERE other.blob = parts.blob AND (
+            other.upload_id <> parts.upload_id OR other.number > parts.number
+            OR other.number NOT IN (SELECT value FROM json_each(:numbers)))))
+    """,  # noqa: S608 - constants
+    f"""
+    INSERT INTO condemned (blob, condemned_ms) SELECT DISTINCT blob, :now_ms FROM parts
+    WHERE upload_id = :upload_id AND {_NUMBERS} AND {_STILL_GARBAGE} {_CONDEMN}
+    """,  # noqa: S608 - constants
 )
 _CONDEMNED_PARTS: Final = f"""
 SELECT DISTINCT blob FROM parts WHERE upload_id = :upload_id AND {_NUMBERS} AND {_STILL_GARBAGE} ORDER BY number
 """  # noqa: S608 - constants
 
-CONDEMN_MANIFEST: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            f"""
-            DELETE FROM garbage WHERE id = :id AND (
-                EXISTS (SELECT 1 FROM versions WHERE versions.upload_id = garbage.ref) OR {_YOUNGER})
-            """  # noqa: S608 - constants
-        ),
-        # Once the upload is condemned, no publish accepts its manifest.
-        Step(f"UPDATE uploads SET state = 'condemned' WHERE upload_id = :upload_id AND {_STILL_GARBAGE}"),  # noqa: S608
-        *_CONDEMN_PARTS,
-        Step(
-            """
-            DELETE FROM uploads WHERE upload_id = :upload_id AND state = 'condemned'
-            AND NOT EXISTS (SELECT 1 FROM parts WHERE parts.upload_id = :upload_id)
-            """
-        ),
-        Step(
-            """
-            DELETE FROM garbage WHERE id = :id
-            AND NOT EXISTS (SELECT 1 FROM uploads WHERE upload_id = :upload_id)
-            """
-        ),
-    ),
+CONDEMN_MANIFEST: Final = unplanned(
+    f"""
+    DELETE FROM garbage WHERE id = :id AND (
+        EXISTS (SELECT 1 FROM versions WHERE versions.upload_id = garbage.ref) OR {_YOUNGER})
+    """,  # noqa: S608 - constants
+    # Once the upload is condemned, no publish accepts its manifest.
+    f"UPDATE uploads SET state = 'condemned' WHERE upload_id = :upload_id AND {_STILL_GARBAGE}",  # noqa: S608
+    *_CONDEMN_PARTS,
+    """
+    DELETE FROM uploads WHERE upload_id = :upload_id AND state = 'condemned'
+    AND NOT EXISTS (SELECT 1 FROM parts WHERE parts.upload_id = :upload_id)
+    """,
+    """
+    DELETE FROM garbage WHERE id = :id
+    AND NOT EXISTS (SELECT 1 FROM uploads WHERE upload_id = :upload_id)
+    """,
     result=_CONDEMNED_PARTS,
     frees=True,
 )
 
-CONDEMN_UNLISTED: Final = Mutation(
-    "",
-    None,
-    (
-        *_CONDEMN_PARTS,
-        Step("DELETE FROM garbage WHERE id = :id AND json_array_length(:numbers) = 0"),
-    ),
+CONDEMN_UNLISTED: Final = unplanned(
+    *_CONDEMN_PARTS,
+    "DELETE FROM garbage WHERE id = :id AND json_array_length(:numbers) = 0",
     result=_CONDEMNED_PARTS,
     frees=True,
 )
 
 # Sweeps the open uploads of a deleted bucket. `upload_id` is one of them, or NULL if none is left.
-CONDEMN_PENDING: Final = Mutation(
-    "",
-    None,
-    (
-        *_CONDEMN_PARTS,
-        Step(
-            """
-            DELETE FROM uploads WHERE bucket_id = :bucket_id AND state = 'open' AND upload_id IN
-                (SELECT upload_id FROM uploads WHERE bucket_id = :bucket_id AND state = 'open'
-                 AND NOT EXISTS (SELECT 1 FROM parts WHERE parts.upload_id = uploads.upload_id) LIMIT :limit)
-            """
-        ),
-        Step(
-            """
-            DELETE FROM garbage WHERE id = :id
-            AND NOT EXISTS (SELECT 1 FROM uploads WHERE bucket_id = :bucket_id AND state = 'open')
-            """
-        ),
-    ),
+CONDEMN_PENDING: Final = unplanned(
+    *_CONDEMN_PARTS,
+    """
+    DELETE FROM uploads WHERE bucket_id = :bucket_id AND state = 'open' AND upload_id IN
+        (SELECT upload_id FROM uploads WHERE bucket_id = :bucket_id AND state = 'open'
+         AND NOT EXISTS (SELECT 1 FROM parts WHERE parts.upload_id = uploads.upload_id) LIMIT :limit)
+    """,
+    """
+    DELETE FROM garbage WHERE id = :id
+    AND NOT EXISTS (SELECT 1 FROM uploads WHERE bucket_id = :bucket_id AND state = 'open')
+    """,
     result=_CONDEMNED_PARTS,
     frees=True,
 )
@@ -156,26 +122,16 @@ ORDER BY key, created_ms, upload_id LIMIT 1
 PART_NUMBERS: Final = "SELECT number FROM parts WHERE upload_id = :upload_id ORDER BY number LIMIT :limit"
 UPLOAD_RUNS: Final = "SELECT runs FROM uploads WHERE upload_id = :upload_id"
 VERSION_RUNS: Final = "SELECT runs FROM versions WHERE upload_id = :upload_id ORDER BY sequence DESC LIMIT :limit"
-DROP_UNLISTED_ENTRY: Final = Mutation(
-    "", None, result="DELETE FROM garbage WHERE id = :id AND kind = 'unlisted' RETURNING 1"
-)
+DROP_UNLISTED_ENTRY: Final = unplanned(result="DELETE FROM garbage WHERE id = :id AND kind = 'unlisted' RETURNING 1")
 
-FORGET: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            f"""
-            DELETE FROM parts WHERE blob IN (SELECT value FROM json_each(:blobs)) AND {_STILL_GARBAGE}
-            AND EXISTS (SELECT 1 FROM condemned WHERE condemned.blob = parts.blob)
-            """  # noqa: S608 - constants
-        ),
-        Step(
-            """
-            DELETE FROM garbage WHERE id = :id AND kind = 'blob' AND ref IN (SELECT value FROM json_each(:blobs))
-            """
-        ),
-    ),
+FORGET: Final = unplanned(
+    f"""
+    DELETE FROM parts WHERE blob IN (SELECT value FROM json_each(:blobs)) AND {_STILL_GARBAGE}
+    AND EXISTS (SELECT 1 FROM condemned WHERE condemned.blob = parts.blob)
+    """,  # noqa: S608 - constants
+    """
+    DELETE FROM garbage WHERE id = :id AND kind = 'blob' AND ref IN (SELECT value FROM json_each(:blobs))
+    """,
 )
 
 # The statements for a batch of entries. `ids` lists them, and `latest_ms` is the time of the newest, so an entry that
@@ -194,62 +150,42 @@ _UNSHARED_PARTS: Final = f"""
             AND (other.upload_id <> slice.upload_id OR other.number <> slice.number))
 """  # noqa: S608 - constants
 _FINISH_MANIFESTS: Final = (
-    Step(
-        f"""
-        DELETE FROM uploads WHERE upload_id IN ({_UPLOAD_IDS}) AND state = 'condemned'
-        AND NOT EXISTS (SELECT 1 FROM parts WHERE parts.upload_id = uploads.upload_id)
-        """  # noqa: S608 - constants
-    ),
-    Step(
-        f"""
-        DELETE FROM garbage WHERE {_IN_BATCH} AND kind = 'manifest'
-        AND NOT EXISTS (SELECT 1 FROM uploads WHERE upload_id = garbage.ref)
-        """  # noqa: S608 - constants
-    ),
+    f"""
+    DELETE FROM uploads WHERE upload_id IN ({_UPLOAD_IDS}) AND state = 'condemned'
+    AND NOT EXISTS (SELECT 1 FROM parts WHERE parts.upload_id = uploads.upload_id)
+    """,  # noqa: S608 - constants
+    f"""
+    DELETE FROM garbage WHERE {_IN_BATCH} AND kind = 'manifest'
+    AND NOT EXISTS (SELECT 1 FROM uploads WHERE upload_id = garbage.ref)
+    """,  # noqa: S608 - constants
 )
 
-CONDEMN_EACH: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            f"""
-            DELETE FROM garbage WHERE {_IN_BATCH} AND ({_YOUNGER} OR CASE kind
-                WHEN 'manifest' THEN EXISTS (SELECT 1 FROM versions WHERE versions.upload_id = garbage.ref)
-                WHEN 'blob' THEN EXISTS (SELECT 1 FROM versions WHERE versions.blob = garbage.ref)
-                    OR EXISTS (SELECT 1 FROM parts WHERE parts.blob = garbage.ref) END)
-            """  # noqa: S608 - constants
-        ),
-        Step(f"UPDATE uploads SET state = 'condemned' WHERE upload_id IN ({_UPLOAD_IDS})"),  # noqa: S608 - constants
-        *_FINISH_MANIFESTS,
-        Step(
-            f"""
-            INSERT INTO condemned (blob, condemned_ms)
-            SELECT blob, :now_ms FROM ({_BLOB_ENTRIES} UNION ALL {_UNSHARED_PARTS}) WHERE TRUE {_CONDEMN}
-            """  # noqa: S608 - constants
-        ),
-    ),
+CONDEMN_EACH: Final = unplanned(
+    f"""
+    DELETE FROM garbage WHERE {_IN_BATCH} AND ({_YOUNGER} OR CASE kind
+        WHEN 'manifest' THEN EXISTS (SELECT 1 FROM versions WHERE versions.upload_id = garbage.ref)
+        WHEN 'blob' THEN EXISTS (SELECT 1 FROM versions WHERE versions.blob = garbage.ref)
+            OR EXISTS (SELECT 1 FROM parts WHERE parts.blob = garbage.ref) END)
+    """,  # noqa: S608 - constants
+    f"UPDATE uploads SET state = 'condemned' WHERE upload_id IN ({_UPLOAD_IDS})",  # noqa: S608 - constants
+    *_FINISH_MANIFESTS,
+    f"""
+    INSERT INTO condemned (blob, condemned_ms)
+    SELECT blob, :now_ms FROM ({_BLOB_ENTRIES} UNION ALL {_UNSHARED_PARTS}) WHERE TRUE {_CONDEMN}
+    """,  # noqa: S608 - constants
     result=f"""{_BLOB_ENTRIES} UNION ALL {_UNSHARED_PARTS} UNION ALL SELECT value, NULL FROM json_each(:ids)
     WHERE NOT EXISTS (SELECT 1 FROM garbage WHERE garbage.id = value AND created_ms <= :latest_ms)
     """,  # noqa: S608 - constants
     frees=True,
 )
 
-FORGET_EACH: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            f"""
-            DELETE FROM parts WHERE blob IN (SELECT value FROM json_each(:blobs)) AND +upload_id IN ({_UPLOAD_IDS})
-            AND EXISTS (SELECT 1 FROM condemned WHERE condemned.blob = parts.blob)
-            """  # noqa: S608 - constants
-        ),
-        Step(
-            f"DELETE FROM garbage WHERE {_IN_BATCH} AND kind = 'blob' AND +ref IN (SELECT value FROM json_each(:blobs))"  # noqa: S608
-        ),
-        *_FINISH_MANIFESTS,
-    ),
+FORGET_EACH: Final = unplanned(
+    f"""
+    DELETE FROM parts WHERE blob IN (SELECT value FROM json_each(:blobs)) AND +upload_id IN ({_UPLOAD_IDS})
+    AND EXISTS (SELECT 1 FROM condemned WHERE condemned.blob = parts.blob)
+    """,  # noqa: S608 - constants
+    f"DELETE FROM garbage WHERE {_IN_BATCH} AND kind = 'blob' AND +ref IN (SELECT value FROM json_each(:blobs))",  # noqa: S608
+    *_FINISH_MANIFESTS,
 )
 
 # The last entry of each [kind, ref] in `contents`. Once it is postponed, it supersedes all entries that are due earlier.
@@ -259,7 +195,9 @@ SELECT garbage.id FROM json_each(:contents) AS content CROSS JOIN garbage ON gar
 WHERE +garbage.created_ms < :now_ms
 """
 READ_POSTPONABLE: Final = f"{_POSTPONABLE} LIMIT 1"
-POSTPONE: Final = Mutation("", None, (Step(f"UPDATE garbage SET created_ms = :now_ms WHERE id IN ({_POSTPONABLE})"),))  # noqa: S608
+POSTPONE: Final = unplanned(
+    f"UPDATE garbage SET created_ms = :now_ms WHERE id IN ({_POSTPONABLE})",  # noqa: S608
+)
 
 UNREFERENCED: Final = """
 SELECT orphan.value FROM json_each(:blobs) AS orphan
@@ -267,21 +205,13 @@ WHERE NOT EXISTS (SELECT 1 FROM versions WHERE versions.blob = orphan.value)
     AND NOT EXISTS (SELECT 1 FROM parts WHERE parts.blob = orphan.value)
     AND NOT EXISTS (SELECT 1 FROM garbage WHERE garbage.ref = orphan.value AND garbage.kind = 'blob')
 """
-CONDEMN_ORPHANS: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            f"INSERT INTO condemned (blob, condemned_ms) SELECT value, :now_ms FROM ({UNREFERENCED}) WHERE TRUE {_CONDEMN}"  # noqa: S608
-        ),
-    ),
+CONDEMN_ORPHANS: Final = unplanned(
+    f"INSERT INTO condemned (blob, condemned_ms) SELECT value, :now_ms FROM ({UNREFERENCED}) WHERE TRUE {_CONDEMN}",  # noqa: S608
     result=UNREFERENCED,
     frees=True,
 )
 
-EXPIRE_CONDEMNED: Final = Mutation(
-    "",
-    None,
+EXPIRE_CONDEMNED: Final = unplanned(
     result="""
     DELETE FROM condemned WHERE blob IN
         (SELECT blob FROM condemned WHERE condemned_ms < :before_ms ORDER BY condemned_ms LIMIT :limit)

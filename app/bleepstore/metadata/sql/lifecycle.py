@@ -15,7 +15,7 @@ from bleepstore.domain.config.lifecycle import DOCUMENT
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.features.lifecycle import Reminder, Written
 from bleepstore.metadata.sql import rows
-from bleepstore.metadata.sql.mutation import Mutation, Read, Step
+from bleepstore.metadata.sql.mutation import Read, Step, unplanned
 from bleepstore.metadata.sql.rows import VERSION_COLUMNS
 from bleepstore.metadata.sql.schema import HIDDEN
 
@@ -53,22 +53,14 @@ def written_after(read: Read, bucket: Bucket, sequence: int, limit: int) -> Writ
 READ_REMINDERS: Final = """
 SELECT due_ms, key FROM reminders WHERE bucket_id = :bucket_id AND due_ms < :before_ms ORDER BY due_ms, key LIMIT :limit
 """
-REMIND: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            """
-            INSERT INTO reminders (bucket_id, due_ms, key) SELECT :bucket_id, :due_ms, :key
-            WHERE EXISTS (SELECT 1 FROM buckets WHERE id = :bucket_id) ON CONFLICT DO NOTHING
-            """
-        ),
-    ),
+REMIND: Final = unplanned(
+    """
+    INSERT INTO reminders (bucket_id, due_ms, key) SELECT :bucket_id, :due_ms, :key
+    WHERE EXISTS (SELECT 1 FROM buckets WHERE id = :bucket_id) ON CONFLICT DO NOTHING
+    """,
 )
-FORGET_REMINDER: Final = Mutation(
-    "",
-    None,
-    (Step("DELETE FROM reminders WHERE bucket_id = :bucket_id AND due_ms = :due_ms AND key = :key"),),
+FORGET_REMINDER: Final = unplanned(
+    "DELETE FROM reminders WHERE bucket_id = :bucket_id AND due_ms = :due_ms AND key = :key"
 )
 DELETE_BUCKET_REMINDERS: Final = Step("DELETE FROM reminders WHERE bucket_id = (SELECT bucket_id FROM plan)")
 

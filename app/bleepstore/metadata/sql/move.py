@@ -11,7 +11,7 @@ from typing import Final
 from bleepstore.domain.types import BlobRef, Checksum, Version
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import counter_of_key
-from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
+from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan, unplanned
 from bleepstore.metadata.sql.objects import MANIFEST_CONDEMNED
 from bleepstore.metadata.sql.params import Named
 from bleepstore.metadata.sql.rows import checksum_params
@@ -93,16 +93,10 @@ CREATE_COPY: Final = Mutation(
     grows=True,
 )
 _PART: Final = "number, size_bytes, etag, modified_ms, blob, checksum_algorithm, checksum_value, checksum_type, seal"
-COPY_PARTS: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            f"INSERT OR IGNORE INTO parts (upload_id, {_PART}) SELECT :upload_id, {_PART} FROM parts"  # noqa: S608 - constants
-            " WHERE upload_id = :old AND number IN (SELECT value FROM json_each(:numbers))"
-            " AND (SELECT count(*) FROM uploads WHERE upload_id IN (:old, :upload_id) AND state = 'completed') = 2"
-        ),
-    ),
+COPY_PARTS: Final = unplanned(
+    f"INSERT OR IGNORE INTO parts (upload_id, {_PART}) SELECT :upload_id, {_PART} FROM parts"  # noqa: S608 - constants
+    " WHERE upload_id = :old AND number IN (SELECT value FROM json_each(:numbers))"
+    " AND (SELECT count(*) FROM uploads WHERE upload_id IN (:old, :upload_id) AND state = 'completed') = 2",
     grows=True,
 )
 MOVE_MANIFEST: Final = Mutation(
@@ -119,7 +113,7 @@ MOVE_MANIFEST: Final = Mutation(
     ),
 )
 
-REMEMBER_BACKEND: Final = Mutation("", None, (Step("INSERT OR IGNORE INTO backends (name) VALUES (:name)"),))
+REMEMBER_BACKEND: Final = unplanned("INSERT OR IGNORE INTO backends (name) VALUES (:name)")
 READ_BACKENDS: Final = "SELECT name FROM backends ORDER BY name"
 
 

@@ -107,6 +107,11 @@ class Outcome(NamedTuple):
     rejection: str | None = None
 
 
+def unplanned(*steps: str, result: str | None = None, grows: bool = False, frees: bool = False) -> Mutation:
+    """Return a mutation that has no plan and is not in the change log. Each of its `steps` always runs."""
+    return Mutation("", None, tuple(map(Step, steps)), result=result, grows=grows, frees=frees)
+
+
 def plan(found: str, rejection: str, **columns: str) -> str:
     """Build the SQL statement that decides what a mutation will do, and writes that decision to the `plan` table.
 

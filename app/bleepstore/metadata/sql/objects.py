@@ -172,9 +172,6 @@ def _publish_plan(extra: str) -> str:
     )
 
 
-_COUNT: Final = (*COUNT_PUBLISHED, *COUNT_OLD_ROWS, COUNT_NEW_VERSION)
-
-
 def insert_version(is_current: str = "1", is_marker: str = "0") -> Step:
     return Step(
         f"""
@@ -229,35 +226,17 @@ UPLOAD_CHANGED: Final = """
     WHEN :revision <> (SELECT revision FROM uploads WHERE upload_id = :upload_id) THEN 'stale_revision'
 """
 
-PUBLISH_INLINE: Final = Mutation(
-    "publish",
-    _publish_plan(""),
-    (*_COUNT, *DROP_DOOMED, INSERT_VERSION, INSERT_BYTES),
-    recall=PUBLISHED_BEFORE,
-    grows=True,
-)
-PUBLISH_BLOB: Final = Mutation(
-    "publish",
-    _publish_plan(BLOB_CONDEMNED),
-    (*_COUNT, *DROP_DOOMED, INSERT_VERSION),
-    recall=PUBLISHED_BEFORE,
-    grows=True,
-)
+
+def _publish(checks: str, *last_steps: Step) -> Mutation:
+    steps = (*COUNT_PUBLISHED, *COUNT_OLD_ROWS, COUNT_NEW_VERSION, *DROP_DOOMED, INSERT_VERSION, *last_steps)
+    return Mutation("publish", _publish_plan(checks), steps, recall=PUBLISHED_BEFORE, grows=True)
+
+
+PUBLISH_INLINE: Final = _publish("", INSERT_BYTES)
+PUBLISH_BLOB: Final = _publish(BLOB_CONDEMNED)
 # Publishes a version that reuses the parts of a completed upload.
-PUBLISH_MANIFEST: Final = Mutation(
-    "publish",
-    _publish_plan(MANIFEST_CONDEMNED),
-    (*_COUNT, *DROP_DOOMED, INSERT_VERSION),
-    recall=PUBLISHED_BEFORE,
-    grows=True,
-)
-PUBLISH_UPLOAD: Final = Mutation(
-    "publish",
-    _publish_plan(UPLOAD_CHANGED),
-    (*_COUNT, *DROP_DOOMED, INSERT_VERSION, *COMPLETE),
-    recall=PUBLISHED_BEFORE,
-    grows=True,
-)
+PUBLISH_MANIFEST: Final = _publish(MANIFEST_CONDEMNED)
+PUBLISH_UPLOAD: Final = _publish(UPLOAD_CHANGED, *COMPLETE)
 
 
 def publish_of(new: NewVersion) -> Mutation:

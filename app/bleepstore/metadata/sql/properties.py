@@ -7,12 +7,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from bleepstore.metadata.sql.mutation import Mutation
+from bleepstore.metadata.sql.mutation import unplanned
 
 READ_NOTE: Final = "SELECT body FROM notes WHERE name = :name"
-PUT_NOTE: Final = Mutation(
-    "",
-    None,
+PUT_NOTE: Final = unplanned(
     result="""
     INSERT INTO notes (name, body) SELECT :name, :body
     WHERE (SELECT body FROM notes WHERE name = :name) IS :expected
@@ -21,8 +19,8 @@ PUT_NOTE: Final = Mutation(
     frees=True,  # ownership markers are written after this commit, so it must be durable
 )
 LIST_NOTES: Final = "SELECT name, body FROM notes WHERE name >= :prefix AND name < :end ORDER BY name LIMIT :limit"
-DELETE_NOTE: Final = Mutation("", None, result="DELETE FROM notes WHERE name = :name AND body = :expected RETURNING 1")
-SYNC: Final = Mutation("", None, frees=True)
+DELETE_NOTE: Final = unplanned(result="DELETE FROM notes WHERE name = :name AND body = :expected RETURNING 1")
+SYNC: Final = unplanned(frees=True)
 KEEP_NOTE: Final = "INSERT INTO notes (name, body) VALUES (:name, :body) ON CONFLICT (name) DO NOTHING"
 READ_PROGRESS: Final = "SELECT sequence FROM plan"
 

@@ -10,22 +10,16 @@ from typing import Final
 from bleepstore.domain import quotas
 from bleepstore.domain.quotas import Limits, Quota
 from bleepstore.domain.types import Bucket
-from bleepstore.metadata.sql.mutation import Mutation, Step
+from bleepstore.metadata.sql.mutation import unplanned
 from bleepstore.metadata.sql.writing import SqlWrites
 
 READ_BUCKET: Final = "SELECT size_bytes, objects FROM bucket_usage WHERE bucket_id = :id"
 READ_USER: Final = "SELECT max_bytes, max_objects, size_bytes, objects FROM user_usage WHERE user_id = :id"
-LIMIT_USER: Final = Mutation(
-    "",
-    None,
-    (
-        Step(
-            """
-            INSERT INTO user_usage (user_id, max_bytes, max_objects) VALUES (:id, :max_bytes, :max_objects)
-            ON CONFLICT (user_id) DO UPDATE SET max_bytes = excluded.max_bytes, max_objects = excluded.max_objects
-            """
-        ),
-    ),
+LIMIT_USER: Final = unplanned(
+    """
+    INSERT INTO user_usage (user_id, max_bytes, max_objects) VALUES (:id, :max_bytes, :max_objects)
+    ON CONFLICT (user_id) DO UPDATE SET max_bytes = excluded.max_bytes, max_objects = excluded.max_objects
+    """,
 )
 
 

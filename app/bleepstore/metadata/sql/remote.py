@@ -35,7 +35,7 @@ from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, s
 from bleepstore.metadata.sql.execution import RemoveRequest, Request
 from bleepstore.metadata.sql.group_commit import GroupWriter, attempt
 from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
-from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Mutation, Outcome, Params, Step
+from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Outcome, Params, unplanned
 from bleepstore.metadata.sql.operations import Done, Refused, Statement
 from bleepstore.metadata.sql.params import Named
 from bleepstore.metadata.sql.schema import MIGRATIONS
@@ -60,9 +60,7 @@ _TELL: Final = "UPDATE operations SET committed_ms = :committed_ms WHERE op_id =
 _DONE: Final = "SELECT found, answer, number FROM operations WHERE op_id = :op_id"
 _LOG: Final = f"{LOG_CHANGE} WHERE EXISTS (SELECT 1 FROM consumers)"  # noqa: S608 - constants
 _READ_IDENTITIES: Final = "SELECT body FROM notes WHERE name = 'identities'"
-_COUNT_IDENTITIES: Final = Mutation(
-    "", None, (Step("UPDATE notes SET body = CAST(body AS INTEGER) + 1 WHERE name = 'identities'"),)
-)
+_COUNT_IDENTITIES: Final = unplanned("UPDATE notes SET body = CAST(body AS INTEGER) + 1 WHERE name = 'identities'")
 
 Query = Callable[[str, Params], list[Any]]
 

@@ -20,7 +20,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from bleepstore.metadata.features.upkeep import Position, Renewal, Stored, Swap, UpkeepTables
-from bleepstore.metadata.sql.mutation import Mutation, Params, Step
+from bleepstore.metadata.sql.mutation import Params, unplanned
 from bleepstore.metadata.sql.store import SqlStore
 
 _OP_ID: Final = re.compile(r"upkeep-(\d+)-(\d+)-[0-9a-f]+")
@@ -66,7 +66,7 @@ class _Tables(UpkeepTables):
         return {name: (holder, expires_ms) for name, holder, expires_ms in self._rows(_READ_LEASES, {})}
 
     def commit(self, renewals: Sequence[Renewal], swaps: Sequence[Swap], after: Position | None = None) -> Stored:
-        mutation = Mutation("", None, (Step(_RENEW), Step(_SWAP)), _STORED, frees=bool(swaps))
+        mutation = unplanned(_RENEW, _SWAP, result=_STORED, frees=bool(swaps))
         op_id = "" if after is None else f"upkeep-{after.number + 1}-{after.last_change}-{secrets.token_hex(8)}"
         rows = self._engine.write(mutation, {"leases": json.dumps(renewals), "notes": json.dumps(swaps)}, op_id).rows
         return Stored({(row[1], row[2]) for row in rows if not row[0]}, {row[1] for row in rows if row[0]})

@@ -17,7 +17,7 @@ from bleepstore.metadata.base import EditNotes
 from bleepstore.metadata.sql import properties, scans, verify
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import SUFFIX, GenerationCounters
-from bleepstore.metadata.sql.mutation import Mutation, Params, Read, Step
+from bleepstore.metadata.sql.mutation import Params, Read, unplanned
 from bleepstore.metadata.sql.store import SqlStore
 from bleepstore.metadata.sqlite import damaged_log
 from bleepstore.metadata.sqlite.cache import PointCache
@@ -355,5 +355,5 @@ def _open_generations(path: str, space: DiskSpace) -> GenerationCounters:
         raise ServiceUnavailable(f"{path}{SUFFIX} cannot be created: {error}") from error
 
 
-_PROBE: Final = Mutation("", None)
-_TOUCH: Final = Mutation("", None, (Step("UPDATE plan SET refusal = NULL"),))
+_PROBE: Final = unplanned()
+_TOUCH: Final = unplanned("UPDATE plan SET refusal = NULL")
