@@ -8,9 +8,8 @@ For reads, it implements the property `_opened` (see reads.py).
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping, Sequence
-from typing import Any, Literal, overload
+from collections.abc import Sequence
+from typing import Literal, overload
 
 from bleepstore.domain.errors import NoSuchUpload
 from bleepstore.domain.types import (
@@ -19,8 +18,6 @@ from bleepstore.domain.types import (
     BucketQuery,
     Change,
     FeedPositions,
-    Garbage,
-    GarbageKind,
     Listed,
     ListedVersion,
     ListQuery,
@@ -35,34 +32,16 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata.base import CHANGES_PAGE_MAX
 from bleepstore.metadata.features.lifecycle import Reminder, Written
-from bleepstore.metadata.sql import (
-    buckets,
-    changes,
-    garbage,
-    lifecycle,
-    listing,
-    move,
-    properties,
-    rows,
-    scans,
-    sweeping,
-    uploads,
-    usage,
-)
+from bleepstore.metadata.sql import buckets, changes, lifecycle, listing, move, properties, rows, scans, uploads, usage
 from bleepstore.metadata.sql.annotations import SqlAnnotations
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.identities import SqlIdentities
-from bleepstore.metadata.sql.mutation import Mutation, Params, Value
+from bleepstore.metadata.sql.mutation import Value
 from bleepstore.metadata.sql.quotas import SqlQuotas
+from bleepstore.metadata.sql.sweeping import SqlSweeping
 
 
-class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
-    def _write_rows(self, mutation: Mutation, named: dict[str, Value]) -> Sequence[Sequence[Any]]:
-        return self.write(mutation, named).rows
-
-    def _read(self, sql: str, named: Params) -> list[Any]:
-        return self._opened.rows(sql, named)
-
+class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas, SqlSweeping):
     def bucket(self, name: str) -> Bucket:
         return self._opened.bucket(name)
 
@@ -117,41 +96,6 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
     def stale_uploads(self, before_ms: int, limit: int) -> Sequence[Upload]:
         found = self._read(uploads.STALE_UPLOADS, {"before_ms": before_ms, "limit": limit})
         return [rows.upload(row[0], row[1:]) for row in found]
-
-    def garbage(self, before_ms: int, limit: int) -> Sequence[Garbage]:
-        found = self._read(garbage.READ_GARBAGE, {"before_ms": before_ms, "limit": limit})
-        return [Garbage(id_, GarbageKind(kind), ref, created_ms) for id_, kind, ref, created_ms in found]
-
-    def count_garbage(self, before_ms: int, limit: int) -> int:
-        return int(self._opened.scan_rows(garbage.COUNT_GARBAGE, {"before_ms": before_ms, "limit": limit})[0][0])
-
-    def postpone_garbage(self, contents: Sequence[tuple[GarbageKind, str]], now_ms: int) -> None:
-        sweeping.postpone(self._read, self._write_rows, contents, now_ms)
-
-    def spare(self, piece: Garbage) -> bool:
-        return sweeping.spare(self._read, self._write_rows, piece)
-
-    def condemn(self, garbage_id: int, now_ms: int) -> Sequence[BlobRef]:
-        return sweeping.condemn(self._read, self._write_rows, garbage_id, now_ms)
-
-    def forget(self, garbage_id: int, blobs: Sequence[BlobRef]) -> None:
-        self.write(garbage.FORGET, {"id": garbage_id, "blobs": json.dumps(blobs)})
-
-    def condemn_each(self, pieces: Sequence[Garbage], now_ms: int) -> Mapping[Garbage, Sequence[BlobRef]]:
-        return sweeping.condemn_each(self._write_rows, pieces, now_ms)
-
-    def forget_each(self, deleted: Mapping[Garbage, Sequence[BlobRef]]) -> None:
-        sweeping.forget_each(self._write_rows, deleted)
-
-    def condemn_orphans(self, blobs: Sequence[BlobRef], now_ms: int) -> Sequence[BlobRef]:
-        found = self._write_rows(garbage.CONDEMN_ORPHANS, {"blobs": json.dumps(blobs), "now_ms": now_ms})
-        return [BlobRef(row[0]) for row in found]
-
-    def unreferenced(self, blobs: Sequence[BlobRef]) -> Sequence[BlobRef]:
-        return [BlobRef(row[0]) for row in self._read(garbage.UNREFERENCED, {"blobs": json.dumps(blobs)})]
-
-    def expire_condemned(self, before_ms: int, limit: int) -> int:
-        return len(self._write_rows(garbage.EXPIRE_CONDEMNED, {"before_ms": before_ms, "limit": limit}))
 
     def shares_parts(self, bucket: str, upload_id: str) -> bool:
         # This may read every copy in the bucket, so it must not run on the hub.

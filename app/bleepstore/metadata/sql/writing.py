@@ -31,7 +31,7 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.sql import buckets, move, params, rows, uploads
 from bleepstore.metadata.sql.constraint_errors import REPEATED
 from bleepstore.metadata.sql.execution import Batch, PublishRequest, RemoveRequest, Request, UpdateRequest
-from bleepstore.metadata.sql.mutation import Mutation, Outcome, PlanRow
+from bleepstore.metadata.sql.mutation import Mutation, Outcome, Params, PlanRow
 from bleepstore.metadata.sql.reads import Reads
 from bleepstore.util.lazy_import import LazyModule
 
@@ -68,6 +68,12 @@ class SqlWrites(MetadataStore):
     def write(self, mutation: Mutation, named: params.Named, op_id: str = "") -> Outcome:
         outcome: Outcome = self.submit(Request(mutation, named, op_id))
         return outcome
+
+    def _write_rows(self, mutation: Mutation, named: params.Named) -> Sequence[Sequence[Any]]:
+        return self.write(mutation, named).rows
+
+    def _read(self, sql: str, named: Params) -> list[Any]:
+        return self._opened.rows(sql, named)
 
     def create_bucket(self, new: NewBucket, op_id: str) -> Bucket:
         named: params.Named = {
