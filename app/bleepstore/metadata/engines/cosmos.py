@@ -125,9 +125,6 @@ class CosmosKeyspace(Keyspace):
         except AzureError as error:
             raise _unavailable(error) from error
 
-    def open(self) -> None:
-        """Do nothing, because connections are opened on demand."""
-
     def close(self) -> None:
         while self._idle:
             self._idle.pop().__exit__()  # type: ignore[no-untyped-call]  # it has no `close`

@@ -129,9 +129,6 @@ class DynamoKeyspace(Keyspace):
                 f"DynamoDB: the table {self._table} is {status or 'missing, and could not be created'}."
             )
 
-    def open(self) -> None:
-        """Do nothing, because connections are opened on demand."""
-
     def close(self) -> None:
         for client in (self._client, self._committer, self._prober):
             client.close()

@@ -89,9 +89,6 @@ class FirestoreKeyspace(Keyspace):
         """Raise MetadataUnavailable if the database cannot be reached or is not in native mode."""
         self.get(b"any", b"any")
 
-    def open(self) -> None:
-        """Do nothing, because connections are opened on demand."""
-
     def close(self) -> None:
         if self._opened is not None:
             self._opened.close()

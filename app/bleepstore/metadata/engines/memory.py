@@ -36,9 +36,6 @@ class MemoryKeyspace(Keyspace):
         self._commits = 0
         self._lock = threading.Lock()
 
-    def open(self) -> None:
-        pass
-
     def close(self) -> None:
         pass
 

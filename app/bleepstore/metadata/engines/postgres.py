@@ -129,9 +129,6 @@ class PostgresKeyspace(Keyspace):
         except psycopg.Error as error:
             raise self._failed(error) from error
 
-    def open(self) -> None:
-        """Do nothing, because connections are opened on demand."""
-
     def close(self) -> None:
         self._pool.close()
         self._prober.close()

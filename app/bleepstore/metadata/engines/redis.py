@@ -142,9 +142,6 @@ class RedisKeyspace(Keyspace):
         if problem:
             raise MetadataUnavailable(problem)
 
-    def open(self) -> None:
-        """Do nothing, because connections are opened on demand."""
-
     def close(self) -> None:
         self._client.close()
         self._prober.close()

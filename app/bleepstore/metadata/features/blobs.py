@@ -109,7 +109,6 @@ class GarbageMethods(ABC):
 class MoveMethods(ABC):
     """The methods of `MetadataStore` for moving blobs between backends."""
 
-    @abstractmethod
     def move_blob(self, version: Version, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
         """Update a version's row to refer to the blob `new`, which is a copy of the version's current blob.
 
@@ -131,6 +130,7 @@ class MoveMethods(ABC):
         # it. The collector writes a tombstone first, and the tombstone makes the commit fail. But tombstones expire, so
         # a very late commit could leave the row referring to a deleted copy. The caller therefore chooses a deadline
         # that comes before any such tombstone could expire.
+        return self.fill_blob(version, new, None, now_ms, sure_until_s=sure_until_s)
 
     @abstractmethod
     def fill_blob(

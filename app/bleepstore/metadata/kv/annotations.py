@@ -7,7 +7,6 @@ may still be reading them.
 
 from __future__ import annotations
 
-from abc import abstractmethod
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -17,8 +16,8 @@ from bleepstore.domain.encryption import Seal
 from bleepstore.domain.errors import ConditionalRequestConflict, InternalError, NoSuchVersion, ObjectLocked
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Checksum, Condition, NewVersion, Published, Version
-from bleepstore.metadata.base import after_commit, attempts_at
-from bleepstore.metadata.features.annotations import STAGED_MS, Annotations
+from bleepstore.metadata.base import MetadataStore, after_commit, attempts_at
+from bleepstore.metadata.features.annotations import STAGED_MS
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.feed import Feed
 from bleepstore.metadata.kv.key_rows import check_writable
@@ -27,11 +26,8 @@ from bleepstore.metadata.kv.layout import ANNOTATED, ANNOTATION, PAYLOAD
 from bleepstore.metadata.kv.rows import dump, load, load_version
 
 
-class KeyedAnnotations(Feed, Annotations):
-    """Implements the optional engine methods for object annotations (`Annotations`) on a key-value store."""
-
-    @abstractmethod
-    def publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published: ...
+class KeyedAnnotations(Feed, MetadataStore):
+    """Implements the engine methods for object annotations (`Annotations`) on a key-value store."""
 
     def put_annotation(self, version: Version, new: Annotation, payload: bytes, op_id: str) -> None:
         self._put_annotation(version, new, payload, op_id, staged_ms=0)

@@ -108,8 +108,7 @@ class Keyspace(ABC):
         Called once per server start, before `open`.
         """
 
-    @abstractmethod
-    def open(self) -> None:
+    def open(self) -> None:  # noqa: B027 - a database server's connections are opened on demand
         """Make the engine ready for use. Called after the fork, once per process."""
 
     @abstractmethod

@@ -6,11 +6,10 @@ A listing reads keys in order and groups them by delimiter. It skips each common
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Any, Literal, TypeVar, overload
+from typing import Any, TypeVar
 
 from bleepstore.domain.names import creation_of_upload, has_version_time
 from bleepstore.domain.types import (
-    Listed,
     ListedVersion,
     ListQuery,
     Page,
@@ -35,13 +34,7 @@ Query = ListQuery | VersionQuery | UploadQuery
 
 
 class Listings(KeyValueBase):
-    @overload
-    def list_current(self, query: ListQuery) -> Page[Version]: ...
-
-    @overload
-    def list_current(self, query: ListQuery, *, brief: Literal[True]) -> Page[Listed]: ...
-
-    def list_current(self, query: ListQuery, *, brief: bool = False) -> Page[Version] | Page[Listed]:
+    def list_current(self, query: ListQuery, *, brief: bool = False) -> Page[Any]:
         bucket = self._read_bucket(query.bucket)
 
         def load_row(_: bytes, value: bytes) -> tuple[Any, None]:
@@ -52,13 +45,7 @@ class Listings(KeyValueBase):
         walk = PageReader(self._keyspace, layout.bucket_scope(bucket.id), layout.CURRENT, query)
         return walk.page(self._start(layout.CURRENT, query.after), load_row)
 
-    @overload
-    def list_versions(self, query: VersionQuery) -> Page[Version]: ...
-
-    @overload
-    def list_versions(self, query: VersionQuery, *, brief: Literal[True]) -> Page[ListedVersion]: ...
-
-    def list_versions(self, query: VersionQuery, *, brief: bool = False) -> Page[Version] | Page[ListedVersion]:
+    def list_versions(self, query: VersionQuery, *, brief: bool = False) -> Page[Any]:
         bucket = self._read_bucket(query.bucket)
         scope, start = layout.bucket_scope(bucket.id), self._start(layout.VERSION, query.after)
         previous = b""

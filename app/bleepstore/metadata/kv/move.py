@@ -52,9 +52,6 @@ class BlobMoves(Uploads):
         names: list[str] = load(value) if value else []
         return names
 
-    def move_blob(self, version: Version, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        return self.fill_blob(version, new, None, now_ms, sure_until_s=sure_until_s)
-
     def fill_blob(
         self, version: Version, new: BlobRef, checksum: Checksum | None, now_ms: int, *, sure_until_s: float = inf
     ) -> bool:

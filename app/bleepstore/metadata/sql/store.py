@@ -9,7 +9,7 @@ For reads, it implements the property `_opened` (see reads.py).
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Literal, overload
+from typing import Any
 
 from bleepstore.domain.errors import NoSuchUpload
 from bleepstore.domain.types import (
@@ -18,8 +18,6 @@ from bleepstore.domain.types import (
     BucketQuery,
     Change,
     FeedPositions,
-    Listed,
-    ListedVersion,
     ListQuery,
     Lookup,
     Page,
@@ -51,25 +49,13 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas, SqlSweeping):
     def list_buckets(self, query: BucketQuery) -> Page[Bucket]:
         return self._opened.scan(buckets.list_buckets, query)
 
-    @overload
-    def list_current(self, query: ListQuery) -> Page[Version]: ...
-
-    @overload
-    def list_current(self, query: ListQuery, *, brief: Literal[True]) -> Page[Listed]: ...
-
-    def list_current(self, query: ListQuery, *, brief: bool = False) -> Page[Version] | Page[Listed]:
+    def list_current(self, query: ListQuery, *, brief: bool = False) -> Page[Any]:
         bucket_id, reader = self.bucket(query.bucket).id, self._opened
         if brief:
             return listing.list_current_briefly(reader.listed_rows, bucket_id, query)
         return listing.list_current(reader.scan_rows, bucket_id, query)
 
-    @overload
-    def list_versions(self, query: VersionQuery) -> Page[Version]: ...
-
-    @overload
-    def list_versions(self, query: VersionQuery, *, brief: Literal[True]) -> Page[ListedVersion]: ...
-
-    def list_versions(self, query: VersionQuery, *, brief: bool = False) -> Page[Version] | Page[ListedVersion]:
+    def list_versions(self, query: VersionQuery, *, brief: bool = False) -> Page[Any]:
         bucket_id, read = self.bucket(query.bucket).id, self._opened.scan_rows
         if brief:
             return listing.list_versions_briefly(read, bucket_id, query)

@@ -154,9 +154,6 @@ class SqlWrites(MetadataStore):
         named: params.Named = {"bucket": bucket, "key": key, "upload_id": upload_id, "now_ms": now_ms}
         self.write(uploads.ABORT_UPLOAD, named, op_id)
 
-    def move_blob(self, version: Version, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        return self.fill_blob(version, new, None, now_ms, sure_until_s=sure_until_s)
-
     def fill_blob(
         self, version: Version, new: BlobRef, checksum: Checksum | None, now_ms: int, *, sure_until_s: float = inf
     ) -> bool:
