@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.domain.types import BlobRef, Change, FeedPositions, GarbageKind, Health, Part, Usage, Version
+from bleepstore.domain.types import BlobRef, Change, FeedPositions, Health, Part, Usage, Version
 from bleepstore.metadata.features.annotations import Annotations
 from bleepstore.metadata.features.append import Appending
 from bleepstore.metadata.features.blobs import GARBAGE_BATCH_MAX, GARBAGE_SLICE_MAX, GarbageMethods, MoveMethods
@@ -321,7 +321,6 @@ __all__ = [
     "BlobCondemned",
     "CopiedBlob",
     "EditNotes",
-    "GarbageKind",
     "MetadataCopy",
     "MetadataDenied",
     "MetadataMissing",

@@ -73,6 +73,3 @@ def _offloaded(threads: Threads, method: Callable[..., Any]) -> Callable[..., An
         return threads.offload(copy_context().run, partial(method, *args, **named))  # see features/consistency.py
 
     return offloaded
-
-
-__all__ = ["THREADS_MAX", "in_threads"]

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from bleepstore.domain.errors import NoSuchUpload
-from bleepstore.domain.types import Content, Manifest, PartRun, Versioning
-from bleepstore.metadata.base import GARBAGE_SLICE_MAX, BlobCondemned, GarbageKind, MetadataStore
+from bleepstore.domain.types import Content, GarbageKind, Manifest, PartRun, Versioning
+from bleepstore.metadata.base import GARBAGE_SLICE_MAX, BlobCondemned, MetadataStore
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene, race, task
 

@@ -36,6 +36,7 @@ from azure.core.exceptions import AzureError
 from azure.cosmos import ContainerProxy, CosmosClient, PartitionKey
 from azure.cosmos.exceptions import CosmosHttpResponseError, CosmosResourceExistsError, CosmosResourceNotFoundError
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import MetadataTooLarge, SlowDown
 from bleepstore.domain.types import Health
@@ -49,7 +50,6 @@ from bleepstore.runtime.back_off import every, retry
 if TYPE_CHECKING:
     from azure.identity import DefaultAzureCredential
 
-    from bleepstore.config import Config
 
 INLINE_MAX_BYTES: Final = 65_536  # documents and requests are both limited to 2 MB
 REPLY_MAX_S: Final = 10

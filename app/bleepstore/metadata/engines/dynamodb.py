@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import Any, Final, Self, TypeVar
 
 import boto3
 from botocore.config import Config as ClientConfig
@@ -31,6 +31,7 @@ from botocore.exceptions import (
     NoCredentialsError,
 )
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, S3Error, SlowDown
 from bleepstore.domain.types import Health
@@ -40,9 +41,6 @@ from bleepstore.metadata.kv.keyspace import BATCH_MAX, Batch, Conflict, Entry, K
 from bleepstore.metadata.kv.layout import BUCKET
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import THREADS_MAX, in_threads
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 INLINE_MAX_BYTES: Final = 65_536
 ITEM_MAX_BYTES: Final = 400 << 10

@@ -21,7 +21,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from threading import Lock
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import Any, Final, Self
 
 import google.auth
 import requests
@@ -29,6 +29,7 @@ from google.auth.exceptions import GoogleAuthError
 from google.auth.transport.requests import AuthorizedSession
 from requests.adapters import HTTPAdapter
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.values.gcp_accounts import credentials_in
 from bleepstore.domain.errors import KeyTooLongError, SlowDown
@@ -39,9 +40,6 @@ from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import THREADS_MAX, in_threads
 from bleepstore.runtime.back_off import every, retry
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 ENDPOINT: Final = "https://firestore.googleapis.com"
 SCOPE: Final = "https://www.googleapis.com/auth/datastore"

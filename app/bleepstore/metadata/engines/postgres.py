@@ -28,12 +28,13 @@ import secrets
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import Any, Final, Self
 
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
 from psycopg.sql import SQL, Identifier, Literal
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Health
@@ -53,9 +54,6 @@ from bleepstore.metadata.kv.rows import dump
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import in_threads
 from bleepstore.runtime.back_off import every, retry
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 INLINE_MAX_BYTES: Final = 131_072
 VERSION_MIN: Final = 140_000  # in the format of `server_version_num`

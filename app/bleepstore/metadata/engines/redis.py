@@ -20,13 +20,14 @@ import secrets
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import Any, Final, Self, TypeVar
 
 import redis
 from redis.backoff import NoBackoff
 from redis.exceptions import BusyLoadingError, NoScriptError
 from redis.retry import Retry
 
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.types import Health
 from bleepstore.metadata.base import MetadataDenied, MetadataUnavailable, OutcomeUnknown
@@ -36,9 +37,6 @@ from bleepstore.metadata.kv.rows import dump
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import in_threads
 from bleepstore.runtime.back_off import every, retry
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
 
 INLINE_MAX_BYTES: Final = 131_072
 REPLY_MAX_S: Final = 5.0

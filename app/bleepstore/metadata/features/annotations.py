@@ -75,6 +75,3 @@ class Annotations(ABC):
     @abstractmethod
     def drop_annotations(self, now_ms: int) -> bool:
         """Delete one batch of annotations whose versions no longer exist. Return whether there may be more."""
-
-
-__all__ = ["STAGED_MS", "Annotations"]

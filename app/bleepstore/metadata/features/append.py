@@ -32,6 +32,3 @@ class Appending(ABC):
          * The upload is no longer open, for a reason other than an earlier append.
          * The new part's number is not higher than all existing part numbers.
         """
-
-
-__all__ = ["Appending"]

@@ -17,5 +17,3 @@ NEEDS_CURRENT: Final = ContextVar("needs_current", default=True)
 # Set while a request relies on the result of `last_seen_bucket`. If the bucket has another generation by now, `publish`
 # raises ConditionalRequestConflict.
 ASSUMED_BUCKET: Final[ContextVar[Bucket | None]] = ContextVar("assumed_bucket", default=None)
-
-__all__ = ["ASSUMED_BUCKET", "NEEDS_CURRENT"]

@@ -58,6 +58,3 @@ class Identities(ABC):
         acknowledged. While the counter is odd, a change may be in progress, and callers must not cache the records that
         they read.
         """
-
-
-__all__ = ["BLOCKS_KIND", "IDENTITY_EDITS_MAX", "Identities", "IdentityEdit"]

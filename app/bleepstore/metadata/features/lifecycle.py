@@ -87,6 +87,3 @@ class Aging(ABC):
     @abstractmethod
     def forget_reminders(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
         """Delete scheduled rechecks. Deleting a missing one is not an error."""
-
-
-__all__ = ["Aging", "Reminder", "Written"]

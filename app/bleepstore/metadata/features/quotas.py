@@ -32,6 +32,3 @@ class Quotas(ABC):
     @abstractmethod
     def limit_user(self, user_id: str, limits: Limits) -> None:
         """Set a user's limits. They apply from the next commit."""
-
-
-__all__ = ["Quotas"]

@@ -43,6 +43,3 @@ class Renaming(ABC):
           * IdempotencyParameterMismatch if the token was used for a different request.
           * NoSuchBucket, PreconditionFailed, ObjectLocked.
         """
-
-
-__all__ = ["Renaming"]

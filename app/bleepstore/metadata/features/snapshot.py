@@ -79,6 +79,3 @@ class MetadataCopy(ABC):
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         self.close()
-
-
-__all__ = ["CopiedBlob", "MetadataCopy"]

@@ -19,7 +19,9 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from bleepstore import runtime
+from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
+from bleepstore.config.sections.metadata import Raft
 from bleepstore.domain.errors import NoSuchBucket, S3Error, SlowDown
 from bleepstore.domain.types import Bucket, Health, Lookup, Part
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown, after_commit
@@ -45,8 +47,6 @@ from bleepstore.util import voter_flags
 from bleepstore.util.sized_cache import SizedCache
 
 if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.config.sections.metadata import Raft
     from bleepstore.metadata.base import EditNotes, MetadataCopy
 
 INLINE_MAX_BYTES: Final = 16_384  # every node stores inline bytes in its log, its database and its snapshots

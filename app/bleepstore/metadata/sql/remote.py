@@ -279,7 +279,6 @@ def _result_rows(text: str | int | None) -> list[Any]:
 @cache
 def _width(sql: str) -> int:
     """Return the number of columns of a query."""
-    import apsw
     import apsw.ext
 
     connection = apsw.Connection(":memory:")

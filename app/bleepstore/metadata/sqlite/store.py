@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 import apsw
 
 from bleepstore import runtime
+from bleepstore.config import Config
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import Health, Lookup, Part
 from bleepstore.metadata.base import EditNotes
@@ -41,7 +42,6 @@ from bleepstore.util import spare_space
 from bleepstore.util.sqlite_files import has_bytes
 
 if TYPE_CHECKING:
-    from bleepstore.config import Config
     from bleepstore.metadata.sqlite.snapshot import SqliteCopy
 
 INLINE_MAX_BYTES: Final = 131_072  # above this a file is cheaper than a row
