@@ -50,7 +50,6 @@ from bleepstore.runtime.back_off import every, retry
 if TYPE_CHECKING:
     from azure.identity import DefaultAzureCredential
 
-
 INLINE_MAX_BYTES: Final = 65_536  # documents and requests are both limited to 2 MB
 REPLY_MAX_S: Final = 10
 CHECK_MAX_S: Final = 0.8

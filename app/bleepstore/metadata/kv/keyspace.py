@@ -174,15 +174,14 @@ class Transaction:
         self._ahead: dict[bytes, Entry | None] = {}
         self._beside: dict[bytes, Transaction] = {}
 
-    def read_ahead(self, *keys: bytes) -> bool:
-        """Prefetch several keys in one round trip. Return False, and do nothing, if the engine does not support that.
+    def read_ahead(self, *keys: bytes) -> None:
+        """Prefetch several keys in one round trip. Do nothing if the engine does not support that.
 
         The prefetched values come from one snapshot. Prefetching alone does not protect against concurrent changes: the
         commit checks a key for conflicts only if the caller also reads that key with `get`.
         """
         if self._keyspace.reads_many:
             self._ahead.update(zip(keys, self._keyspace.get_many(self.scope, keys), strict=True))
-        return self._keyspace.reads_many
 
     def get(self, key: bytes) -> bytes | None:
         if key in self._batch.writes:

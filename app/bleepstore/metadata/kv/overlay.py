@@ -28,9 +28,9 @@ class Overlay(Transaction):
         self._group = group
         self._additions: list[tuple[bytes, Sequence[int]]] = []
 
-    def read_ahead(self, *keys: bytes) -> bool:
-        unread = [key for key in keys if key not in self._group.reads]
-        return self._group.read_ahead(*unread) if unread else self._keyspace.reads_many
+    def read_ahead(self, *keys: bytes) -> None:
+        if unread := [key for key in keys if key not in self._group.reads]:
+            self._group.read_ahead(*unread)
 
     def get(self, key: bytes) -> bytes | None:
         if self._additions and any(key == counter for counter, _ in self._additions):

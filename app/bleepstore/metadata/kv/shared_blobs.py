@@ -8,7 +8,6 @@ takes several steps, which layout.py describes.
 from __future__ import annotations
 
 import dataclasses
-import enum
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
@@ -18,38 +17,33 @@ from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import Age, ContentRow, RefCount, dump_content, load_content, load_ref_count
 
 
-class Verdict(enum.Enum):
-    CONDEMNED = enum.auto()
-    IN_USE = enum.auto()  # a row refers to the content, or a newer garbage item exists for it
-
-
 class SharedBlobs(Feed):
-    def _condemn_content(self, content: bytes, age: Age | None, now_ms: int) -> Verdict:
+    def _condemn_content(self, content: bytes, age: Age | None, now_ms: int) -> bool:
         """Mark a blob or an upload's parts for deletion by the garbage collector, and forbid new references to them.
 
-        Return CONDEMNED on success. Return IN_USE if the data is still needed, or if it gains a reference during this
-        call. The call is safe to repeat after an interruption.
+        Return False if a row refers to the data or a newer garbage item exists for it, even if only since this call
+        began. The call is safe to repeat after an interruption.
 
         `age` identifies the garbage queue entry that is being processed, as a (creation time, id) pair. It is None for
         an orphan, which was found by scanning the storage and has no such entry.
         """
         return self._retried(lambda: self._try_condemn(content, age, now_ms))
 
-    def _try_condemn(self, content: bytes, age: Age | None, now_ms: int) -> Verdict:
+    def _try_condemn(self, content: bytes, age: Age | None, now_ms: int) -> bool:
         tx = self._in(layout.content_scope(content))
         value = tx.get(content)
         row = load_content(value) if value else ContentRow()
         if self._is_in_use(row, content, age):
             if row.condemned_ms is None:
                 self._lift_fences(content, row)
-            return Verdict.IN_USE
+            return False
         if row.condemned_ms is not None:
-            return Verdict.CONDEMNED
+            return True
         for holder in row.holders:
             self._fence(holder, content, age)
         _mark_condemned(tx, content, row, now_ms)
         tx.commit()
-        return Verdict.CONDEMNED
+        return True
 
     def _condemn_unshared(self, bucket_id: int, ages: Mapping[bytes, Age], now_ms: int) -> set[bytes]:
         """Condemn many content items with one commit for each scope, and return those that are now condemned.

@@ -27,7 +27,6 @@ from bleepstore.metadata.kv.rows import (
     load_ref_count,
     load_upload,
 )
-from bleepstore.metadata.kv.shared_blobs import Verdict
 
 # Parts per slice. For each part, the commit writes a part row, a reference count and a slice row, all within BATCH_MAX.
 PARTS_SLICE = min(25, GARBAGE_SLICE_MAX)
@@ -110,14 +109,14 @@ class Sweeping(GarbageQueue):
         if item.kind is GarbageKind.BLOB:
             return self._condemn_blob(item, now_ms)
         if item.kind is GarbageKind.MANIFEST:
-            verdict = self._condemn_content(layout.upload_content(item.ref), item.age, now_ms)
-            if verdict is Verdict.IN_USE:
+            is_condemned = self._condemn_content(layout.upload_content(item.ref), item.age, now_ms)
+            if not is_condemned:
                 self._finish(item)
                 return []
         return self._condemn_parts(item, now_ms)
 
     def _condemn_blob(self, item: GarbageItem, now_ms: int) -> list[BlobRef]:
-        if self._condemn_content(layout.blob_content(item.ref), item.age, now_ms) is Verdict.CONDEMNED:
+        if self._condemn_content(layout.blob_content(item.ref), item.age, now_ms):
             return [BlobRef(item.ref)]
         self._finish(item)
         return []
@@ -146,7 +145,7 @@ class Sweeping(GarbageQueue):
         condemned = self._condemn_unshared(item.home, dict.fromkeys(refs, item.age), now_ms)
         blobs: list[BlobRef] = []
         for content, ref in refs.items():
-            if content in condemned or self._condemn_content(content, item.age, now_ms) is Verdict.CONDEMNED:
+            if content in condemned or self._condemn_content(content, item.age, now_ms):
                 blobs.append(ref)
             else:
                 self._remove_from_slice(item, [ref])
@@ -282,9 +281,7 @@ class Sweeping(GarbageQueue):
 
     def condemn_orphans(self, blobs: Sequence[BlobRef], now_ms: int) -> Sequence[BlobRef]:
         return [
-            blob
-            for blob in self.unreferenced(blobs)
-            if self._condemn_content(layout.blob_content(blob), None, now_ms) is Verdict.CONDEMNED
+            blob for blob in self.unreferenced(blobs) if self._condemn_content(layout.blob_content(blob), None, now_ms)
         ]
 
     def unreferenced(self, blobs: Sequence[BlobRef]) -> Sequence[BlobRef]:

@@ -32,7 +32,7 @@ class CachedReads(ABC):
     def __init__(self, values: memoryview, max_bytes: int) -> None:
         self.values = values
         self._max_bytes = max_bytes
-        self._cache = PointCache(self, max_bytes)
+        self._cache = PointCache(values, max_bytes)
         self._cached_era: float | None = None
 
     def known(self, bucket: str, key: str, inline: bool) -> Lookup | None:
@@ -76,7 +76,7 @@ class CachedReads(ABC):
         if (era := self._era()) is None:
             return None
         if era != self._cached_era:
-            self._cache, self._cached_era = PointCache(self, self._max_bytes), era
+            self._cache, self._cached_era = PointCache(self.values, self._max_bytes), era
         return self._cache
 
 

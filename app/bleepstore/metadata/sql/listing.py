@@ -8,7 +8,7 @@ from functools import partial
 from itertools import compress, islice, repeat
 from typing import Any, Final, NamedTuple, TypeVar
 
-from bleepstore.domain.names import creation_of_upload, has_version_time
+from bleepstore.domain.names import KEY_MAX_BYTES, creation_of_upload, has_version_time
 from bleepstore.domain.types import ListedVersion, ListQuery, Page, Upload, UploadQuery, Version, VersionQuery
 from bleepstore.metadata.sql import listing_statements, rows
 from bleepstore.metadata.sql.mutation import Params, Read
@@ -21,7 +21,6 @@ Row = Sequence[Any]
 Columns = list[list[Any]]  # of a page; the first has the keys
 
 LONG_ARRAY_CHARS: Final = 1_000
-KEY_MAX_BYTES: Final = 1_024
 _LAST_CHARACTER: Final = "\U0010ffff"
 # A string that sorts after every possible key. It repeats the highest code point and is longer than any key.
 AFTER_ALL_KEYS: Final = _LAST_CHARACTER * (KEY_MAX_BYTES // 4 + 1)

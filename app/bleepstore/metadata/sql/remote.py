@@ -40,7 +40,6 @@ from bleepstore.metadata.sql.operations import Done, Refused, Statement
 from bleepstore.metadata.sql.params import Named
 from bleepstore.metadata.sql.schema import MIGRATIONS
 from bleepstore.metadata.sql.store import SqlStore
-from bleepstore.metadata.sql.triggers import View
 from bleepstore.metadata.threads import THREADS_MAX, WAIT_MAX_S
 
 # These methods of `MetadataStore` wait for a batch, and so need no thread of their own.
@@ -156,7 +155,7 @@ class RemoteSqlStore(SqlStore):
         if shortage := self._shortage(request):
             raise shortage
         request.op_id = request.op_id or secrets.token_hex(16)
-        view = self._view_of(request)
+        view = self._writer.view_of(request)
         try:
             if view is None:
                 return self._explained(request, self._threads.offload(self.commit_alone, request))
@@ -166,7 +165,7 @@ class RemoteSqlStore(SqlStore):
 
     def submit_all(self, requests: Sequence[Request]) -> Sequence[Any]:
         results: list[Outcome | S3Error] = []
-        for view, same in groupby(requests, self._view_of):
+        for view, same in groupby(requests, self._writer.view_of):
             run = list(same)
             if view is None or self._shortage(run[0]):
                 results += [attempt(self.submit, request) for request in run]
@@ -199,9 +198,6 @@ class RemoteSqlStore(SqlStore):
 
     def note_changes(self, numbers: range, requests: Sequence[Request]) -> None:
         """Called after a commit of `requests`, with the numbers of all rows that it has added to `operations`."""
-
-    def _view_of(self, request: Request) -> View | None:
-        return self._writer.view_of(request)
 
     def _shortage(self, request: Request) -> S3Error | None:
         """Return the error for a request that needs room which the server does not have."""

@@ -216,9 +216,8 @@ def as_version(rename: Rename, op_id: str) -> Batch:
     destination = Request(_RENAME_AS_VERSION[rename.token is not None], _of_rename(rename), op_id)
     removal = Removal(
         bucket=rename.bucket, key=rename.source, version_id=None, marker_id=rename.marker_id, owner_id=rename.owner_id,
-        created_ms=rename.created_ms,
+        created_ms=rename.created_ms, replication=rename.marker_replication,
     )  # fmt: skip
-    removal = removal._replace(replication=rename.marker_replication)
     return Batch((destination, Request(REMOVE, params.of_removal(removal, None), op_id)))
 
 

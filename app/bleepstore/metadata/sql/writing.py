@@ -42,10 +42,10 @@ if TYPE_CHECKING:
 else:
     appending, renaming = LazyModule("bleepstore.metadata.sql.append"), LazyModule("bleepstore.metadata.sql.rename")
 
-RENAMES_MAX = 1_000
-
 
 class SqlWrites(MetadataStore):
+    renames_max = 1_000
+
     @property
     @abstractmethod
     def _opened(self) -> Reads: ...
@@ -124,8 +124,6 @@ class SqlWrites(MetadataStore):
 
     def append(self, append: Append, op_id: str) -> Published:
         return published_by(self.write(appending.APPEND, appending.named(append), op_id))
-
-    renames_max = RENAMES_MAX
 
     def rename(self, renames: Sequence[Rename], op_id: str) -> Sequence[Published]:
         for request_of in (renaming.in_place, renaming.as_version):

@@ -11,7 +11,7 @@ just before the database was read. The entry is valid only while the counters st
 from __future__ import annotations
 
 from collections import OrderedDict
-from typing import Final, Protocol
+from typing import Final
 
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.metadata.sql.generations import counter_of_bucket, counter_of_key
@@ -24,12 +24,6 @@ BUCKETS_SHARE: Final = 4  # buckets that are looked up alone may take a quarter 
 SHARE_MAX: Final = 16  # an entry may take at most a sixteenth of the cache
 
 
-class Generations(Protocol):
-    """The shared counters, such as those of `GenerationCounters`."""
-
-    values: memoryview
-
-
 # The generation counters of a key and of its bucket, each as its index and its value just before the database was read.
 # These are plain tuples, because every miss builds one of each, and a named tuple takes ten times as long.
 Stamp = tuple[int, int, int, int]
@@ -37,10 +31,13 @@ _Entry = tuple[int, Lookup, bool, Stamp]  # its size, the lookup, and whether th
 
 
 class PointCache:
-    """One process's cache of buckets and current object versions. Only one thread may use it."""
+    """One process's cache of buckets and current object versions. Only one thread may use it.
 
-    def __init__(self, generations: Generations, max_bytes: int) -> None:
-        self._values = generations.values
+    `generations` are the shared counters, such as `GenerationCounters.values`.
+    """
+
+    def __init__(self, generations: memoryview, max_bytes: int) -> None:
+        self._values = generations
         self._max_bytes = max_bytes
         self._entries: OrderedDict[tuple[str, str], _Entry] = OrderedDict()
         self._buckets: SizedCache[str, tuple[Bucket, int, int]] = SizedCache(max_bytes // BUCKETS_SHARE)

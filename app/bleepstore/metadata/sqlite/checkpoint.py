@@ -72,8 +72,6 @@ class WalKeeper:
         self._restarted_s = -RESTART_EVERY_S
         self.is_over_limit = False
         self._failures = 0  # failed checkpoints since the last successful one
-        self._steps_s: list[float] = []  # durations of the steps that the last `checkpoint` completed
-        self._was_busy = False
 
     def watch(self, connection: apsw.Connection) -> None:
         """Install a hook on the connection that records the length of the write-ahead log after each commit.
@@ -125,7 +123,7 @@ class WalKeeper:
         is_near = self.is_over_limit or not 0 < self._used_bytes <= limit_bytes // 2
         self.is_over_limit = is_near and self.file_bytes() > limit_bytes
 
-    def checkpoint(self, connection: apsw.Connection) -> None:
+    def checkpoint(self, connection: apsw.Connection) -> tuple[list[float], bool]:
         """Start or finish a checkpoint of the write-ahead log.
 
         A checkpoint normally takes two calls. The first starts a background thread, which copies most of the log. The
@@ -133,45 +131,37 @@ class WalKeeper:
 
         Call this under the write lock, outside a transaction. Errors are counted rather than raised, and the work is
         retried later.
+
+        Return the time in seconds of each completed step (background, then foreground), and whether another connection
+        blocked the checkpoint.
         """
-        self._steps_s, self._was_busy = [], False
+        steps_s: list[float] = []
+        was_busy = False
         if self._background is not None and not self._background.is_begun and not self.is_over_limit:
             self._background.begin()
-            return
+            return steps_s, was_busy
         began_s = self._clock_s()
         try:
             if self.is_over_limit:
                 self._truncate(connection)
             else:
+                if self._background is not None:
+                    self._background.end()
+                    steps_s.append(self._background.seconds)
                 self._finish(connection)
             self._failures = 0
-            self._steps_s.append(self._clock_s() - began_s)
+            steps_s.append(self._clock_s() - began_s)
         except apsw.BusyError:
-            self._was_busy = True  # blocked by readers, another checkpoint or another program: retry next time
+            was_busy = True  # blocked by readers, another checkpoint or another program: retry next time
         except (apsw.Error, ServiceUnavailable, OSError):
             self._failures += 1
         self._checkpointed_bytes = self._used_bytes
-
-    def last_result(self) -> tuple[list[float], bool]:
-        """Return the outcome of the last `checkpoint()` call, as (durations, was_busy).
-
-        `durations` has the time in seconds of each completed step (background, then foreground). `was_busy` is true if
-        another connection blocked the checkpoint.
-        """
-        return self._steps_s, self._was_busy
-
-    def wait(self) -> None:
-        """Wait until any running background checkpoint has ended. Call this under the write lock.
-
-        This does not copy the frames that were written during the background checkpoint. The caller must run a
-        checkpoint of its own for those.
-        """
-        if self._background is not None and self._background.is_begun:
-            self._background.wait()
+        return steps_s, was_busy
 
     def truncate(self, connection: apsw.Connection) -> None:
         """Copy the whole log into the database file, and empty it. Call this under the write lock. Raises: BusyError."""
-        self.wait()
+        if self._background is not None and self._background.is_begun:
+            self._background.wait()
         self._wait_for_readers(connection, apsw.SQLITE_CHECKPOINT_TRUNCATE)
 
     def close(self) -> None:
@@ -180,9 +170,6 @@ class WalKeeper:
             self._background.close()
 
     def _finish(self, connection: apsw.Connection) -> None:
-        if self._background is not None:
-            self._background.end()
-            self._steps_s.append(self._background.seconds)
         if self._used_bytes > self._bounds.wal_restart_bytes and self._may_restart():
             self._wait_for_readers(connection, apsw.SQLITE_CHECKPOINT_RESTART)
         else:

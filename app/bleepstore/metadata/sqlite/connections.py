@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from itertools import repeat
-from typing import Any, Final
+from typing import Final, TypeVar
 
 import apsw
 
@@ -29,6 +29,8 @@ STATEMENTS_MAX: Final = 256  # prepared statements cached per connection: enough
 OPEN_WAIT_MS: Final = 5_000
 BUSY_TRIES_MAX: Final = 200
 BUSY_NAP_S: Final = 0.01
+
+T = TypeVar("T")
 
 
 class SchemaMismatch(ServiceUnavailable):
@@ -120,7 +122,7 @@ def check_schema(path: str, version: int) -> None:
         )
 
 
-def retry_while_busy(read: Callable[[], Any]) -> Any:
+def retry_while_busy(read: Callable[[], T]) -> T:
     """Call `read`, and retry for up to two seconds while another process recovers the WAL."""
     return retry(read, apsw.BusyError, repeat(BUSY_NAP_S, BUSY_TRIES_MAX - 1))
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
 from typing import Final
 
 import apsw
@@ -31,12 +30,11 @@ class Housekeeping:
     That method shrinks the files while disk space is short, or if `is_wanted` has been set.
     """
 
-    def __init__(self, space: DiskSpace, keeper: WalKeeper, clock_s: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, space: DiskSpace, keeper: WalKeeper) -> None:
         self.is_wanted = False
         self.has_more = False  # the last call of `work` ran out of time
         self._space = space
         self._keeper = keeper
-        self._clock_s = clock_s
         self._is_short = False
 
     def shortage(self) -> str | None:
@@ -67,13 +65,13 @@ class Housekeeping:
         if not self.is_due():
             return
         self.is_wanted = False
-        until_s = self._clock_s() + (VACUUM_SHORT_MAX_S if self._is_short else VACUUM_MAX_S)
+        until_s = time.monotonic() + (VACUUM_SHORT_MAX_S if self._is_short else VACUUM_MAX_S)
         try:
             while True:
                 self.has_more = self._vacuum(connection, until_s)
                 if self._is_short or not self.has_more:
                     self._keeper.truncate(connection)  # the file shrinks only in a complete checkpoint
-                if not self.has_more or self._clock_s() >= until_s:
+                if not self.has_more or time.monotonic() >= until_s:
                     return
         except apsw.Error as error:
             record_damage(connection.filename, error)
@@ -89,6 +87,6 @@ class Housekeeping:
         with connection:
             for _ in range(max(size_bytes // (VACUUM_PAGES * int(connection.pragma("page_size"))), 1)):
                 connection.execute(f"PRAGMA incremental_vacuum({VACUUM_PAGES})").fetchall()
-                if self._clock_s() >= until_s:
+                if time.monotonic() >= until_s:
                     break
         return 0 < int(connection.pragma("freelist_count")) < before

@@ -68,8 +68,7 @@ class _Reads:
             log_bytes = self._log_bytes()
             self._log_max_bytes = log_bytes + int(max(self._bounds.wal_limit_bytes - log_bytes, 0) * GROWTH_SHARE)
             with suppress(apsw.InterruptError):
-                rows: Sequence[Any] = retry_while_busy(lambda: self._live.execute(sql, params).fetchall())
-                return rows
+                return retry_while_busy(lambda: self._live.execute(sql, params).fetchall())
             self._is_done.set()
             self._copy = self._make_copy()
         return self._copy.execute(sql, params).fetchall()

@@ -14,7 +14,6 @@ from __future__ import annotations
 import fcntl
 import os
 import time
-from collections.abc import Callable
 from typing import Final
 
 from bleepstore import runtime
@@ -51,10 +50,9 @@ class OpenFiles:
      3. Call `leave`, close the database, and call `close`.
     """
 
-    def __init__(self, path: str, clock_s: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, path: str) -> None:
         """Open `<path>.state`, the file that records which database files are expected. Raises: OSError."""
         self._path = path
-        self._clock_s = clock_s
         real = os.path.realpath(path)  # SQLite puts its files next to the target of a symlink
         self._names = {suffix: real + suffix for suffix in SQLITE_SUFFIXES} | {
             suffix: path + suffix for suffix in OWN_SUFFIXES
@@ -75,11 +73,11 @@ class OpenFiles:
 
         Raises: ForeignLog if the log belongs to another file; ServiceUnavailable.
         """
-        until_s = self._clock_s() + ENTER_MAX_S
+        until_s = time.monotonic() + ENTER_MAX_S
         while not self._try_lock(fcntl.LOCK_EX):
             if self._try_lock(fcntl.LOCK_SH):
                 return
-            if self._clock_s() > until_s:
+            if time.monotonic() > until_s:
                 raise ServiceUnavailable(f"Another process is opening {self._path} and does not finish.")
             runtime.sleep(ENTER_NAP_S)
         self.is_first = True
@@ -96,7 +94,7 @@ class OpenFiles:
         recorded = None if self.is_first else self.state.read(StateRecord.FILES)
         expected = recorded or {suffix: identity_or_missing(name) for suffix, name in self._names.items()}
         opened = {name: expected.get(suffix) for suffix, name in self._names.items()}
-        self._watch = FileWatch(self._database, opened, self._directories, self._clock_s)
+        self._watch = FileWatch(self._database, opened, self._directories, time.monotonic)
         if self.is_first:
             self.state.write(StateRecord.FILES, expected)
             fcntl.flock(self.state.fd, fcntl.LOCK_SH)

@@ -168,8 +168,7 @@ class Reader:
 
     def _wait(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
         with self._long() as connection:
-            result: R = retry_while_busy(lambda: function(connection, *args))
-            return result
+            return retry_while_busy(lambda: function(connection, *args))
 
     @contextmanager
     def _long(self) -> Iterator[apsw.Connection]:
@@ -188,8 +187,7 @@ class Reader:
         The caller should convert the rows to objects in its own thread. Converting them in the pool would make the
         pool's thread compete with the event loop for the GIL.
         """
-        rows: Sequence[Any] = self.scan(lambda read: read(sql, params))
-        return rows
+        return self.scan(lambda read: read(sql, params))
 
     def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
         """Run the SQL query of a listing and return its raw rows.
@@ -243,8 +241,7 @@ class Reader:
         with self._long() as connection:
 
             def read(sql: str, params: Params) -> Sequence[Any]:
-                found: Sequence[Any] = retry_while_busy(lambda: connection.execute(sql, params).fetchall())
-                return found
+                return retry_while_busy(lambda: connection.execute(sql, params).fetchall())
 
             return function(read, *args)
 

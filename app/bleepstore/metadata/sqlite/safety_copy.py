@@ -134,8 +134,7 @@ class _Syncer:
 
 def _present_state(database: str) -> _State:
     with closing(open_reader(database, snapshot.CACHE_KIB)) as connection:
-        state: _State = retry_while_busy(lambda: _state(connection))
-    return state
+        return retry_while_busy(lambda: _state(connection))
 
 
 def _state_of_copy(path: str) -> _State | None:

@@ -148,7 +148,7 @@ class SqliteStore(SqlStore):
         space = DiskSpace(self.path, self._reserve_bytes)
         generations = _open_generations(self.path, space)
         write_lock = FairWriteLock(self.path)
-        cache = PointCache(generations, self._cache_max_bytes) if self._cache_max_bytes else None
+        cache = PointCache(generations.values, self._cache_max_bytes) if self._cache_max_bytes else None
         connect = partial(open_writer, self.path, self._synchronous)
         # With an older SQLite, no connection may checkpoint while another one writes, not even in the same process
         # (version_check.py).
@@ -238,7 +238,7 @@ class SqliteStore(SqlStore):
 
     @property
     def is_tiered(self) -> bool:
-        return self._opened_writer.recorder is not None
+        return self._opened_writer.connection.recorder is not None
 
     def rows(self, sql: str, named: Params) -> list[Any]:
         """Run a query in the calling thread."""

@@ -19,7 +19,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import apsw
 
@@ -45,9 +45,6 @@ from bleepstore.metadata.sqlite.simple_writes import SimpleWriter
 from bleepstore.metadata.sqlite.space import DiskSpace
 from bleepstore.metadata.sqlite.write_connection import WriteConnection
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
-
-if TYPE_CHECKING:
-    from bleepstore.metadata.sqlite.commit_log import CommitRecorder
 
 # A group has at most GROUP_ROWS_MAX requests. When a transaction exceeds GROUP_BYTES_MAX or GROUP_MS_MAX, the writer
 # commits it, and continues the group in a new transaction without releasing the write lock.
@@ -104,11 +101,6 @@ class Writer:
             prepare=self._prepare,
             settle=self._run_housekeeping,
         )
-
-    @property
-    def recorder(self) -> CommitRecorder | None:
-        """What records each commit for the cold tier, or None unless the store is tiered."""
-        return self.connection.recorder
 
     def start(self) -> None:
         """Open the write connection and start the thread. Raises: any error of `connect`."""
@@ -384,16 +376,14 @@ class Writer:
         try:
             if self._write_lock.is_held and connection is not None:
                 if self._keeper.is_due():
-                    self._keeper.checkpoint(connection)
-                    self._report_checkpoint(self._keeper)
+                    self._report_checkpoint(*self._keeper.checkpoint(connection))
                 self._housekeeping.work(connection)
         except BaseException as error:
             self._last_failure = f"housekeeping failed: {error}"  # keep the thread alive: writes matter more
         finally:
             self._release_lock()
 
-    def _report_checkpoint(self, keeper: WalKeeper) -> None:
-        steps_s, was_busy = keeper.last_result()
+    def _report_checkpoint(self, steps_s: list[float], was_busy: bool) -> None:
         if self._watch is not None:
             for seconds in steps_s:
                 self._watch.checkpointed(seconds)

@@ -70,7 +70,7 @@ def change(generations: GenerationCounters, counter: int) -> None:
 
 
 def test_an_entry_is_served_until_its_key_or_bucket_changes(generations: GenerationCounters) -> None:
-    cache = PointCache(generations, 1 << 20)
+    cache = PointCache(generations.values, 1 << 20)
     for counter in (counter_of_key(BUCKET, "k"), counter_of_bucket(BUCKET)):
         keep(cache, "k", b"bytes")
         assert cache.get(BUCKET, "k", inline=True) == found("k", b"bytes")
@@ -81,7 +81,7 @@ def test_an_entry_is_served_until_its_key_or_bucket_changes(generations: Generat
 
 
 def test_the_cache_is_bypassed_while_a_commit_to_the_key_is_in_progress(generations: GenerationCounters) -> None:
-    cache, counter = PointCache(generations, 1 << 20), counter_of_key(BUCKET, "k")
+    cache, counter = PointCache(generations.values, 1 << 20), counter_of_key(BUCKET, "k")
     keep(cache, "k")
     generations.begin([counter])
     assert cache.get(BUCKET, "k", inline=True) is None
@@ -94,7 +94,7 @@ def test_the_cache_is_bypassed_while_a_commit_to_the_key_is_in_progress(generati
 
 
 def test_a_read_that_began_before_a_change_is_not_cached(generations: GenerationCounters) -> None:
-    cache = PointCache(generations, 1 << 20)
+    cache = PointCache(generations.values, 1 << 20)
     stamp = cache.stamp(BUCKET, "k")
     change(generations, counter_of_key(BUCKET, "k"))
     cache.keep(BUCKET, "k", found("k"), stamp, inline=True)
@@ -102,7 +102,7 @@ def test_a_read_that_began_before_a_change_is_not_cached(generations: Generation
 
 
 def test_the_next_change_repairs_a_generation_counter_left_by_a_crashed_writer(generations: GenerationCounters) -> None:
-    cache, counter = PointCache(generations, 1 << 20), counter_of_key(BUCKET, "k")
+    cache, counter = PointCache(generations.values, 1 << 20), counter_of_key(BUCKET, "k")
     generations.begin([counter])
     change(generations, counter)
     keep(cache, "k")
@@ -110,7 +110,7 @@ def test_the_next_change_repairs_a_generation_counter_left_by_a_crashed_writer(g
 
 
 def test_the_cache_stays_within_its_size_limit_by_evicting_unused_entries(generations: GenerationCounters) -> None:
-    cache = PointCache(generations, 21 * (ENTRY_BYTES + 100))  # the bucket takes less room than one entry
+    cache = PointCache(generations.values, 21 * (ENTRY_BYTES + 100))  # the bucket takes less room than one entry
     for number in range(30):
         keep(cache, f"k{number}", bytes(100))
         cache.get(BUCKET, "k0", inline=True)
@@ -131,7 +131,7 @@ def test_the_cache_stays_within_its_size_limit_by_evicting_unused_entries(genera
     ids=["metadata", "tags", "parts"],
 )  # fmt: skip
 def test_an_objects_metadata_counts_towards_the_limit(generations: GenerationCounters, large: dict[str, Any]) -> None:
-    cache, keys = PointCache(generations, 1 << 20), [f"k{number}" for number in range(300)]
+    cache, keys = PointCache(generations.values, 1 << 20), [f"k{number}" for number in range(300)]
     for key in keys:
         version = Version(BUCKET, key, "null", 1, True, False, OWNER, 1)._replace(**large)
         cache.keep(BUCKET, key, Lookup(SHARED, version), cache.stamp(BUCKET, key), inline=False)
@@ -140,7 +140,7 @@ def test_an_objects_metadata_counts_towards_the_limit(generations: GenerationCou
 
 @pytest.mark.parametrize(("copies", "objects_kept"), [(1, 100), (100, 10)])
 def test_each_copy_of_a_bucket_counts_once(generations: GenerationCounters, copies: int, objects_kept: int) -> None:
-    cache, keys = PointCache(generations, 1 << 20), [f"k{number}" for number in range(100)]
+    cache, keys = PointCache(generations.values, 1 << 20), [f"k{number}" for number in range(100)]
     buckets = [Bucket(1, BUCKET, OWNER, "", 1, documents={"policy": "p" * 100_000}) for _ in range(copies)]
     for key, bucket in zip(keys, itertools.cycle(buckets), strict=False):
         cache.keep(BUCKET, key, Lookup(bucket, found(key).version), cache.stamp(BUCKET, key), inline=True)
@@ -148,14 +148,14 @@ def test_each_copy_of_a_bucket_counts_once(generations: GenerationCounters, copi
 
 
 def test_large_buckets_evict_each_other(generations: GenerationCounters) -> None:
-    cache, names = PointCache(generations, 1 << 20), [f"bucket{number}" for number in range(20)]
+    cache, names = PointCache(generations.values, 1 << 20), [f"bucket{number}" for number in range(20)]
     for name in names:
         cache.keep_bucket(Bucket(1, name, OWNER, "", 1, documents={"policy": "p" * 100_000}), cache.stamp_bucket(name))
     assert [name for name in names if cache.get_bucket(name)] == names[-2:]
 
 
 def test_an_entry_without_its_inline_body_serves_only_metadata_lookups(generations: GenerationCounters) -> None:
-    cache = PointCache(generations, 1 << 20)
+    cache = PointCache(generations.values, 1 << 20)
     cache.keep(BUCKET, "k", found("k", None), cache.stamp(BUCKET, "k"), inline=False)
     assert cache.get(BUCKET, "k", inline=True) is None
     assert cache.get(BUCKET, "k", inline=False) is not None
@@ -164,7 +164,7 @@ def test_an_entry_without_its_inline_body_serves_only_metadata_lookups(generatio
 def test_processes_share_one_preallocated_file_of_generation_counters(
     generations: GenerationCounters, tmp_path: Path
 ) -> None:
-    cache = PointCache(generations, 1 << 20)
+    cache = PointCache(generations.values, 1 << 20)
     keep(cache, "k")
     other = GenerationCounters(str(tmp_path / "db"))
     change(other, counter_of_key(BUCKET, "k"))

@@ -23,17 +23,15 @@ _WITH_DIGESTS: Final = ("inline_data", "annotation_payloads")
 # repair.py drops the rows that nothing refers to.
 _RECOGNISABLE: Final = (
     *_WITH_DIGESTS,
-    *(
-        "buckets",
-        "bucket_documents",
-        "versions",
-        "uploads",
-        "parts",
-        "annotations",
-        "identities",
-        "notes",
-        "user_usage",
-    ),
+    "buckets",
+    "bucket_documents",
+    "versions",
+    "uploads",
+    "parts",
+    "annotations",
+    "identities",
+    "notes",
+    "user_usage",
 )
 # The entries of these indexes outlive their rows. Those without a row go into a temporary table, with their first
 # columns, and with their last column as `id`: the rowid, or a part's number.
