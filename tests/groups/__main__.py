@@ -81,7 +81,7 @@ def parse(words: list[str]) -> tuple[dict[str, Group], argparse.Namespace]:
         parser.error(f"unknown group, backend or engine {unknown}. The groups: {' '.join(FULL | OTHERS)}")
 
     if "endpoint" in groups:
-        if any(re.match(r"(\./)?tests(?!/s3\b)(/|$)", each) for each in options.arguments):
+        if any(re.match(r"(\./)?tests(?!/api/s3\b)(/|$)", each) for each in options.arguments):
             parser.error("only the tests in tests/api/s3 can run against an endpoint")
     elif os.environ.get(endpoint.URL):
         print(f"These tests start their own servers. To test the server at ${endpoint.URL}, run `make test-endpoint`.")

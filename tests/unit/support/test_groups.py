@@ -169,6 +169,7 @@ def test_only_the_tests_of_s3_run_against_an_endpoint() -> None:
     done = run("endpoint", "--", "tests/api/iam")
     assert done.returncode == 2
     assert "only the tests in tests/api/s3" in done.stderr
+    assert "only the tests in" not in run("endpoint", "--", "tests/api/s3", "--version").stderr
 
 
 def test_make_test_rejects_external_programs_even_if_they_are_installed(monkeypatch: pytest.MonkeyPatch) -> None:
