@@ -8,16 +8,14 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from bleepstore.config import Config
 from bleepstore.config.checks.cluster import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
+from bleepstore.config.sections.metadata import Raft
 from bleepstore.storage.erasure.layout import LAYOUT_FILE, Layout, UnreadableLayout
 from bleepstore.storage.peers import credentials
-
-if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.config.sections.metadata import Raft
 
 USER: Final = "bleepstore"
 SECRET_FILE: Final = "secret"  # in `cluster.data_dir`; cluster/node/state.py lists the other files

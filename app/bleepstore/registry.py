@@ -10,21 +10,20 @@ import importlib
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol, cast, runtime_checkable
 
+from bleepstore.config import Backend, Config
 from bleepstore.config.checks.backends import config_of
 from bleepstore.config.kinds import ConfigError
+from bleepstore.storage.base import MAIN, ObjectStorage
+from bleepstore.storage.metrics import Measured
 from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
-    from bleepstore.config import Config
-    from bleepstore.config.values.backends import Backend
     from bleepstore.metadata.base import MetadataStore
-    from bleepstore.storage.base import ObjectStorage
     from bleepstore.storage.remote.retry import Watch
 
     WatchFor = Callable[[str], Watch]
     Guard = Callable[[str, ObjectStorage], ObjectStorage]
 
-MAIN = "main"  # the name of the backend that `storage.backend` selects, as in storage/base.py
 
 METADATA_GROUP = "bleepstore.metadata"
 STORAGE_GROUP = "bleepstore.storage"
@@ -135,8 +134,6 @@ def _watched(storage: ObjectStorage, name: str, watch_for: WatchFor | None) -> O
     if isinstance(storage, Instrumented):
         storage.watch = watch_for(name)
         return storage
-    from bleepstore.storage.metrics import Measured
-
     return Measured(storage, watch_for(name))
 
 

@@ -19,6 +19,7 @@ from bleepstore.domain.identities import Group, ManagedPolicy, User
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import check_key
 from bleepstore.domain.policy import identity as identity_policies
+from bleepstore.domain.policy.conditions import as_list
 from bleepstore.domain.policy.model import Policy, Verdict
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.runtime import paced
@@ -64,9 +65,7 @@ def check_user_access(name: str) -> dict[str, Any]:
 
     def applying(source: _Source) -> Iterator[dict[str, Any]]:
         written = json.loads(source.text)["Statement"]
-        for text, each in zip(
-            written if isinstance(written, list) else [written], source.policy.statements, strict=True
-        ):
+        for text, each in zip(as_list(written), source.policy.statements, strict=True):
             alone = replace(source.policy, statements=(each,))
             if alone.verdict(principal, action, source.arn_prefix + path, values) is not Verdict.SILENT:
                 yield {"source": source.name, "denies": each.denies, "statement": text if source.is_readable else None}

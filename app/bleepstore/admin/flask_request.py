@@ -9,14 +9,13 @@ from typing import Final, NoReturn
 
 import flask
 
-from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.principals import Principal
 from bleepstore.s3.outcome import PLAIN
 from bleepstore.s3.parsing.proxies import TrustedProxies
 from bleepstore.s3.request import S3Request, Target
-from bleepstore.s3.routing.rule import Level, Needs, Rule
+from bleepstore.s3.routing.rule import api_rule
 from bleepstore.s3.routing.target import parse_query
 
 
@@ -45,13 +44,4 @@ def _unavailable(*_: object) -> NoReturn:
     raise InternalError
 
 
-_RULE: Final = Rule(
-    operation="Admin",
-    method="",
-    level=Level.SERVICE,
-    action="",
-    effect=Effect.NONE,
-    view=_unavailable,
-    needs=Needs.NOTHING,
-    authorises_itself=True,
-)
+_RULE: Final = api_rule("Admin", "", _unavailable)

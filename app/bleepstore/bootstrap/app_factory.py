@@ -1,7 +1,4 @@
-"""Builds the WSGI application from a configuration: the request pipeline, the blueprints, metrics and health checks.
-
-Imports are inside the functions, so that the master loads the server's code while its child runs recovery.
-"""
+"""Builds the WSGI application from a configuration: the request pipeline, the blueprints, metrics and health checks."""
 
 from __future__ import annotations
 
@@ -13,14 +10,35 @@ from typing import TYPE_CHECKING
 
 from bleepstore import runtime
 from bleepstore.auth.credentials import Credential
+from bleepstore.auth.disabled import DisabledAuthenticator
+from bleepstore.auth.sigv2 import DualVersionAuthenticator
+from bleepstore.auth.sigv4 import Authenticator
+from bleepstore.bootstrap import extensions
+from bleepstore.bootstrap.api_dispatch import APIS
 from bleepstore.bootstrap.monitoring import health_checks
+from bleepstore.bootstrap.request_logging import request_recorder
 from bleepstore.bootstrap.store_factory import build_store, credentials, if_enabled, root
+from bleepstore.bootstrap.transfers import limit_transfers
 from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.values.addresses import domains_in
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
+from bleepstore.observe.metrics.families import AUTH_SAMPLED_OF
+from bleepstore.observe.metrics.registry import Metrics, NoMetrics, for_config
+from bleepstore.observe.metrics.token import guard
+from bleepstore.s3.access.rate_limits import FailureLimit, LoginLimit, RequestLimits
+from bleepstore.s3.fast_path import FastPath
+from bleepstore.s3.parsing.proxies import TrustedProxies
+from bleepstore.s3.pipeline import Pipeline
+from bleepstore.s3.routing.router import Router
+from bleepstore.s3.routing.service_paths import METRICS_PATHS
+from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
+from bleepstore.s3.settings import Settings
+from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.wsgi_adapter import serve_s3
+from bleepstore.s3.wsgi_app import Application, WsgiApp
 from bleepstore.util.lazy_import import LazyModule
 from bleepstore.util.text_files import decoded
 
@@ -29,23 +47,15 @@ if TYPE_CHECKING:
 
     from bleepstore.admin.server import Server
     from bleepstore.domain.config.lifecycle import Configuration
-    from bleepstore.observe.metrics.registry import Metrics, NoMetrics
     from bleepstore.observe.traces import Traces
-    from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
     from bleepstore.s3.flask_app.application import S3Flask
     from bleepstore.s3.outcome import Recorder
-    from bleepstore.s3.parsing.proxies import TrustedProxies
-    from bleepstore.s3.pipeline import Pipeline
     from bleepstore.s3.routing.blueprint import S3Blueprint
     from bleepstore.s3.routing.rule import Rule
-    from bleepstore.s3.settings import Settings
-    from bleepstore.s3.wsgi_app import Application, WsgiApp
 
 
 def create_app(config: Config) -> S3Flask:
     """Return the server's Flask application. No engine or backend is opened until `Lifecycle.open` is called."""
-    from bleepstore.bootstrap import extensions
-
     extensions.require_own_worker()
     application = create_front(config).load()
     extensions.CREATED.add(application)
@@ -60,9 +70,6 @@ def create_served(config: Config) -> WsgiApp | S3Flask:
 
 
 def create_front(config: Config) -> WsgiApp:
-    from bleepstore.observe.metrics.registry import for_config
-    from bleepstore.s3.pipeline import Pipeline
-
     _require_oidc(config)
     counters = for_config(config)
     return assemble_app(config, build_store(config, counters), counters, Pipeline)
@@ -72,19 +79,11 @@ def assemble_app(
     config: Config, store: Store, counters: Metrics | NoMetrics, make_pipeline: Callable[..., Pipeline]
 ) -> WsgiApp:
     """Return the application for a store. `bleepstore.testing` brings its own clock and pipeline."""
-    from bleepstore.bootstrap.request_logging import request_recorder
-    from bleepstore.bootstrap.transfers import limit_transfers
-    from bleepstore.s3.access.rate_limits import LoginLimit
-    from bleepstore.s3.fast_path import FastPath
-    from bleepstore.s3.routing.service_paths import METRICS_PATHS
-    from bleepstore.s3.settings import Settings
-    from bleepstore.s3.wsgi_adapter import serve_s3
-    from bleepstore.s3.wsgi_app import WsgiApp
-
     metrics = if_enabled(counters)
     domains = domains_in(config.server.domain)
     traces = _traces(config)
-    record, proxies = request_recorder(config, traces, metrics), _proxies(config)
+    record = request_recorder(config, traces, metrics)
+    proxies = TrustedProxies(config.server.trusted_proxies) if config.server.trusted_proxies else None
     limit_transfers(config, metrics)
     settings = Settings(
         domains,
@@ -107,7 +106,6 @@ def assemble_app(
 
     def make_flask(reused: S3Flask | None) -> S3Flask:
         from bleepstore.observe.endpoints import Services
-        from bleepstore.observe.metrics.token import guard
         from bleepstore.s3.flask_app.application import S3Flask
         from bleepstore.s3.flask_app.exchange import Backing
 
@@ -205,12 +203,6 @@ def _pipeline(
     record: Recorder,
     make_pipeline: Callable[..., Pipeline],
 ) -> Pipeline:
-    from bleepstore.auth.disabled import DisabledAuthenticator
-    from bleepstore.auth.sigv4 import Authenticator
-    from bleepstore.bootstrap.api_dispatch import APIS
-    from bleepstore.s3.routing.router import Router
-    from bleepstore.s3.views import BLUEPRINTS
-
     server = config.server
 
     def find_session(access_key: str, token: str) -> Credential | None:
@@ -219,17 +211,12 @@ def _pipeline(
     known = (_credential_finder(config, store), server.region, server.signing_hosts, time.time, find_session)
     authenticator = Authenticator(*known)
     if config.auth.allow_v2:
-        from bleepstore.auth.sigv2 import DualVersionAuthenticator
-        from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
-
         takes_headers = config.auth.allow_v2 != "presigned"
         authenticator = DualVersionAuthenticator(
             *known, settings.domains, BUCKET_SUBRESOURCES, takes_headers=takes_headers
         )
     requests, failures = _limits(config, metrics)
     if metrics is not None:
-        from bleepstore.observe.metrics.families import AUTH_SAMPLED_OF
-
         authenticator.report_stages(metrics.auth_stage, AUTH_SAMPLED_OF)
 
     def rules_of(*blueprints: S3Blueprint) -> list[Rule]:
@@ -258,8 +245,6 @@ def _limits(config: Config, metrics: Metrics | None) -> tuple[RequestLimits | No
 
     Call this before the fork, so that all workers share the limiters' counters.
     """
-    from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
-
     limits = config.server.limits
     count_limited = _ignore if metrics is None else metrics.limited
     count_failure = _ignore if metrics is None else metrics.auth_failed
@@ -302,11 +287,3 @@ def _scrape_token_checker(config: Config, store: Store, proxies: TrustedProxies 
             return False
 
     return is_valid
-
-
-def _proxies(config: Config) -> TrustedProxies | None:
-    if not config.server.trusted_proxies:
-        return None
-    from bleepstore.s3.parsing.proxies import TrustedProxies
-
-    return TrustedProxies(config.server.trusted_proxies)

@@ -25,6 +25,7 @@ from bleepstore.backup.repository import BackupError, Repository
 from bleepstore.bootstrap.failures import print_error
 from bleepstore.bootstrap.make_backup import NICE, Order, back_up
 from bleepstore.config import Config
+from bleepstore.metadata.sqlite import safety_copy
 from bleepstore.util.child_python import offer_to_oom_killer
 from bleepstore.util.file_modes import nearest_existing
 
@@ -82,8 +83,6 @@ def _mounted_repository(config: Config, *, has_succeeded: bool) -> Iterator[Repo
 
 
 def _copy(database: str, reserve_bytes: int | str) -> int:
-    from bleepstore.metadata.sqlite import safety_copy
-
     os.nice(NICE)
     beat = _Heartbeat()
     name = safety_copy.make(database, reserve_bytes, lambda _: beat("copy"))

@@ -7,6 +7,7 @@ from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from typing import Final
 
+from bleepstore import managed_rqlite
 from bleepstore.backup.format import Manifest
 from bleepstore.backup.repository import BackupError
 from bleepstore.backup.restore import Load
@@ -19,6 +20,8 @@ from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
+from bleepstore.metadata.rqlite.admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
+from bleepstore.metadata.sqlite import rqlite_format
 
 RQLITE_COPIES: Final = 2  # the snapshot, and its conversion
 
@@ -37,8 +40,6 @@ class NewStore:
 
     def require_unused(self, metadata: MetadataStore) -> None:
         if self.config.metadata.engine == "raft":
-            from bleepstore.metadata.sqlite import rqlite_format
-
             try:
                 rqlite_format.require_unused(metadata, self.config)
             except MetadataUnavailable as error:
@@ -58,7 +59,6 @@ class NewStore:
     ) -> Iterator[Load]:
         if self.config.metadata.engine == "raft":
             from bleepstore.cluster.voters.loading import Loading
-            from bleepstore.metadata.sqlite import rqlite_format
 
             with scratch(parent, RQLITE_COPIES * size_bytes) as directory:
                 if self.config.manages_rqlite:
@@ -117,11 +117,9 @@ def advice(config: Config, size_bytes: int) -> str:
     if config.metadata.engine != "raft":
         return ""
     from bleepstore.cluster.voters.loading import needed_bytes
-    from bleepstore.metadata.rqlite.admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES
-    from bleepstore.metadata.sqlite.rqlite_format import SINGLE_NODE_ADVICE
 
     if size_bytes > LOAD_MAX_BYTES and not config.manages_rqlite:
-        return SINGLE_NODE_ADVICE
+        return rqlite_format.SINGLE_NODE_ADVICE
     if size_bytes > SMALL_MAX_BYTES:
         return f"Each node of rqlite needs {needed_bytes(size_bytes) >> 20} MiB of disk space for this metadata."
     return ""
@@ -130,9 +128,6 @@ def advice(config: Config, size_bytes: int) -> str:
 def snapshot_bytes(config: Config, metadata: MetadataStore) -> int:
     """Return the approximate size of the file that `metadata.copy` writes. Raises: S3Error."""
     if config.metadata.engine == "raft":
-        from bleepstore import managed_rqlite
-        from bleepstore.metadata.rqlite.admin import RqliteAdmin
-
         return RqliteAdmin.of_leader(managed_rqlite.connected(config).metadata.raft).usage().database_bytes
     if config.metadata.engine == "postgres":
         from bleepstore.metadata.engines.postgres import PostgresStore

@@ -10,7 +10,7 @@ import os
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths.description import origin_location
-from bleepstore.core.lookup import origin_rules
+from bleepstore.core.buckets import origin_rules
 from bleepstore.core.store import Store
 from bleepstore.util.mounts import contains
 

@@ -10,12 +10,14 @@ from typing import TYPE_CHECKING
 from bleepstore import registry, runtime
 from bleepstore.auth.credentials import Credential
 from bleepstore.bootstrap import features
+from bleepstore.bootstrap.identity_key import read_spare
 from bleepstore.config.kinds import ConfigError, chosen
 from bleepstore.config.model import Config, Encryption
 from bleepstore.config.paths.description import describe_locations
 from bleepstore.config.paths.spool import access_log_spool_dir
 from bleepstore.core import restore_hold
 from bleepstore.core.access_logs.spool import Spool
+from bleepstore.core.buckets import slashes
 from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.encryption.data_keys import Keys
 from bleepstore.core.feature import Parts
@@ -30,9 +32,12 @@ from bleepstore.core.store import KnownUsers, Limits, Store
 from bleepstore.core.task_runner import TaskRunner
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.names import canonical_id
+from bleepstore.domain.openid import OpenId
 from bleepstore.domain.principals import Principal
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.observe.identity_log import identity_log
+from bleepstore.observe.metrics.registry import Metrics, NoMetrics
 from bleepstore.storage.base import MAIN, ObjectStorage
 from bleepstore.storage.guard import GuardedBackend
 
@@ -40,7 +45,6 @@ if TYPE_CHECKING:
     from bleepstore.core.identities.directory import Identities
     from bleepstore.keys.base import MasterKeys
     from bleepstore.keys.ring import KeyRing
-    from bleepstore.observe.metrics.registry import Metrics, NoMetrics
 
 DEFAULT_REGION = "us-east-1"
 
@@ -137,8 +141,6 @@ def check_master_keys(
 def ensure_default_buckets(config: Config, store: Store) -> None:
     """Create the missing buckets of `server.default_buckets` and `attach_as`, in open metadata. Raises: S3Error."""
     if config.is_like_minio and store.metadata.is_volatile:  # what recovery stores in this engine is lost
-        from bleepstore.core.buckets import slashes
-
         slashes.adopt_if_new(store)
     if not (config.server.default_buckets or config.storage.origins) or store.mode.refusal(Effect.CHANGE):
         return
@@ -167,8 +169,6 @@ def if_enabled(counters: Metrics | NoMetrics | None) -> Metrics | None:
     """Return `counters`, or None if metrics are disabled. Components that get None skip counting altogether."""
     if counters is None:
         return None
-    from bleepstore.observe.metrics.registry import NoMetrics
-
     return None if isinstance(counters, NoMetrics) else counters
 
 
@@ -193,14 +193,10 @@ def _identities(
     def identities() -> Identities:
         from bleepstore.core.identities.directory import Identities
         from bleepstore.core.identities.sealing_key import IdentityKey
-        from bleepstore.domain.openid import OpenId
-        from bleepstore.observe.identity_log import identity_log
 
         auth = config.auth
         text, spare = auth.identity_key or auth.secret_key, b""
         if auth.spare_identity_key_file:
-            from bleepstore.bootstrap.identity_key import read_spare
-
             spare = read_spare(auth.spare_identity_key_file)
         key = IdentityKey(
             metadata,

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
 
+from bleepstore.backup.repositories.opening import shared_disk_warning
 from bleepstore.bootstrap import features
 from bleepstore.bootstrap.app_factory import create_app
 from bleepstore.bootstrap.failures import reason_of
@@ -27,6 +28,7 @@ from bleepstore.bootstrap.store_factory import (
 from bleepstore.cli import config_show
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.config import Config
+from bleepstore.config.display import shown
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.values.queue_target import target_of
 from bleepstore.core.feature import Start
@@ -56,7 +58,7 @@ def add_command(commands: Commands, text: str) -> None:
 
 
 def show(invocation: Invocation) -> int:
-    print(config_show.rendered(invocation.config, invocation.sources), end="")
+    print(config_show.as_yaml(shown(invocation.config, invocation.sources)), end="")
     return OK
 
 
@@ -127,11 +129,8 @@ def _warn_about_backups(config: Config) -> None:
         _warn(f"backup.repository: {repository} is inside the origin {origin}, so backups would fail")
     elif repository.startswith("/") and not os.path.isdir(repository):
         _warn(f"backup.repository: {repository} is not a directory. Is its disk mounted?")
-    if repository:
-        from bleepstore.backup.repositories.opening import shared_disk_warning
-
-        if warning := shared_disk_warning(repository, config):
-            _warn(f"backup.repository: {warning}")
+    if repository and (warning := shared_disk_warning(repository, config)):
+        _warn(f"backup.repository: {warning}")
     if repository and scratch_dir and not os.path.isdir(scratch_dir):
         _warn(f"backup.scratch_dir: {scratch_dir} is not a directory, so backups would fail")
 

@@ -5,20 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from bleepstore.config import Config
-from bleepstore.config.display import Shown, shown
+from bleepstore.config.display import Shown
 from bleepstore.config.paths.description import describe_locations, origins
 from bleepstore.config.sources.variables import escaped
 from bleepstore.observe.terminal import printable_json
 
 _COLUMN = 48  # where comments begin
-
-
-def rendered(config: Config, sources: Mapping[str, str]) -> str:
-    """Return the configuration as YAML, with full paths and masked secrets.
-
-    To use the output as a configuration file, the operator must first replace the masks with the real secrets.
-    """
-    return as_yaml(shown(config, sources))
 
 
 def as_yaml(settings: Iterator[Shown]) -> str:

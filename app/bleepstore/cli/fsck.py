@@ -15,11 +15,14 @@ from bleepstore.cli.invocation import Commands, Invocation
 from bleepstore.cli.reporting import Progress, counts, numbers
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
+from bleepstore.core.encryption.key_checks import count_missing
 from bleepstore.core.maintenance.fsck import Finding, FsckReport, fsck
 from bleepstore.core.maintenance.lost_and_found import AdoptionReport, adopt_orphans
 from bleepstore.core.mode import SALVAGED, Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
+from bleepstore.metadata.sqlite.damaged_log import require_intact
+from bleepstore.metadata.sqlite.rewrite_checksums import renew_checksums_on_request
 from bleepstore.observe.metrics.store_collector import databases_of
 from bleepstore.observe.terminal import print_json, printable
 from bleepstore.runtime.data_lock import DataLock, DataLocked
@@ -81,8 +84,6 @@ def run(invocation: Invocation) -> int:
 
 def _warn_of_missing_keys(config: Config, store: Store) -> None:
     """The stored bytes of encrypted objects can be intact although the configuration lacks their master key."""
-    from bleepstore.core.encryption.key_checks import count_missing
-
     for name, count in sorted(count_missing(store.metadata, key_ring(config.encryption)).items()):
         print(
             f"fsck: warning: the master key {name} is not in encryption.keys. Versions that need it: {count}",
@@ -116,9 +117,6 @@ def _fsck_json(report: FsckReport, adoption: _Adoption | None) -> dict[str, obje
 def _renew_checksums(config: Config) -> bool:
     """Rewrite the checksums of all database pages, and return whether that succeeded. Raises: ConfigError."""
     import apsw
-
-    from bleepstore.metadata.sqlite.damaged_log import require_intact
-    from bleepstore.metadata.sqlite.rewrite_checksums import renew_checksums_on_request
 
     path = config.metadata.sqlite.path
     if config.metadata.engine != "sqlite" or config.data_dir is None or not os.path.exists(path):

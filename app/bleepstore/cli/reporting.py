@@ -35,7 +35,7 @@ def counts(report: Report) -> str:
 
 
 def numbers(report: Report) -> dict[str, int]:
-    values = {each.name: getattr(report, each.name) for each in fields(report) if each.name != "sequence"}
+    values = {each.name: getattr(report, each.name) for each in fields(report)}
     return {name: value for name, value in values.items() if isinstance(value, int)}
 
 

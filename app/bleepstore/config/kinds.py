@@ -13,16 +13,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import field
 from datetime import date
-from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
+from typing import Any, Literal, Protocol, TypeVar
 
+from bleepstore.util import logins
 from bleepstore.util.frozen import frozen_dataclass
-from bleepstore.util.lazy_import import LazyModule
 from bleepstore.util.text_files import TypedNumber
-
-if TYPE_CHECKING:
-    from bleepstore.util import logins
-else:
-    logins = LazyModule("bleepstore.util.logins")
 
 Auto = Literal["auto"]
 T = TypeVar("T")

@@ -18,6 +18,7 @@ from bleepstore.config.sources.expansion import expand
 from bleepstore.config.sources.readers import EXCLUDE_FLAGS, ORIGIN_FLAGS, config_file, data_dir, gather, resolve
 from bleepstore.config.values import origins
 from bleepstore.config.values.users import read_users
+from bleepstore.util.mounts import contains
 
 Implied = Callable[[Config, Mapping[str, Given]], dict[str, Given]]
 
@@ -114,7 +115,6 @@ def is_in_origin(directory: str, overrides: Mapping[str, str], path: str | None)
     if origins.SETTING not in written and ORIGIN_FLAGS not in overrides:
         return False
     from bleepstore.config.checks.origins import merged
-    from bleepstore.util.mounts import contains
 
     written = {name: entry for name, entry in written.items() if name == origins.SETTING}
     given = expand(written, minio.with_env_file(os.environ), None, "")

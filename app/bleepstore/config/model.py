@@ -35,11 +35,7 @@ from bleepstore.config.sections.metadata import Cosmos, DynamoDb, Firestore, Loc
 from bleepstore.config.sections.notifications import Notifications
 from bleepstore.config.sections.queue import Queue
 from bleepstore.config.sections.select import Select
-from bleepstore.config.sections.server import (
-    PORT_MAX as PORT_MAX,  # noqa: PLC0414 - re-exported
-    SECONDS_MAX,
-    Server as Server,  # noqa: PLC0414 - re-exported
-)
+from bleepstore.config.sections.server import PORT_MAX, SECONDS_MAX, Server
 from bleepstore.config.sections.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
 from bleepstore.config.sections.tiered import Tiered
 from bleepstore.config.values.addresses import (

@@ -13,8 +13,12 @@ from bleepstore.domain.errors import BucketReadOnly
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.metadata import properties
-from bleepstore.metadata.base import LOOK_UPS_MAX, MetadataUnavailable, OutcomeUnknown
-from bleepstore.metadata.features.consistency import ASSUMED_BUCKET, NEEDS_CURRENT
+from bleepstore.metadata.base import (
+    LOOK_UPS_MAX,
+    MetadataUnavailable as MetadataUnavailable,  # noqa: PLC0414 - for s3
+    OutcomeUnknown as OutcomeUnknown,  # noqa: PLC0414 - for s3
+)
+from bleepstore.metadata.features.consistency import ASSUMED_BUCKET as ASSUMED_BUCKET, NEEDS_CURRENT as NEEDS_CURRENT  # noqa: PLC0414 - for s3
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -94,22 +98,3 @@ def _as_served(store: Store, found: Lookup) -> Lookup:
     if found.version is not None and is_hidden(store, found.bucket, found.version):
         return Lookup(found.bucket, None)
     return found
-
-
-__all__ = [
-    "is_hidden",
-    "require_fresh",
-    "ASSUMED_BUCKET",
-    "NEEDS_CURRENT",
-    "MetadataUnavailable",
-    "OutcomeUnknown",
-    "bucket",
-    "current_versions",
-    "last_seen_bucket",
-    "origin_rules",
-    "require_indexed",
-    "require_writable",
-    "store_id",
-    "version",
-    "version_at_once",
-]

@@ -29,7 +29,7 @@ from bleepstore.iam.unsupported import UNSUPPORTED
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, Target
 from bleepstore.s3.routing.routed import Incoming, Routed
-from bleepstore.s3.routing.rule import Level, Needs, Rule
+from bleepstore.s3.routing.rule import api_rule
 from bleepstore.s3.routing.target import parse_query
 from bleepstore.s3.writes import call_writing
 
@@ -46,16 +46,7 @@ _UNSUPPORTED_PARAMETERS: Final = frozenset({"ContextProvider", "IdentityCenterIn
 
 def route(incoming: Incoming) -> Routed:
     raw_path, _, raw_query = incoming.raw_target.partition("?")
-    rule = Rule(
-        operation="IAM",
-        method=incoming.method,
-        level=Level.SERVICE,
-        action="",
-        effect=Effect.NONE,
-        view=_dispatch,
-        needs=Needs.NOTHING,
-        authorises_itself=True,
-    )
+    rule = api_rule("IAM", incoming.method, _dispatch)
     return Routed(Target(raw_path, raw_query, None, None), parse_query(raw_query), rule, services=tuple(NAMESPACES))
 
 

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from typing import Final, Protocol
 
 from bleepstore.domain.identities import ARN_PREFIX, Actor
+from bleepstore.observe.audit import event_log
 
 TARGET_MAX_CHARS: Final = 256
 
@@ -37,8 +38,6 @@ def identity_log(audit_file: str, count: Callable[[str, str], object] | None) ->
     `audit_file` is the audit log's path, or empty if there is no audit log. If `count` is given, it is called with the
     action and the outcome ("changed" or "refused") to update the metric.
     """
-    from bleepstore.observe.audit import event_log
-
     audit = event_log(audit_file) if audit_file else None
 
     def log(by: Actor, action: str, target: str, code: str = "") -> None:

@@ -25,6 +25,7 @@ from functools import lru_cache
 from typing import IO, TYPE_CHECKING, Protocol
 
 from bleepstore import runtime
+from bleepstore.util.logins import masked_in
 
 if TYPE_CHECKING:
     from bleepstore.domain.principals import Principal
@@ -239,11 +240,11 @@ def _event(record: logging.LogRecord) -> tuple[str, list[Field]]:
 
     A free-text message, such as one from a library, becomes a field of the event `log.message`.
     """
-    message = _without_logins(record.getMessage())
+    message = masked_in(record.getMessage())
     extra = [(name, _plain_value(value)) for name, value in vars(record).items() if name not in _STANDARD]
     if record.exc_info and record.exc_info[0] is not None:
         # Unlike other fields, a traceback loses its beginning, because the exception and its origin are at the end.
-        text = _UNDERLINES.sub("", _without_logins(logging.Formatter().formatException(record.exc_info)))
+        text = _UNDERLINES.sub("", masked_in(logging.Formatter().formatException(record.exc_info)))
         extra.append(("exception", text if len(text) <= TEXT_CHARS_MAX else "…" + text[1 - TEXT_CHARS_MAX :]))
     if " " in message or not message.isprintable():
         return "log.message", [("logger", record.name), ("message", message), *extra]
@@ -251,15 +252,7 @@ def _event(record: logging.LogRecord) -> tuple[str, list[Field]]:
 
 
 def _plain_value(value: object) -> object:
-    return value if isinstance(value, int | float) else _without_logins(str(value))
-
-
-def _without_logins(text: str) -> str:
-    if "@" not in text:
-        return text
-    from bleepstore.util.logins import masked_in
-
-    return masked_in(text)
+    return value if isinstance(value, int | float) else masked_in(str(value))
 
 
 def _is_plain(text: str) -> bool:

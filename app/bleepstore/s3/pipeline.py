@@ -41,6 +41,7 @@ from bleepstore.s3.error_responses import ErrorResponder, with_admin_hint
 from bleepstore.s3.outcome import Outcome, Recorder, RequestTracker
 from bleepstore.s3.parsing.body import RequestPayload
 from bleepstore.s3.parsing.headers import reject_write_offset
+from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
 from bleepstore.s3.request import MINIO_HEADERS, Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.response import OBJECT_DATA_OPERATIONS, VARY, add_encrypted_at_rest, finalise
 from bleepstore.s3.routing.routed import Api, Incoming, Routed, TemplateRouter
@@ -57,7 +58,6 @@ if TYPE_CHECKING:
     from bleepstore.observe.metrics.requests import RequestCounts
     from bleepstore.s3 import access_logs, assumed_bucket, minio_headers, request_filters
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
-    from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
     from bleepstore.s3.web import cors_headers, preflight
 else:
     access_logs = LazyModule("bleepstore.s3.access_logs")
@@ -102,7 +102,7 @@ class Pipeline:
         """
         self._apis = (_CONTROL, *apis)
         self.router = router
-        self._authenticator = authenticator
+        self.authenticator = authenticator
         self._limits = limits
         self.failures = failures
         self._errors = ErrorResponder(store, failures)
@@ -117,11 +117,7 @@ class Pipeline:
         self._origins = settings.cors_origins
         self._record = record
         self._counts = counts
-        self._unhashed: UnhashedBodies | None = None
-
-    @property
-    def authenticator(self) -> Authenticates:
-        return self._authenticator
+        self._unhashed = UnhashedBodies(store.monotonic)
 
     def route(self, method: str, raw_target: str, headers: Headers) -> Routed | None:
         """Parse and route a bucket or object request, without authenticating or authorising it.
@@ -155,7 +151,7 @@ class Pipeline:
             return None
         target = routed.target
         try:
-            parsed_signature = self._authenticator.parse_signature(
+            parsed_signature = self.authenticator.parse_signature(
                 routed.rule.method, target.raw_path, target.raw_query, headers.values
             )
         except S3Error:
@@ -169,13 +165,13 @@ class Pipeline:
         """
         method = routed.rule.method
         try:
-            parsed_signature = self._authenticator.parse_signature(method, routed.target.raw_path, "", headers.values)
+            parsed_signature = self.authenticator.parse_signature(method, routed.target.raw_path, "", headers.values)
         except S3Error:
             return None
         signed = (
             None
             if parsed_signature is None
-            else self._authenticator.signature_template(method, headers.values, parsed_signature)
+            else self.authenticator.signature_template(method, headers.values, parsed_signature)
         )
         if signed is None:
             return None
@@ -348,7 +344,7 @@ class Pipeline:
             # Authenticate before reporting a routing error, so that unauthenticated callers get no details.
             rule, routing_error = self._match(method, target, query, headers)
         # A failed check of a parsed signature gives no reason. Authenticating from scratch then raises the right error.
-        authenticated = None if parsed_signature is None else self._authenticator.verify(parsed_signature)
+        authenticated = None if parsed_signature is None else self.authenticator.verify(parsed_signature)
         authenticated = authenticated or self._authenticate(method, target, headers, services)
         principal = authenticated.principal
         self._store.mode.admit_caller(principal)
@@ -385,10 +381,6 @@ class Pipeline:
         api: Api | None,
     ) -> S3Response:
         """Handle a signed request without x-amz-content-sha256, by receiving and hashing its body first."""
-        if self._unhashed is None:
-            from bleepstore.s3.parsing.unhashed_body import UnhashedBodies  # imported lazily: few clients need it
-
-            self._unhashed = UnhashedBodies(self._store.monotonic)
         try:
             with self._unhashed.received(incoming.wire) as (wire, sha256):
                 headers = incoming.headers.added([(payload_mode.HEADER, sha256)])
@@ -417,10 +409,10 @@ class Pipeline:
 
     def _authenticate(self, method: str, target: Target, headers: Headers, services: Collection[str]) -> Authenticated:
         if services:
-            return self._authenticator.authenticate_for(
+            return self.authenticator.authenticate_for(
                 services, method, target.raw_path, target.raw_query, headers.values
             )
-        return self._authenticator.authenticate(method, target.raw_path, target.raw_query, headers.values)
+        return self.authenticator.authenticate(method, target.raw_path, target.raw_query, headers.values)
 
     def _match(self, method: str, target: Target, query: Query, headers: Headers) -> tuple[Rule | None, S3Error | None]:
         try:

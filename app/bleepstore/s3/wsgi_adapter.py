@@ -12,6 +12,7 @@ from typing import Any, Final, Protocol
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.outcome import PLAIN, RequestTracker
 from bleepstore.s3.parsing.body import Wire
+from bleepstore.s3.parsing.wsgi_input import StreamWire
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers, S3Request, S3Response
 from bleepstore.s3.response import SentBody, start_line
@@ -82,8 +83,6 @@ def _wire_of(environ: Environ) -> Wire:
         return wire
     stream, original = environ["wsgi.input"], environ["bleepstore.input"]
     if stream is not original:
-        from bleepstore.s3.parsing.wsgi_input import StreamWire
-
         return StreamWire(wire, stream, lambda: original.raw.read_bytes)
     if stream.raw.read_bytes:
         raise RuntimeError("middleware has read the body of an S3 request, and has not replaced wsgi.input with it")

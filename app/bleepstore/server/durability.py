@@ -10,6 +10,7 @@ from bleepstore.config import Config
 from bleepstore.config.checks.backends import config_of
 from bleepstore.config.kinds import ConfigError
 from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.util import mounts
 
 ANSWER_MAX_S: Final = 5.0
@@ -85,7 +86,6 @@ def service_problems(config: Config) -> Iterator[str]:
 def _stock_rqlites(config: Config) -> list[str]:
     from bleepstore.cluster.voters import build
     from bleepstore.metadata.rqlite.admin import RqliteAdmin
-    from bleepstore.runtime.may_hang import in_parallel
 
     def is_stock(url: str) -> bool:
         try:

@@ -19,13 +19,8 @@ PRELOADED_MODULES = (
     "bleepstore.core.gc.sweep",
     "gevent.lock",
 )
-# Modules that building the application imports under any settings.
-EARLY_MODULES = (
-    "bleepstore.server.settings",
-    "bleepstore.bootstrap.app_factory",
-    "bleepstore.s3.pipeline",
-    "bleepstore.core.objects.write",
-)
+# Modules that build the application under any settings.
+EARLY_MODULES = ("bleepstore.server.settings", "bleepstore.bootstrap.app_factory")
 
 
 def import_early(config: Config) -> None:

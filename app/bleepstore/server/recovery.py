@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
 
 from bleepstore.bootstrap import features
+from bleepstore.bootstrap.identity_key import prepare_identity_key
 from bleepstore.bootstrap.lost_database import check_database
 from bleepstore.bootstrap.minio_policies import warn_of_unrestricted
 from bleepstore.bootstrap.policy_review import review_if_few
@@ -31,6 +32,7 @@ from bleepstore.core.import_state import require_finished
 from bleepstore.core.ownership.check import PlaceForeign
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
+from bleepstore.domain.identities import replacement_warning
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.runtime.data_lock import DataLock, DataLocked
 from bleepstore.runtime.fork import fork, wait_for_exit
@@ -59,8 +61,6 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
     Raises: PlaceForeign if the main backend belongs to another store; ServiceUnavailable if an import or a restore is
     unfinished.
     """
-    from bleepstore.bootstrap.identity_key import prepare_identity_key
-
     _refuse_data_of_node(config)
     store = build_store(config)
     start, enabled = Start(store, _print, master_pid is not None, checks_cold_tier), features.enabled(config)
@@ -227,7 +227,6 @@ def recover(config: Config, server_id: str, master_pid: int) -> int:
 
 def _warn_of_replaced_policies(store: Store) -> None:
     from bleepstore.core.identities.policies import replaced_built_ins
-    from bleepstore.domain.identities import replacement_warning
 
     for name in replaced_built_ins(store.identities()):
         _print(replacement_warning(name))

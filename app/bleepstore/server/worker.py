@@ -37,6 +37,7 @@ from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.core.mode import Effect
 from bleepstore.runtime.data_lock import DataLock
 from bleepstore.runtime.fork import exit_now
+from bleepstore.s3.parsing.proxies import TrustedProxies
 from bleepstore.s3.routing.service_paths import CONSOLE, WEBSITE
 from bleepstore.s3.wsgi_app import WsgiApp
 from bleepstore.server.http.accept import Acceptor, fitting_limits
@@ -45,6 +46,7 @@ from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import CONSOLE_CONNECTIONS_MAX, CONSOLE_WEIGHT, GRPC, S3, SERVICE_CONNECTIONS_MAX
 from bleepstore.server.open_files import weight_of
+from bleepstore.server.relay import RelayAcceptor
 from bleepstore.server.trim import trim_forever
 
 if TYPE_CHECKING:
@@ -251,8 +253,6 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         if self.grpc is not None:
             services[GRPC] = Service(app, limits, tls if self.grpc.is_secure else None, short_way, None, rejected)
         if tls is not None and self.trusted_proxies:
-            from bleepstore.s3.parsing.proxies import TrustedProxies
-
             for service in services.values():
                 service.is_proxy = TrustedProxies(self.trusted_proxies).is_trusted
         return services
@@ -275,8 +275,6 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         if console is not None and self._front is not None:
             self._front.console_port = console.getsockname()[1]
         if self.grpc is not None:
-            from bleepstore.server.relay import RelayAcceptor
-
             acceptors.append(RelayAcceptor(self.grpc.relay, services[GRPC], None, is_multiprocess=is_multiprocess))
         return acceptors
 

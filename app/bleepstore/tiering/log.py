@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from bleepstore.domain.types import BlobRef
-from bleepstore.metadata.sql.mutation import Mutation, Step, Value
+from bleepstore.metadata.sql.mutation import Value, unplanned
 from bleepstore.metadata.sqlite.commit_log import LAG_BYTES, LAST_COMMIT, NEXT_POSITION, READ_LIMITS, Fenced, Lagging
 
 if TYPE_CHECKING:
@@ -134,10 +134,10 @@ class CommitLog:
         Return whether the update took place.
         """
         unchanged = "(hwm, timeline, next_timeline) = (:was_hwm, :was_timeline, :was_next)"
-        trim = Step(f"DELETE FROM tier_log WHERE position < (SELECT :hwm FROM tier_state WHERE {unchanged})")
+        trim = f"DELETE FROM tier_log WHERE position < (SELECT :hwm FROM tier_state WHERE {unchanged})"
         result = f"UPDATE tier_state SET {_assigned(columns)} WHERE {unchanged} RETURNING 1"
         columns |= {"was_hwm": before.hwm, "was_timeline": before.timeline, "was_next": before.next_timeline}
-        return bool(self.metadata.write(Mutation("", None, (trim,), result), {"hwm": 0, **columns}).rows)
+        return bool(self.metadata.write(unplanned(trim, result=result), {"hwm": 0, **columns}).rows)
 
     def last_commit(self) -> Commit:
         """Return the last commit, without its changes."""
@@ -238,7 +238,7 @@ class CommitLog:
         return self.metadata.rows(sql, named)
 
     def write(self, sql: str, **named: Value) -> None:
-        self.metadata.write(Mutation("", None, (Step(sql),)), named)
+        self.metadata.write(unplanned(sql), named)
 
 
 def _assigned(columns: Iterable[str]) -> str:

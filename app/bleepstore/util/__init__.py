@@ -1,4 +1,4 @@
-"""General-purpose utilities: lazy imports, legacy import paths, optional system calls, file modes, text files and HTTP.
+"""General-purpose utilities: lazy imports, optional system calls, file modes, text files and HTTP.
 
 May import only the standard library, and lxml in `xml_reader`.
 """

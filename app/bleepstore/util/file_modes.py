@@ -18,7 +18,7 @@ _GROUP = 0o070
 
 def file_mode(directory: str | os.PathLike[str]) -> int:
     """Return the mode for a new file in an existing directory. Raises: OSError."""
-    return _allowed(directory) & 0o666
+    return directory_mode(directory) & 0o666
 
 
 def open_file(path: str | os.PathLike[str], flags: int) -> int:
@@ -35,11 +35,6 @@ def open_file(path: str | os.PathLike[str], flags: int) -> int:
         return os.open(path, flags | os.O_CREAT | os.O_CLOEXEC, file_mode(directory))
     inherit_owner(fd, directory)
     return fd
-
-
-def directory_mode(parent: str | os.PathLike[str]) -> int:
-    """Return the mode for a new directory in an existing one. Raises: OSError."""
-    return _allowed(parent)
 
 
 def make_directory(path: str | os.PathLike[str], owned_like: str | None = None) -> None:
@@ -90,7 +85,7 @@ def restrict(path: str | os.PathLike[str]) -> None:
     """
     with suppress(OSError):
         mode = stat.S_IMODE(os.stat(path).st_mode)
-        private = mode & (~0o777 | _allowed(os.path.dirname(os.path.abspath(path))))
+        private = mode & (~0o777 | directory_mode(os.path.dirname(os.path.abspath(path))))
         if private != mode:
             os.chmod(path, private)
 
@@ -135,8 +130,9 @@ def root_advice() -> str:
     )
 
 
-def _allowed(directory: str | os.PathLike[str]) -> int:
-    mode = os.stat(directory).st_mode
+def directory_mode(parent: str | os.PathLike[str]) -> int:
+    """Return the mode for a new directory in an existing one. Raises: OSError."""
+    mode = os.stat(parent).st_mode
     # A sticky directory such as /tmp is shared by all users, so its group gets no special access.
     is_of_group = mode & stat.S_IWGRP and not mode & stat.S_ISVTX
     return _OWNER | _GROUP if is_of_group else _OWNER

@@ -27,4 +27,4 @@ def removed(url: str) -> str:
 
 def masked_in(text: str) -> str:
     """Mask the logins of all URLs in a message."""
-    return _IN_TEXT.sub(_MASK, text)
+    return _IN_TEXT.sub(_MASK, text) if "@" in text else text

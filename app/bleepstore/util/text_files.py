@@ -12,6 +12,8 @@ from functools import cache
 from json import detect_encoding
 from typing import Any, Final
 
+from bleepstore.util.syscalls import reopenable_file
+
 TEXT_MAX_BYTES: Final = 64 << 20
 SECRET_MAX_BYTES: Final = 64 << 10
 
@@ -107,8 +109,6 @@ def plain_path(path: str) -> Iterator[str]:
     if os.path.isfile(path) and detect_encoding(data) == "utf-8":
         yield path
         return
-    from bleepstore.util.syscalls import reopenable_file
-
     with reopenable_file("text") as (copy, copy_path):
         copy.write(data.decode(detect_encoding(data), "replace").encode())
         copy.flush()

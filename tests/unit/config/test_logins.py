@@ -10,7 +10,7 @@ import pytest
 
 from bleepstore.bootstrap.failures import reason_of
 from bleepstore.cli import main
-from bleepstore.cli.config_show import rendered
+from bleepstore.cli.config_show import as_yaml
 from bleepstore.config import Config, ConfigError, load_config
 from bleepstore.config.display import shown
 from bleepstore.config.kinds import fill, walk
@@ -50,7 +50,7 @@ def may_be_url(setting):
 
 def test_named_backend_is_masked_and_the_mask_is_no_login():
     backends = {"far": {"backend": "aws", "aws": {"bucket": "far", "endpoint_url": URLS[0]}}}
-    text = rendered(load_config({"storage.backends": json.dumps(backends)}, {}), {})
+    text = as_yaml(shown(load_config({"storage.backends": json.dumps(backends)}, {}), {}))
     assert ("hidden" in text, "https://********@host.test:9000/path" in text) == (False, True)
     with pytest.raises(ConfigError, match="is the mask"):
         load_config({"observability.traces_endpoint_url": masked(URLS[0])}, {})

@@ -5,8 +5,9 @@ import json
 import pytest
 
 from bleepstore.cli import main
-from bleepstore.cli.config_show import rendered
+from bleepstore.cli.config_show import as_yaml
 from bleepstore.config import ConfigError, load_config
+from bleepstore.config.display import shown
 from bleepstore.config.loading import is_in_origin
 from bleepstore.config.minio.data_dir import check_minio_data, why_no_origin
 from bleepstore.config.sources.readers import ORIGIN_FLAGS
@@ -46,7 +47,7 @@ def test_secrets_are_expanded_and_hidden(tmp_path):
     (file := tmp_path / "b.yaml").write_text(json.dumps({"storage": {"origins": {"old": old, "nas": NAS}}}))
     config = load_config({}, {"OLD": "hush-hush"}, str(file))
     assert config.storage.origins[0].aws.secret_access_key == "hush-hush"
-    text = rendered(config, {})
+    text = as_yaml(shown(config, {}))
     assert "hush-hush" not in text + repr(config)
     file.write_text(text)
     with pytest.raises(ConfigError, match="is the mask"):

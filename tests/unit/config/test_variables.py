@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cli.config_show import rendered
+from bleepstore.cli.config_show import as_yaml
 from bleepstore.config import Config, ConfigError, load_config
+from bleepstore.config.display import shown
 
 
 @pytest.fixture(autouse=True)
@@ -74,11 +75,11 @@ def test_only_file_values_that_are_not_overridden_are_expanded(tmp_path: Path) -
 
 def test_config_show_output_round_trips_and_hides_secrets(tmp_path: Path) -> None:
     config = loaded(tmp_path, 'auth: {openid_client_id: "$${A}/$$${A}/${A}/"}', A="one")
-    assert loaded(tmp_path, rendered(config, {})).auth == config.auth
+    assert loaded(tmp_path, as_yaml(shown(config, {}))).auth == config.auth
     assert config.auth.openid_client_id == "${A}/$${A}/one/"
     config = loaded(tmp_path, "auth:\n  secret_key: ${A}", A="hunter2")
-    assert "auth.secret_key (with A)" in rendered(config, config.sources)
-    assert "hunter2" not in rendered(config, config.sources)
+    assert "auth.secret_key (with A)" in as_yaml(shown(config, config.sources))
+    assert "hunter2" not in as_yaml(shown(config, config.sources))
 
 
 @pytest.mark.parametrize("environ", [{}, {"STAGE": "prod"}])

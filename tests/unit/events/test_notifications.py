@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from bleepstore.config.model import Server
+from bleepstore.config.sections.server import Server
 from bleepstore.core import restore_hold
 from bleepstore.core.feed.consumer import DeliveryFailed
 from bleepstore.domain.errors import InvalidRequest, ServiceUnavailable

@@ -25,7 +25,7 @@ from bleepstore.domain.identity_errors import MalformedPolicyDocument, NoSuchEnt
 from bleepstore.domain.names import HOST_ID, shown
 from bleepstore.s3.request import S3Request, S3Response, Target
 from bleepstore.s3.routing.routed import Incoming, Routed
-from bleepstore.s3.routing.rule import Level, Needs, Rule
+from bleepstore.s3.routing.rule import api_rule
 from bleepstore.s3.routing.target import parse_query
 from bleepstore.s3.writes import call_writing
 
@@ -34,16 +34,7 @@ _PATH: Final = re.compile(r"/minio/(?:admin/v[1-9]|kms/v[1-9])/(.+)")
 
 def route(incoming: Incoming) -> Routed:
     raw_path, _, raw_query = incoming.raw_target.partition("?")
-    rule = Rule(
-        operation="MinioAdmin",
-        method=incoming.method,
-        level=Level.SERVICE,
-        action="",
-        effect=Effect.NONE,
-        view=_dispatch,
-        needs=Needs.NOTHING,
-        authorises_itself=True,
-    )
+    rule = api_rule("MinioAdmin", incoming.method, _dispatch)
     return Routed(Target(raw_path, raw_query, None, None), parse_query(raw_query), rule, services=("s3",))
 
 

@@ -14,6 +14,7 @@ from bleepstore.core.identities.records import BUILT_IN
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Group, ManagedPolicy, PolicyTarget, User
 from bleepstore.domain.identity_errors import NoSuchEntity
+from bleepstore.domain.policy.conditions import as_list
 from bleepstore.domain.policy.identity import ADMIN_POLICY_MAX_CHARS
 from bleepstore.domain.policy.parser import with_aws_id
 from bleepstore.s3.request import S3Response
@@ -48,7 +49,7 @@ def to_identity_policy(text: str) -> str:
         statements = document["Statement"]
     except (ValueError, RecursionError, KeyError, TypeError):
         return text  # policy validation reports the error later
-    for each in statements if isinstance(statements, list) else [statements]:
+    for each in as_list(statements):
         if isinstance(each, dict) and each.get("Principal") in _EVERYBODY:
             del each["Principal"]
             text = ""

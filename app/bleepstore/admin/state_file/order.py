@@ -13,6 +13,7 @@ from bleepstore.admin.state_file.steps import CREATE, REMOVE, Step
 from bleepstore.admin.state_file.workspace import Workspace
 from bleepstore.config.state_file.schema import Entry, State
 from bleepstore.core.buckets.policy import canned
+from bleepstore.domain.policy.conditions import as_list
 from bleepstore.runtime import Yielder
 
 
@@ -63,7 +64,7 @@ def terms_of(policies: Iterable[Entry | None]) -> set[Term]:
     found = set()
     for policy in filter(None, policies):
         statements = policy.get("Statement")
-        for each in statements if isinstance(statements, list) else [statements]:
+        for each in as_list(statements):
             if isinstance(each, dict):
                 found.add(Term(each.get("Effect") != "Allow", json.dumps(each, sort_keys=True)))
     return found

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 
 from bleepstore.backup.repo_lock import RepositoryLock
+from bleepstore.backup.repositories.directory import DirectoryRepository
 from bleepstore.backup.repository import Repository, RepositoryError
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
@@ -41,8 +42,6 @@ def open_repository(
             raise ConfigError(extras.needs(repository, "aws")) from None
         target = S3Repository(bucket, prefix.strip("/"), endpoint_url, certificate=certificate)
     else:
-        from bleepstore.backup.repositories.directory import DirectoryRepository
-
         target = DirectoryRepository(repository, makes=makes)
     with closing(target):
         yield target

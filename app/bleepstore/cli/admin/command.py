@@ -27,6 +27,7 @@ from bleepstore.cli.admin.common import (
 )
 from bleepstore.cli.admin.events import add_events
 from bleepstore.cli.admin.replication import add_replication
+from bleepstore.cli.config_show import as_yaml
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.cli.spellings import add_endpoint_url
 from bleepstore.config.display import Shown
@@ -155,8 +156,6 @@ def _storage(client: AdminClient, options: Options) -> None:
 
 
 def _config(client: AdminClient, options: Options) -> None:
-    from bleepstore.cli.config_show import as_yaml
-
     found = client.request("GET", "config")
     if not prints_json(found, options):
         settings = (Shown(each["name"], each["value"], each["source"] or "") for each in found["settings"])

@@ -30,7 +30,7 @@ from bleepstore.cluster.status.cluster_view import rqlite_of
 from bleepstore.cluster.voters import rqlited, voter
 from bleepstore.config import Config
 from bleepstore.config.kinds import chosen
-from bleepstore.core.access_logs.spool import DIRECTORY_NAME as SPOOL
+from bleepstore.config.paths.spool import SPOOL_NAME
 from bleepstore.core.ownership import marker
 from bleepstore.metadata import properties
 from bleepstore.metadata.sqlite import rqlite_format
@@ -237,7 +237,7 @@ class Conversion:
             raise Refusal(f"{os.path.join(self._directory, LAYOUT_FILE)} is missing or damaged. Put it back")
         if not self._is_one_of(disks := [each.path for each in layout.disks]):
             _rename(os.path.join(self._root, BLOBS), os.path.join(disks[0], BLOBS))
-        old, new = (os.path.join(each, SPOOL) for each in (os.path.dirname(self._database), self._directory))
+        old, new = (os.path.join(each, SPOOL_NAME) for each in (os.path.dirname(self._database), self._directory))
         if os.path.isdir(old) and os.path.realpath(old) != os.path.realpath(new):
             shutil.copytree(old, new, dirs_exist_ok=True)  # access log records that have not been delivered
         if not os.path.exists(self._database + KEPT_SUFFIX):

@@ -10,9 +10,10 @@ from dataclasses import replace
 from typing import Final
 
 from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port, source_of
-from bleepstore.config.model import PORT_MAX, Config
+from bleepstore.config.model import Config
 from bleepstore.config.paths.relative import METADATA_PATHS, SearchDirs, joined
 from bleepstore.config.sections.cluster import CONVERTING, RAFT_DIRECTORY, STATE_FILE, Cluster, node_id
+from bleepstore.config.sections.server import PORT_MAX
 from bleepstore.config.sources.readers import FILE
 
 DISKS: Final = "storage.erasure.disks"

@@ -13,6 +13,7 @@ from bleepstore.config.sections import backup
 from bleepstore.config.values.addresses import domains_in, is_loopback
 from bleepstore.config.values.users import User
 from bleepstore.domain.names import canonical_id
+from bleepstore.util.syscalls import IS_LINUX
 from bleepstore.util.text_files import read_bytes
 
 ROOT_NAME = "root"
@@ -210,8 +211,6 @@ def _check_grpc(config: Config, given: Mapping[str, Given]) -> None:
             "server.tls.key_file, or listen on 127.0.0.1"
         )
     from importlib.util import find_spec
-
-    from bleepstore.util.syscalls import IS_LINUX
 
     if not IS_LINUX:  # its process is connected by Unix SEQPACKET sockets
         raise ConfigError(f"{source}: gRPC needs Linux")

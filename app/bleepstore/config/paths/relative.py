@@ -15,6 +15,7 @@ from typing import Final, Self
 
 from bleepstore.config.kinds import Text
 from bleepstore.util.frozen import frozen_dataclass
+from bleepstore.util.mounts import mounts
 
 # The setting that holds the data path of each local engine or backend.
 METADATA_PATHS: Final = {
@@ -100,8 +101,6 @@ class SearchDirs:
 
 def _is_mounted(file: str) -> bool:
     """Return whether the file is a mount point, as with `docker run -v ./bleepstore.yaml:/etc/bleepstore.yaml`."""
-    from bleepstore.util.mounts import mounts
-
     return os.path.realpath(file) in {each.point for each in mounts()}
 
 

@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 from bleepstore.auth.authz.identity_policies import S3_ARN
 from bleepstore.console.access.anonymous import LISTINGS, LOCATION, head_of
 from bleepstore.domain.policy.actions import ON_BUCKETS, ON_OBJECTS
+from bleepstore.domain.policy.conditions import as_list
 from bleepstore.domain.policy.patterns import Pattern, no_values
 from bleepstore.runtime import paced
 
@@ -57,7 +58,7 @@ def without(statement: Json, pattern: str, *, only_listing: bool = False) -> Jso
     if limit := _prefix_limit(statement):
         operator, key = limit
         conditions = statement["Condition"]
-        prefixes = _as_list(conditions[operator][key])
+        prefixes = as_list(conditions[operator][key])
         kept = [each for each in prefixes if _listed_by(each) != pattern]
         if kept == prefixes:
             return statement
@@ -86,7 +87,7 @@ def without(statement: Json, pattern: str, *, only_listing: bool = False) -> Jso
 def _places(statement: Json) -> list[tuple[str, frozenset[str]]]:
     """Return each pattern that a statement is about, with the actions that can apply to it."""
     if limit := _prefix_limit(statement):
-        return [(_listed_by(each), ON_BUCKETS) for each in _as_list(statement["Condition"][limit[0]][limit[1]])]
+        return [(_listed_by(each), ON_BUCKETS) for each in as_list(statement["Condition"][limit[0]][limit[1]])]
     return [_place_of(each) for each in _resources(statement)]
 
 
@@ -111,10 +112,10 @@ def _prefix_limit(statement: Json) -> tuple[str, str] | None:
 
 def _named_actions(statement: Json) -> Iterator[tuple[str, frozenset[str]]]:
     if "NotAction" in statement:
-        names = _as_list(statement["NotAction"])
+        names = as_list(statement["NotAction"])
         yield f"All but {', '.join(names)}", (ON_BUCKETS | ON_OBJECTS).difference(*map(_matching, paced(names)))
     else:
-        yield from ((name, _matching(name)) for name in paced(_as_list(statement["Action"])))
+        yield from ((name, _matching(name)) for name in paced(as_list(statement["Action"])))
 
 
 def _matching(name: str) -> frozenset[str]:
@@ -123,8 +124,4 @@ def _matching(name: str) -> frozenset[str]:
 
 
 def _resources(statement: Json) -> list[str]:
-    return _as_list(statement.get("Resource", "*"))
-
-
-def _as_list(value: Any) -> list[Any]:
-    return value if isinstance(value, list) else [value]
+    return as_list(statement.get("Resource", "*"))

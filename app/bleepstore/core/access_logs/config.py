@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.access_logs.spool import SpooledRecord
-from bleepstore.core.buckets import object_lock, public_access
+from bleepstore.core.buckets import documents, object_lock, public_access
 from bleepstore.core.buckets.crud import check_grants
 from bleepstore.core.encryption.selection import choose_encryption
 from bleepstore.core.store import Store
@@ -18,7 +18,6 @@ from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.encryption import Encryption
 from bleepstore.domain.errors import (
     AccessControlListNotSupported,
-    InternalError,
     InvalidTargetBucketForLogging,
     NoSuchBucket,
     S3NotImplemented,
@@ -31,15 +30,7 @@ UNIQUE_LENGTH = 16
 SERVER_REQUESTER = "AmazonS3"  # the requester that AWS logs for actions that the server itself takes
 
 
-def configuration(bucket: Bucket) -> Configuration | None:
-    """Return the bucket's logging configuration, or None. Raises: InternalError if it cannot be parsed."""
-    text = bucket.documents.get(DOCUMENT)
-    if text is None:
-        return None
-    try:
-        return access_logs.load(text)
-    except (ValueError, TypeError) as error:
-        raise InternalError("The bucket's logging configuration cannot be read.") from error
+configuration = documents.reader(DOCUMENT, access_logs.load, "logging")
 
 
 def put_configuration(

@@ -39,7 +39,6 @@ from bleepstore.domain.config.access_logs import Source
 from bleepstore.util import file_modes, syscalls
 
 # Deliberately not a valid bucket name: with MinIO's settings, a subdirectory of the data directory may be a bucket.
-DIRECTORY_NAME: Final = SPOOL_NAME
 INTERVAL_S: Final = 300.0
 FILE_MAX_BYTES: Final = 8 << 20
 SPOOL_MAX_BYTES: Final = 256 << 20
@@ -84,7 +83,7 @@ class Spool:
         wall_clock_s: Callable[[], float] = time.time,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        self.directory = os.path.join(data_dir, DIRECTORY_NAME)
+        self.directory = os.path.join(data_dir, SPOOL_NAME)
         self.interval_s = interval_s
         self._is_alone = is_alone
         self.count_lost: Callable[[int], None] | None = None

@@ -4,23 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from bleepstore.core.buckets import documents
 from bleepstore.core.store import Store
 from bleepstore.domain.config import cors
 from bleepstore.domain.config.cors import DOCUMENT, Rule
-from bleepstore.domain.errors import InternalError
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
+
+_read = documents.reader(DOCUMENT, cors.load, "CORS")
 
 
 def rules(bucket: Bucket) -> tuple[Rule, ...]:
     """Return the bucket's CORS rules, or () if it has none. Raises: InternalError if they cannot be parsed."""
-    text = bucket.documents.get(DOCUMENT)
-    if text is None:
-        return ()
-    try:
-        return cors.load(text)
-    except (ValueError, TypeError) as error:
-        raise InternalError("The bucket's CORS configuration cannot be read.") from error
+    return _read(bucket) or ()
 
 
 def put_rules(store: Store, bucket: Bucket, new: Sequence[Rule]) -> None:

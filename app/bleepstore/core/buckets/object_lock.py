@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from bleepstore.core.buckets import documents
 from bleepstore.core.feed.describe import update_op_id
 from bleepstore.core.store import Store
 from bleepstore.domain import object_lock
 from bleepstore.domain.errors import (
     ConditionalRequestConflict,
-    InternalError,
     InvalidBucketState,
     InvalidRequest,
     NoSuchVersion,
@@ -24,15 +24,7 @@ CHANGE_ATTEMPTS_MAX = 10
 LAG_REPORTED_MIN_S = 5  # the ObjectLocked message mentions the lag if the store's date is this far behind
 
 
-def configuration(bucket: Bucket) -> Configuration | None:
-    """Return the bucket's Object Lock configuration, or None. Raises: InternalError if it cannot be parsed."""
-    text = bucket.documents.get(DOCUMENT)
-    if text is None:
-        return None
-    try:
-        return object_lock.load_configuration(text)
-    except (ValueError, TypeError) as error:
-        raise InternalError("The bucket's object lock configuration cannot be read.") from error
+configuration = documents.reader(DOCUMENT, object_lock.load_configuration, "object lock")
 
 
 def require(bucket: Bucket) -> None:

@@ -10,13 +10,14 @@ from typing import Any, NamedTuple
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets import crud as buckets
-from bleepstore.core.buckets.version_grants import COUNTERPARTS, as_list
+from bleepstore.core.buckets.version_grants import COUNTERPARTS
 from bleepstore.core.hooks import NodeUpgrades
 from bleepstore.core.store import Store
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import AccessDenied, MalformedPolicy, NoSuchBucketPolicy
 from bleepstore.domain.names import new_op_id
-from bleepstore.domain.policy.conditions import Malformed
+from bleepstore.domain.policy.conditions import Malformed, as_list
+from bleepstore.domain.policy.parser import ARN_PREFIX, check_syntax, load, parse
 from bleepstore.domain.types import Bucket
 from bleepstore.runtime import Yielder
 from bleepstore.util.text_files import decoded
@@ -50,7 +51,6 @@ def put_policy(store: Store, bucket: Bucket, document: bytes, *, keeps_principal
     Raises: MalformedPolicy, NoSuchBucket, AccessDenied (the policy is public and the bucket blocks public policies).
     """
     from bleepstore.core.identities import bindings  # imported here because most servers have no policy
-    from bleepstore.domain.policy.parser import load
 
     old = None
     with suppress(Malformed):  # a policy that cannot be read must be replaceable
@@ -77,7 +77,6 @@ def put_policy(store: Store, bucket: Bucket, document: bytes, *, keeps_principal
 
 def check_policy(store: Store, bucket: Bucket, document: bytes, kept: frozenset[str] = frozenset()) -> str:
     """Return the text to store. The names in `kept` need not exist. Raises: MalformedPolicy."""
-    from bleepstore.domain.policy.parser import check_syntax, parse
 
     def is_known(name: str) -> bool:
         return name in kept or store.directory.is_user(name)
@@ -155,8 +154,6 @@ def _for_versions(grants: set[_Grant]) -> set[_Grant]:
 
 
 def _canned_grants(name: str, bucket: str, prefix: str) -> set[_Grant]:
-    from bleepstore.domain.policy.parser import ARN_PREFIX
-
     arn, (on_bucket, on_objects) = ARN_PREFIX + bucket, _CANNED[name]
     grants = {_Grant(arn, (prefix,) if prefix and each == "s3:ListBucket" else (), each) for each in on_bucket}
     return grants | {_Grant(f"{arn}/{prefix}*", (), each) for each in on_objects}

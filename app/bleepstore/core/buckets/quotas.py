@@ -5,6 +5,7 @@ from __future__ import annotations
 from bleepstore.core.store import Store
 from bleepstore.domain import quotas
 from bleepstore.domain.errors import InvalidArgument
+from bleepstore.domain.identity_errors import NoSuchEntity
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.quotas import LIMIT_MAX, NO_LIMITS, Limits, Quota
 from bleepstore.domain.types import Bucket
@@ -67,8 +68,6 @@ def require_room(store: Store, bucket: Bucket, key: str, user_id: str | None, si
 
 
 def _user_id(store: Store, name: str) -> str:
-    from bleepstore.domain.identity_errors import NoSuchEntity
-
     user = store.identities().user(name)
     if user is None:
         raise NoSuchEntity(f"The user with name {name} cannot be found.")

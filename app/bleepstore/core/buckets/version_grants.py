@@ -9,6 +9,8 @@ from __future__ import annotations
 import json
 from typing import Any, Final
 
+from bleepstore.domain.policy.conditions import as_list
+
 COUNTERPARTS: Final = {"s3:GetObject": "s3:GetObjectVersion", "s3:DeleteObject": "s3:DeleteObjectVersion"}
 
 
@@ -51,7 +53,3 @@ def _without(statement: dict[str, Any], leftovers: set[Any]) -> list[dict[str, A
         for gone, same in resources.items()
     )
     return [each for each in parts if each["Action"]]
-
-
-def as_list(value: Any) -> list[Any]:
-    return value if isinstance(value, list) else [value]

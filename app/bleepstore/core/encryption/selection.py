@@ -4,29 +4,19 @@ from __future__ import annotations
 
 from functools import lru_cache
 
+from bleepstore.core.buckets import documents
 from bleepstore.core.hooks import NodeUpgrades
 from bleepstore.core.store import Store
 from bleepstore.domain import encryption
 from bleepstore.domain.encryption import DOCUMENT, SSE_KMS, SSE_S3, Configuration, Encryption, EncryptionSpec
-from bleepstore.domain.errors import AccessDenied, InternalError, S3NotImplemented
+from bleepstore.domain.errors import AccessDenied, S3NotImplemented
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket
 
 CONFIGURATIONS_MAX = 64  # parsed configurations to cache, by their text
 
-_load_configuration = lru_cache(maxsize=CONFIGURATIONS_MAX)(encryption.load_configuration)
-
-
-def configuration(bucket: Bucket) -> Configuration | None:
-    """Return the bucket's encryption configuration, or None. Raises: InternalError if it cannot be parsed."""
-    text = bucket.documents.get(DOCUMENT)
-    if text is None:
-        return None
-    try:
-        return _load_configuration(text)
-    except (ValueError, TypeError) as error:
-        raise InternalError("The bucket's encryption configuration cannot be read.") from error
+configuration = documents.reader(DOCUMENT, lru_cache(CONFIGURATIONS_MAX)(encryption.load_configuration), "encryption")
 
 
 def configuration_in_force(store: Store, bucket: Bucket) -> Configuration | None:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from bleepstore.domain.types import Lookup
 
 if TYPE_CHECKING:
-    from bleepstore.config.model import Server
+    from bleepstore.config.sections.server import Server
 
 
 class Request(Protocol):

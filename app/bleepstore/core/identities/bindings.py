@@ -11,6 +11,7 @@ from functools import cache, partial
 from typing import Final, NamedTuple
 
 from bleepstore.auth.authz.resource import POLICY_DOCUMENT, POLICY_IDS_DOCUMENT
+from bleepstore.core import iterate
 from bleepstore.core.buckets.version_grants import COUNTERPARTS
 from bleepstore.core.identities.records import Records
 from bleepstore.domain.errors import ConditionalRequestConflict, NoSuchBucket, S3Error
@@ -134,13 +135,8 @@ def review(records: Records, *, binds: bool = True) -> Iterator[tuple[str, str]]
 
 
 def _policies(records: Records) -> Iterator[tuple[str, Callable[[bool], Bound | None]]]:
-    after = ""
-    while True:
-        page = records.metadata.configured(POLICY_DOCUMENT, after, BUCKETS_PAGE)
-        yield from ((f"bucket/{name}", partial(_bind_bucket, records, name)) for name in paced(page))
-        if len(page) < BUCKETS_PAGE:
-            break
-        after = page[-1]
+    buckets = paced(iterate.names(partial(records.metadata.configured, POLICY_DOCUMENT), BUCKETS_PAGE))
+    yield from ((f"bucket/{name}", partial(_bind_bucket, records, name)) for name in buckets)
     yield from ((f"{ROLE}{role.name}", partial(_bind_role, records, role.name)) for role in records.all(Role))
 
 

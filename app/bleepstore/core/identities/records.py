@@ -94,7 +94,7 @@ class Records:
     def users(self, after: str = "") -> Iterator[User]:
         """Yield all users except root in name order, both from the server's configuration and from the metadata."""
         fixed = (self.user(name) for name in sorted(self.fixed) if name > after and name != ROOT)
-        stored = (user for user in paced(self.all(User, after)) if user.name != ROOT and user.name not in self.fixed)
+        stored = (user for user in self.all(User, after) if user.name != ROOT and user.name not in self.fixed)
         return merge((user for user in fixed if user is not None), stored, key=attrgetter("name"))
 
     def user(self, name: str) -> User | None:

@@ -134,11 +134,7 @@ def packed(key: AccessKey) -> PolicyLimits:
     key instead.
     """
     is_long = len(json.dumps(key.limits)) > CARRIED_MAX_CHARS
-    return (reference_to(key),) if is_long else key.limits
-
-
-def reference_to(key: AccessKey) -> tuple[str]:
-    return (f"{_REFERENCE}{key.created_ms}/{key.name}",)
+    return ((f"{_REFERENCE}{key.created_ms}/{key.name}",),) if is_long else key.limits
 
 
 def unpacked(limits: PolicyLimits, find_key: Callable[[str], AccessKey | None]) -> PolicyLimits | None:

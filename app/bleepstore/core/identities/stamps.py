@@ -42,19 +42,13 @@ def delegate(
 ) -> sessions.SessionCredentials:
     """Return a secret and a token that act as an access key for as long as it has this stamp. Raises: SessionEnded."""
     origin, name = _origin(identities, credential), credential.access_key
-    # A node of release 0.12 takes the token for an ordinary session of the user, so it must have the key's limits.
-    limits = []
-    if name not in identities.configured:
-        if (key := identities.find(AccessKey, name)) is None:
-            raise SessionEnded(AWSAccessKeyId=name)
-        limits.append(sessions.reference_to(key))
+    if name not in identities.configured and identities.find(AccessKey, name) is None:
+        raise SessionEnded(AWSAccessKeyId=name)
     ties = sessions.Ties(
-        origin.user, origin.user_id, origin.revocation, None, may_call_iam=False, role_id="", inherited=len(limits)
+        origin.user, origin.user_id, origin.revocation, None, may_call_iam=False, role_id="", inherited=0
     )
     values = {sessions.STAMP: (stamp,)}
-    session = sessions.Session(
-        until_s=until_s, issued_s=now_s, user=origin.user, limits=tuple(limits), values=values, ties=ties
-    )
+    session = sessions.Session(until_s=until_s, issued_s=now_s, user=origin.user, values=values, ties=ties)
     return sessions.issue(identities.key, session, name)
 
 

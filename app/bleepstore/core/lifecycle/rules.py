@@ -13,6 +13,7 @@ from bleepstore.domain.config import lifecycle
 from bleepstore.domain.config.lifecycle import DOCUMENT, Configuration, Verdict, VersionPosition
 from bleepstore.domain.errors import InternalError, InvalidStorageClass, NoSuchLifecycleConfiguration
 from bleepstore.domain.names import new_op_id
+from bleepstore.domain.replication_state import State
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import REPLICA, Bucket, Tags, Upload, Version
 from bleepstore.metadata.base import MetadataStore
@@ -117,8 +118,6 @@ def written_here_ms(version: Version) -> int:
     """Return when a version was written to this store. A replica's sender cannot backdate this time."""
     if not version.attributes.replication or version.attributes.replication_status != REPLICA:
         return version.modified_ms
-    from bleepstore.domain.replication_state import State  # imported lazily: most servers receive no replicas
-
     return max(version.modified_ms, State.of(version).arrived_ms)
 
 

@@ -13,10 +13,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from bleepstore.core.buckets import origin_rules
 from bleepstore.core.feed.describe import update_op_id
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import Problem
-from bleepstore.core.lookup import origin_rules
 from bleepstore.core.maintenance.move_copy import WrongBytes, copy_blob
 from bleepstore.core.maintenance.move_rows import Rows
 from bleepstore.core.maintenance.own_parts import with_own_parts

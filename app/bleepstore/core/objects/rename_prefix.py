@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, cast
 
-from bleepstore.core.lookup import origin_rules, require_writable
+from bleepstore.core.buckets import origin_rules
+from bleepstore.core.lookup import require_writable
 from bleepstore.core.objects.renames import rename_objects
 from bleepstore.core.objects.versions import list_current
 from bleepstore.core.store import Store

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bleepstore.core.buckets import object_lock
+from bleepstore.core.buckets import object_lock, origin_rules
 from bleepstore.core.feed.describe import marker_state, op_id, replication_state
 from bleepstore.core.lifecycle.transitions import schedule_restore_rechecks
-from bleepstore.core.lookup import origin_rules
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import ConditionalRequestConflict
 from bleepstore.domain.names import new_version_id

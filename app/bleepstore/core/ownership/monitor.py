@@ -36,6 +36,7 @@ from bleepstore.core.ownership.check import Claim, OwnershipCheck, PlaceMissing,
 from bleepstore.core.ownership.marker import OwnershipMarker, OwnershipRecord, ServerRun, UnreadableMark
 from bleepstore.core.ownership.marker_store import HEARTBEATS_MIN, MarkerStore
 from bleepstore.core.ownership.renewals import Renewals
+from bleepstore.core.peers import Peers, unshared_storage_error
 from bleepstore.core.upkeep import Upkeep
 from bleepstore.domain.errors import S3Error, SlowDown
 from bleepstore.metadata.base import MetadataStore
@@ -133,8 +134,6 @@ class OwnershipMonitor:
         """
         if not self._metadata.is_remote:
             return self._start()
-        from bleepstore.core.peers import Peers, unshared_storage_error
-
         with Peers(self._metadata, self._now_ms, self._sleep) as peers:
             for location in self._locations.values():
                 record = self._markers.record(location.name)

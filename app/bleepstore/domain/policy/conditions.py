@@ -15,7 +15,7 @@ import math
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from functools import partial
-from typing import Protocol
+from typing import Any, Protocol
 
 from bleepstore.domain.names import KMS_ARN_PREFIX, VAULT_MOUNT, key_name, shown
 from bleepstore.domain.policy.condition_keys import FAMILIES, KEYS, NARROWING
@@ -34,6 +34,11 @@ _KEY_ID = "s3:x-amz-server-side-encryption-aws-kms-key-id"
 
 class Malformed(ValueError):
     """The policy is not valid. The message is for the author of the policy."""
+
+
+def as_list(value: Any) -> list[Any]:
+    """Return the values of a policy's element, which may hold a list or a single one."""
+    return value if isinstance(value, list) else [value]
 
 
 class Quantifier(enum.Enum):

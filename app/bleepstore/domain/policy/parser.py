@@ -25,7 +25,7 @@ from bleepstore.domain.names import ACCOUNT_ID, shown
 from bleepstore.domain.policy import accounts
 from bleepstore.domain.policy.actions import ON_BUCKETS, ON_OBJECTS
 from bleepstore.domain.policy.bindings import ACCOUNT, RENAMED, ROLE, Ids, ids_of
-from bleepstore.domain.policy.conditions import Condition, Malformed, read_condition
+from bleepstore.domain.policy.conditions import Condition, Malformed, as_list, read_condition
 from bleepstore.domain.policy.model import SERVICE, PatternSet, Policy, Principals, Statement
 from bleepstore.domain.policy.patterns import Pattern, no_values
 
@@ -193,7 +193,7 @@ class Reader:
         listed = document.get("Statement")
         if listed is None:
             raise Malformed("Missing required field Statement")
-        entries = listed if isinstance(listed, list) else [listed]
+        entries = as_list(listed)
         if not entries:
             raise Malformed("Could not parse the policy: Statement is empty!")
         self._has_variables = version == _WITH_VARIABLES
@@ -400,14 +400,14 @@ def either(entry: Mapping[str, Any], name: str) -> tuple[Any, bool]:
 
 
 def texts_of(value: Any, what: str) -> list[str]:
-    listed = value if isinstance(value, list) else [value]
+    listed = as_list(value)
     if not listed or not all(isinstance(text, str) and text for text in listed):
         raise Malformed(f"Policy has invalid {what}")
     return listed
 
 
 def _wanted(value: Any) -> list[str]:
-    listed = value if isinstance(value, list) else [value]
+    listed = as_list(value)
     if not listed or not all(isinstance(one, str | bool | int | float) for one in listed):
         raise Malformed("Invalid policy syntax.")
     return [str(one).lower() if isinstance(one, bool) else str(one) for one in listed]

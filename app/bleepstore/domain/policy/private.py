@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 from bleepstore.domain.identities import ROOT
 from bleepstore.domain.policy.condition_keys import CALLER
+from bleepstore.domain.policy.conditions import as_list
 from bleepstore.domain.policy.parser import ARN_PREFIX
 
 
@@ -27,5 +28,5 @@ def admitting(bucket: str, sid: str, callers: Iterable[str], policy: str | None 
     }
     document = json.loads(policy) if policy else {"Version": "2012-10-17"}
     found = document.get("Statement", [])
-    kept = [each for each in (found if isinstance(found, list) else [found]) if each != deny]
+    kept = [each for each in as_list(found) if each != deny]
     return json.dumps(document | {"Statement": [*kept, deny]})

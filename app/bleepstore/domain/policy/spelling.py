@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from bleepstore.domain.policy.actions import ON_BUCKETS, ON_OBJECTS
 from bleepstore.domain.policy.condition_keys import ABSENT, PRESENT
+from bleepstore.domain.policy.conditions import as_list
 
 _ACTIONS: Final = (
     *ON_BUCKETS, *ON_OBJECTS,
@@ -43,7 +44,7 @@ def warnings(document: Any) -> list[str]:
     """Return a sentence for each unknown name in a policy, or in all policies inside a larger JSON value."""
     found: list[str] = []
     for statement in _statements(document):
-        for action in _as_list(statement.get("Action", statement.get("NotAction", []))):
+        for action in as_list(statement.get("Action", statement.get("NotAction", []))):
             found += _unknown("action", str(action), ("s3:",), _ACTIONS)
         for keys in _as_dict(statement.get("Condition")).values():
             for key in _as_dict(keys):
@@ -53,14 +54,10 @@ def warnings(document: Any) -> list[str]:
 
 def _statements(value: Any) -> Iterator[dict[str, Any]]:
     if isinstance(value, dict) and "Statement" in value:
-        yield from map(_as_dict, _as_list(value["Statement"]))
+        yield from map(_as_dict, as_list(value["Statement"]))
     elif isinstance(value, dict | list):
         for each in value.values() if isinstance(value, dict) else value:
             yield from _statements(each)
-
-
-def _as_list(value: Any) -> list[Any]:
-    return value if isinstance(value, list) else [value]
 
 
 def _as_dict(value: Any) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.config.model import Server
+from bleepstore.config.sections.server import Server
 
 _ALL_INTERFACES: Final = ("", "0.0.0.0", "::")  # noqa: S104 - nothing is bound here
 

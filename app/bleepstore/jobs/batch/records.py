@@ -18,7 +18,6 @@ from dataclasses import replace
 from typing import Final
 
 from bleepstore.core.iterate import identities_of
-from bleepstore.core.tasks import BATCH
 from bleepstore.domain.batch import ENDING, Job, JobStatus, NoSuchJob, TokenReused, TooManyJobs, WrongJobStatus
 from bleepstore.domain.errors import OperationAborted, S3Error
 from bleepstore.domain.serialize import from_plain, to_plain
@@ -27,7 +26,6 @@ from bleepstore.metadata.base import MetadataStore, attempts_at
 from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.runtime import paced
 
-TASK: Final = BATCH  # the name of the runner's background task and of its lease
 UNFINISHED_MAX: Final = 100
 ENDED_MAX: Final = 1_000
 ENDED_KEEP_MS: Final = 90 * 86_400_000

@@ -17,6 +17,7 @@ from bleepstore.core.clock.moment import Moment
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.durable_jobs.runner import DurableJob, JobKind, Runner
 from bleepstore.core.store import Store
+from bleepstore.core.tasks import BATCH
 from bleepstore.domain.batch import ENDING, RUNNABLE, UNPREPARED, Counts, Failure, Job, JobFailed, JobStatus
 from bleepstore.domain.errors import S3Error
 from bleepstore.jobs.batch import progress as checkpoints, records
@@ -42,7 +43,7 @@ class JobRunner(DurableJob):
     retry_s = BACKOFF_MIN_S, BACKOFF_MAX_S
 
     def __init__(self, store: Store, open_session: Callable[[Job], Session], watch: StepObserver | None = None) -> None:
-        super().__init__(store, records.TASK)
+        super().__init__(store, BATCH)
         self._open_session = open_session
         self._watch = watch
         self._clock = StoreClock(store)
@@ -54,7 +55,7 @@ class JobRunner(DurableJob):
         self._count(tasks_succeeded=0, tasks_failed=0, jobs_complete=0, jobs_cancelled=0, jobs_failed=0)
 
     def run_forever(self) -> None:
-        Runner(self.store, JobKind(records.TASK, properties.JOBS_CHANGED, lambda _: [self])).run_forever()
+        Runner(self.store, JobKind(BATCH, properties.JOBS_CHANGED, lambda _: [self])).run_forever()
 
     def wait_s(self) -> float:
         began_s, now = self.store.monotonic(), self._clock.read()

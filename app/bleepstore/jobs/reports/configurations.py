@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from importlib.util import find_spec
 from typing import Final
 
-from bleepstore.core import tasks
+from bleepstore.core import iterate, tasks
 from bleepstore.core.encryption.selection import choose_encryption
 from bleepstore.core.store import Store
 from bleepstore.domain.config import reports
@@ -77,10 +78,7 @@ def buckets_with_reports(store: Store) -> Iterator[Bucket]:
     """Yield the buckets that have inventory or analytics configurations, ordered by name."""
     names: set[str] = set()
     for kind in reports.SCHEDULED:
-        after = ""
-        while page := store.metadata.configured(kind, after, BUCKETS_PAGE):
-            names.update(page)
-            after = page[-1]
+        names.update(iterate.names(partial(store.metadata.configured, kind), BUCKETS_PAGE))
     for name in sorted(names):
         with suppress(NoSuchBucket):
             yield store.metadata.bucket(name)

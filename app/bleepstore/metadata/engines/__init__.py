@@ -1,5 +1,1 @@
-"""The metadata engines other than embedded SQLite.
-
-All but one are key-value engines, which implement the `Keyspace` interface of `metadata.kv`. The exception is rqlite,
-which runs the SQL statements of `metadata.sql`.
-"""
+"""The key-value engines. Each implements the `Keyspace` interface of `metadata.kv`."""

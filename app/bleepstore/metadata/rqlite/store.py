@@ -16,7 +16,7 @@ import time
 from base64 import b64decode
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache, partial
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import Any, Final, Self
 
 from bleepstore import runtime
 from bleepstore.config import Config
@@ -24,7 +24,15 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.config.sections.metadata import Raft
 from bleepstore.domain.errors import NoSuchBucket, S3Error, SlowDown
 from bleepstore.domain.types import Bucket, Health, Lookup, Part
-from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown, after_commit
+from bleepstore.metadata.base import (
+    STORE_ID_BYTES,
+    STORE_NOTE,
+    EditNotes,
+    MetadataCopy,
+    MetadataUnavailable,
+    OutcomeUnknown,
+    after_commit,
+)
 from bleepstore.metadata.batching import Batcher
 from bleepstore.metadata.features.consistency import ASSUMED_BUCKET, NEEDS_CURRENT
 from bleepstore.metadata.rqlite.cache import LIFETIME_S, CachedReads, RecentReads
@@ -45,9 +53,6 @@ from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.threads import in_threads
 from bleepstore.util import voter_flags
 from bleepstore.util.sized_cache import SizedCache
-
-if TYPE_CHECKING:
-    from bleepstore.metadata.base import EditNotes, MetadataCopy
 
 INLINE_MAX_BYTES: Final = 16_384  # every node stores inline bytes in its log, its database and its snapshots
 VERSION_NOTE: Final = "schema_version"

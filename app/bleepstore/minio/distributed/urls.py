@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from bleepstore.config.checks.cluster import DISKS_MAX, VOTERS, expand_ranges
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.model import PORT_MAX
+from bleepstore.config.sections.server import PORT_MAX
 from bleepstore.config.values.addresses import hostname
 from bleepstore.managed_rqlite import joined
 from bleepstore.storage.erasure.layout import NODES_MAX

@@ -16,16 +16,14 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS, BucketLabels
 from bleepstore.observe.metrics.counted_request import Request
 from bleepstore.observe.metrics.families import DURATION_BUCKETS_S, OBJECT_SIZE, S3_IN_FLIGHT, SIZE_BUCKETS_BYTES
+from bleepstore.observe.metrics.filters import FilterCounts
 from bleepstore.observe.metrics.mmap_values import MmapValues
-
-if TYPE_CHECKING:
-    from bleepstore.observe.metrics.filters import FilterCounts
 
 # Once a process has this many records, new records use OTHER_BUCKETS as their bucket label.
 RECORDS_MAX: Final = 8_192
@@ -87,8 +85,6 @@ class RequestCounts:
     @cached_property
     def by_filter(self) -> FilterCounts:
         """The counters for buckets' metrics configurations. Most servers have none, and never load their module."""
-        from bleepstore.observe.metrics.filters import FilterCounts
-
         return FilterCounts(self._make_mmap_values, self._labels.sibling("filters"))
 
     def begun(self) -> None:

@@ -11,6 +11,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from bleepstore.config.checks.backends import config_of
 from bleepstore.domain.types import BucketUsage, Usage
 from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS
 from bleepstore.util.sqlite_files import is_marked_damaged
@@ -76,8 +77,6 @@ def databases_of(config: Config) -> dict[str, str]:
 
 
 def _storages_of(config: Config) -> dict[str, Storage]:
-    from bleepstore.config.checks.backends import config_of
-
     further = {f"storage.{each.name}": config_of(config, each).storage for each in config.storage.backends}
     return {"storage": config.storage} | further
 

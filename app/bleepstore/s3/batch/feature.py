@@ -7,8 +7,8 @@ from functools import partial
 from bleepstore.core.feature import Feature, Gauges, Worker
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
+from bleepstore.core.tasks import BATCH
 from bleepstore.jobs.batch.metrics import job_gauges
-from bleepstore.jobs.batch.records import TASK
 from bleepstore.jobs.batch.runner import JobRunner
 from bleepstore.s3.batch.requests import RoleSession, Server
 from bleepstore.s3.routing.router import Router
@@ -24,4 +24,6 @@ class BatchJobs(Feature):
         # Not the pipeline's router, whose views may wait for the event queue, and then fail after their commit.
         router = Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules)
         server = Server(store, router, worker.record, None if self.config.auth.enabled else store.identities().root)
-        worker.run(TASK, Effect.CHANGE, JobRunner(store, partial(RoleSession, server), worker.watch(TASK)).run_forever)
+        worker.run(
+            BATCH, Effect.CHANGE, JobRunner(store, partial(RoleSession, server), worker.watch(BATCH)).run_forever
+        )

@@ -11,6 +11,7 @@ from itertools import chain
 from typing import Final
 
 from bleepstore.core import tasks
+from bleepstore.core.tasks import BATCH
 from bleepstore.domain.batch import (
     REASON_MAX_CHARS,
     BadJobRequest,
@@ -98,7 +99,7 @@ def create_job(request: S3Request) -> S3Response:
             raise BadJobRequest(f"The target bucket {template.target_bucket} does not exist.") from None
         # The runner takes a target that is newer than the job for another bucket, and the nodes' clocks may differ.
         job = replace(job, created_ms=max(job.created_ms, target.created_ms))
-    tasks.announce(store, records.TASK)  # first, so that no crash leaves a job without a runner
+    tasks.announce(store, BATCH)  # first, so that no crash leaves a job without a runner
     records.create(store.metadata, job)
     return responses.result(request, element("JobId", job_id))
 

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache
 from typing import Protocol
 
-from bleepstore.domain import acl
+from bleepstore.domain import acl, replication_state
 from bleepstore.domain.acl import GRANTS_MAX, Acl, Grant, GranteeType, Permission
 from bleepstore.domain.dates import http_date
 from bleepstore.domain.digests import is_supported
@@ -308,11 +308,8 @@ def object_headers(
         headers.append(("x-amz-restore", _restore_state(attributes.restored)))
     if attributes.replication:
         headers.append(("x-amz-replication-status", attributes.replication_status))
-        if attributes.replication_status == "REPLICA":
-            from bleepstore.domain import replication_state  # imported lazily: most servers receive no replicas
-
-            if replication_state.State.of(version).is_migrated:
-                headers.append((replication_state.MIGRATED_HEADER, "true"))
+        if attributes.replication_status == "REPLICA" and replication_state.State.of(version).is_migrated:
+            headers.append((replication_state.MIGRATED_HEADER, "true"))
     if attributes.website_redirect is not None:
         headers.append(("x-amz-website-redirect-location", attributes.website_redirect))
     if version.tags:

@@ -63,3 +63,11 @@ class Rule:
         if self.listing is not None and self.listing[0] not in query:
             return self.listing[1]
         return self.version_action if self.version_action and "versionId" in query else self.action
+
+
+def api_rule(operation: str, method: str, view: Callable[[Any], Any]) -> Rule:
+    """Return the rule for all requests to an API other than S3. Its view authorises each one, and asks the mode."""
+    return Rule(
+        operation=operation, method=method, level=Level.SERVICE, action="", effect=Effect.NONE, view=view,
+        needs=Needs.NOTHING, authorises_itself=True,
+    )  # fmt: skip

@@ -41,7 +41,7 @@ class PartBody:
         return len(self._content)
 
     def read(self, count: int = -1) -> memoryview:
-        """Return the next chunk of the body. Every chunk except the last is at least PIECE_BYTES long.
+        """Return the next chunk of the body. Every chunk except the last is at least CHUNK_BYTES long.
 
         The chunk may therefore be longer than `count`. HTTP clients request only 16 KiB at a time, and sending each
         chunk costs a system call, so larger chunks are cheaper.

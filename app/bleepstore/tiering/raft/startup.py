@@ -10,7 +10,7 @@ from bleepstore.healing import survey_state
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.rqlite.store import VERSION_NOTE, RqliteStore
-from bleepstore.metadata.sql.mutation import Mutation, Step, Value
+from bleepstore.metadata.sql.mutation import Value, unplanned
 from bleepstore.metadata.sql.schema import SCHEMA_VERSION
 from bleepstore.metadata.sqlite import commit_log, row_log
 from bleepstore.tiering.log import PAGE_ROWS
@@ -75,7 +75,7 @@ def prepare(tier: Tier, adopt: str, cold_tiers: Callable[[], Sequence[str | None
 
 def _adopt(log: RaftLog, token: str) -> None:
     """Forget what the cold tier is supposed to have, so that the shipper checks every blob and takes a checkpoint."""
-    while log.metadata.write(Mutation("", None, result=_DOUBT_BLOBS), {"token": token}).rows:
+    while log.metadata.write(unplanned(result=_DOUBT_BLOBS), {"token": token}).rows:
         pass
     _commit(log, _ADOPT, token=token)
 
@@ -120,5 +120,5 @@ def _begin(log: RaftLog, now_ms: int, lag_max_bytes: int) -> None:
 
 
 def _commit(log: RaftLog, statements: Iterable[str], **named: Value) -> None:
-    log.metadata.write(Mutation("", None, [Step(sql.strip()) for sql in statements]), named)
+    log.metadata.write(unplanned(*map(str.strip, statements)), named)
     log.expire_view()

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.access_logs.spool import DIRECTORY_NAME
+from bleepstore.config.paths.spool import SPOOL_NAME
 from tests.api.s3.access_logs.access_log_records import Record, delivered, wait_for
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, attempts, eventually
@@ -57,7 +57,7 @@ def ids(records: list[Record]) -> set[str]:
 @contextmanager
 def delivery_paused(server: RunningServer) -> Iterator[None]:
     """Hold the lock that a worker needs to deliver records. Enter before the server has its first record."""
-    folder = server.data_dir / DIRECTORY_NAME
+    folder = server.data_dir / SPOOL_NAME
     prepared = folder.with_suffix(".prepared")
     prepared.mkdir(mode=0o700)
     with open(prepared / ".lock", "w") as lock:
@@ -149,7 +149,7 @@ def test_records_are_delivered_once_if_nothing_is_killed(tmp_path: Path) -> None
             pytest.fail("there were no three deliveries")
         records = wait_for(s3, TARGET, "", lambda records: len(records) >= len(answered))
         assert Counter(record["request_id"] for record in records) == Counter(answered)
-        folder = server.data_dir / DIRECTORY_NAME
+        folder = server.data_dir / SPOOL_NAME
         assert eventually(lambda: [path.name for path in folder.iterdir()] == [".lock"])
     finally:
         server.kill9()

@@ -67,7 +67,7 @@ def is_read_as_parsed(short_way: FastPath, samples: TemplateMatcher, block: byte
     assert routed is not None
     assert found.routed is not None
     assert found.routed._replace(parsed_signature=None) == routed._replace(parsed_signature=None)
-    authenticator = short_way._pipeline._authenticator
+    authenticator = short_way._pipeline.authenticator
     parsed_signature, target = found.routed.parsed_signature, head.target.partition("?")
     assert parsed_signature is not None
     try:

@@ -12,7 +12,7 @@ from random import Random
 from typing import Any
 
 from bleepstore.metadata.sqlite.wal_check import open_without_log
-from tests.api.console.site import Site, settings
+from tests.api.console.site import ConsoleServer, settings
 from tests.api.s3 import kinds
 from tests.support.servers import RunningServer
 
@@ -29,7 +29,7 @@ class Sample:
         self.environ["BLEEPSTORE_ENCRYPTION_BY_DEFAULT"] = "false"  # the tests recognise bytes that have lost their row
         self.server = RunningServer(folder / "data", environ=self.environ).start()
         try:
-            site = Site(self.server)
+            site = ConsoleServer(self.server)
             self.keys, *_ = (site.user(READER, name=f"user-{number:02}") for number in range(16))
             _fill(site.s3)
             self.held = read_all(site.s3)

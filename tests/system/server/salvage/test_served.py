@@ -9,7 +9,7 @@ import pytest
 import requests
 from botocore.exceptions import ClientError
 
-from tests.api.console.site import ROOT, Client, Site
+from tests.api.console.site import ROOT, Client, ConsoleServer
 from tests.support.backups import scheduled, snapshots, wait_for
 from tests.support.commands import administered, command
 from tests.support.components import require_python
@@ -80,7 +80,7 @@ def test_damage_shows_on_all_workers_and_after_a_restart_until_a_clean_check(
     with pytest.raises(ClientError, match="`bleepstore salvage`"):
         server.client().put_object(Bucket=PUBLIC, Key="a")
     assert all(shows_damage(server) for _ in range(5))
-    assert "damaged" in Site(server).client().get("/overview").text
+    assert "damaged" in ConsoleServer(server).client().get("/overview").text
     assert re.search(r"^database +damaged \(metadata", command(server, "admin", "status")[0], re.MULTILINE)
     assert server.log().count("database.damaged") == 1
     server.kill9()
@@ -120,7 +120,7 @@ def test_only_root_is_served_and_nothing_is_written_until_the_operator_accepts(s
     website, grpc_port = f"127.0.0.1:{free_port()}", free_port()
     flags = ("--server.website_bind", website, "--server.grpc_bind", f"127.0.0.1:{grpc_port}")
     server = start_server(*flags, data_dir=data_dir, environ=sample.environ)
-    site, where = Site(server), {"Bucket": PUBLIC, "Key": "in/inline/"}
+    site, where = ConsoleServer(server), {"Bucket": PUBLIC, "Key": "in/inline/"}
 
     def statuses(keys):
         url = boto_client(server.endpoint, *keys).generate_presigned_url("get_object", where)

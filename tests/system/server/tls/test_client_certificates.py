@@ -18,7 +18,7 @@ from bleepstore.cli.healthcheck import healthcheck
 from bleepstore.config import load_config
 from bleepstore.server.placeholder import Placeholder
 from tests.conftest import StartServer
-from tests.support.client_certificates import Site, status_of
+from tests.support.client_certificates import MutualTls, status_of
 from tests.support.commands import administered, command
 from tests.support.components import require_python
 from tests.support.namespaces import own_network
@@ -42,7 +42,7 @@ VERSIONS = (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3)
 class Returning:
     """A client that offers its previous TLS session with each connection."""
 
-    def __init__(self, site: Site, name: str, version: ssl.TLSVersion) -> None:
+    def __init__(self, site: MutualTls, name: str, version: ssl.TLSVersion) -> None:
         self._ports, self._session = site.ports, None
         self._context = ssl.create_default_context(cafile=site.own)
         self._context.maximum_version = version
@@ -65,11 +65,11 @@ class Returning:
 
 
 @pytest.fixture(scope="module")
-def site(shared_server: StartServer, tmp_path_factory: pytest.TempPathFactory) -> Site:
-    return Site(tmp_path_factory.mktemp("certificates")).start(shared_server)
+def site(shared_server: StartServer, tmp_path_factory: pytest.TempPathFactory) -> MutualTls:
+    return MutualTls(tmp_path_factory.mktemp("certificates")).start(shared_server)
 
 
-def test_only_a_valid_certificate_from_one_of_the_cas_is_admitted(site: Site) -> None:
+def test_only_a_valid_certificate_from_one_of_the_cas_is_admitted(site: MutualTls) -> None:
     assert site.admits("ann") == site.admits("bob") == {True}
     for name in REFUSED:
         assert site.admits(name) == {False}, name
@@ -77,7 +77,7 @@ def test_only_a_valid_certificate_from_one_of_the_cas_is_admitted(site: Site) ->
     assert eventually(lambda: "tls.client_refused" in site.server.log())
 
 
-def test_a_certificate_does_not_replace_a_signature(site: Site) -> None:
+def test_a_certificate_does_not_replace_a_signature(site: MutualTls) -> None:
     assert site.s3().list_buckets()
     with pytest.raises(ClientError, match="SignatureDoesNotMatch"):
         site.s3(secret_key="another").list_buckets()
@@ -87,7 +87,7 @@ def test_a_certificate_does_not_replace_a_signature(site: Site) -> None:
         assert status_of(channel, "/bleepstore.v1.ObjectStore/ListBuckets") in ("UNAUTHENTICATED", "PERMISSION_DENIED")
 
 
-def test_only_metrics_and_probes_need_no_certificate(site: Site) -> None:
+def test_only_metrics_and_probes_need_no_certificate(site: MutualTls) -> None:
     for listener in ("admin", "console", "website"):
         assert site.curl("ann", listener)
         assert not site.curl("", listener)
@@ -100,7 +100,7 @@ def test_only_metrics_and_probes_need_no_certificate(site: Site) -> None:
 
 
 @pytest.mark.parametrize(("target", "status"), [("/readyz?local", 200), ("/readyz", 400), ("/a/key?local", 400)])
-def test_plain_http_gets_at_most_one_health_response(site: Site, target: str, status: int) -> None:
+def test_plain_http_gets_at_most_one_health_response(site: MutualTls, target: str, status: int) -> None:
     with socket.create_connection(("127.0.0.1", site.server.port), PATIENCE_S) as plain, plain.makefile("rb") as file:
         plain.sendall(f"GET {target} HTTP/1.1\r\nHost: h\r\n\r\nGET / HTTP/1.1\r\nHost: h\r\n\r\n".encode())
         assert [int(each[:3]) for each in file.read().split(b"HTTP/1.1 ")[1:]] == [status]
@@ -108,7 +108,7 @@ def test_plain_http_gets_at_most_one_health_response(site: Site, target: str, st
 
 def test_plain_http_from_another_address_gets_no_health_response(tmp_path: Path) -> None:
     own, other = "10.0.0.1", "10.0.0.2"
-    flags = [f"--{name}={value}" for name, value in Site(tmp_path).tls.items()]
+    flags = [f"--{name}={value}" for name, value in MutualTls(tmp_path).tls.items()]
     server = RunningServer(tmp_path / "data", args=flags, host=own, scheme="https")
 
     def status_for(source: str) -> int:
@@ -125,13 +125,13 @@ def test_plain_http_from_another_address_gets_no_health_response(tmp_path: Path)
 
 
 @pytest.mark.parametrize("known", [0, 2, 3])
-def test_healthcheck_needs_no_certificate_whatever_settings_it_sees(site: Site, known: int) -> None:
+def test_healthcheck_needs_no_certificate_whatever_settings_it_sees(site: MutualTls, known: int) -> None:
     settings = dict(list(site.tls.items())[:known]) | {"server.port": str(site.server.port)}
     assert healthcheck(load_config(settings, {}), is_live=False) == 0
 
 
 def test_a_waiting_node_follows_the_same_rules(tmp_path: Path) -> None:
-    site = Site(tmp_path)
+    site = MutualTls(tmp_path)
     site.ports["s3"] = free_port()
     binds = {"server.port": str(site.ports["s3"]), "observability.metrics_bind": f"127.0.0.1:{site.ports['metrics']}"}
     config = load_config(site.tls | binds, {})
@@ -142,7 +142,7 @@ def test_a_waiting_node_follows_the_same_rules(tmp_path: Path) -> None:
 
 
 def test_a_removed_ca_stays_out(start_server: StartServer, tmp_path: Path) -> None:
-    site = Site(tmp_path).start(start_server)
+    site = MutualTls(tmp_path).start(start_server)
     (tmp_path / "cas").write_text("")
     assert eventually(lambda: site.server.log().count("holds no certificate") >= 2)
     assert (site.admits("ann"), site.admits("")) == ({True}, {False})
@@ -163,7 +163,7 @@ def test_a_removed_ca_stays_out(start_server: StartServer, tmp_path: Path) -> No
 
 
 def test_a_reload_turns_the_requirement_on_and_off(start_server: StartServer, tmp_path: Path) -> None:
-    site, file = Site(tmp_path), tmp_path / "config.yaml"
+    site, file = MutualTls(tmp_path), tmp_path / "config.yaml"
     cas = site.tls.pop("server.tls.client_ca_file")
     file.write_text("{}")
     site.start(start_server, f"--config={file}")
@@ -176,7 +176,7 @@ def test_a_reload_turns_the_requirement_on_and_off(start_server: StartServer, tm
 
 def test_a_reload_that_would_leave_grpc_open_is_refused(start_server: StartServer, tmp_path: Path) -> None:
     require_python("grpc_reflection", "bleepstore[grpc]")
-    own, file = Site(tmp_path).own, tmp_path / "config.yaml"
+    own, file = MutualTls(tmp_path).own, tmp_path / "config.yaml"
     file.write_text("{}")
     server = start_server(f"--config={file}", f"--server.grpc_bind=127.0.0.1:{free_port()}")
     file.write_text(f"server: {{tls: {{cert_file: {own}, key_file: {own}, client_ca_file: {own}}}}}")
@@ -185,7 +185,7 @@ def test_a_reload_that_would_leave_grpc_open_is_refused(start_server: StartServe
 
 
 def test_an_intermediate_ca_can_be_trusted_with_or_without_its_root(start_server: StartServer, tmp_path: Path) -> None:
-    site = Site(tmp_path)
+    site = MutualTls(tmp_path)
     for name in ("ann", "stranger"):
         site.issue(f"{name}-team", f"{name}-ca", is_ca=True)
         site.issue(f"{name}-member", f"{name}-team")
@@ -197,14 +197,14 @@ def test_an_intermediate_ca_can_be_trusted_with_or_without_its_root(start_server
     assert site.admits("stranger-member") == {True}
 
 
-def test_admin_presents_a_certificate_and_explains_a_refusal(site: Site) -> None:
+def test_admin_presents_a_certificate_and_explains_a_refusal(site: MutualTls) -> None:
     command(site.server, "admin", "status", BLEEPSTORE_CLIENT_CERT_FILE=site.file("ann"))
     for name, cause in REFUSED.items():
         assert cause in command(site.server, "admin", "status", f"--client.cert_file={site.file(name)}", status=1)[1]
 
 
-def test_migrate_presents_it_to_both_sides(site: Site, start_server: StartServer, tmp_path: Path) -> None:
-    source = Site(tmp_path)
+def test_migrate_presents_it_to_both_sides(site: MutualTls, start_server: StartServer, tmp_path: Path) -> None:
+    source = MutualTls(tmp_path)
     source.join("cas", "ann-ca", site.file("ann-ca"))
     source.start(start_server).s3().create_bucket(Bucket="migrated")
     source.s3().put_object(Bucket="migrated", Key="k", Body=b"moved")
@@ -214,7 +214,7 @@ def test_migrate_presents_it_to_both_sides(site: Site, start_server: StartServer
     assert site.s3().get_object(Bucket="migrated", Key="k")["Body"].read() == b"moved"
 
 
-def test_replication_presents_it_and_follows_its_renewal(site: Site, start_server: StartServer) -> None:
+def test_replication_presents_it_and_follows_its_renewal(site: MutualTls, start_server: StartServer) -> None:
     environ = administered(SSL_CERT_FILE=site.own, BLEEPSTORE_CLIENT_CERT_FILE=site.join("renewed", "expired"))
     source = start_server(environ=environ)
     here, there = source.client(), site.s3()
@@ -239,7 +239,7 @@ def test_replication_presents_it_and_follows_its_renewal(site: Site, start_serve
     assert eventually(lambda: there.list_objects_v2(Bucket="replicas")["KeyCount"] == 1)
 
 
-def test_the_aws_backend_and_backups_present_it(site: Site, start_server: StartServer) -> None:
+def test_the_aws_backend_and_backups_present_it(site: MutualTls, start_server: StartServer) -> None:
     for bucket in ("blobs", "backups"):
         site.s3().create_bucket(Bucket=bucket)
     gateway = start_server(

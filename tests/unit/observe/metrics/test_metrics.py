@@ -195,7 +195,7 @@ def test_a_server_with_metrics_disabled_installs_no_counters(tmp_path: Path) -> 
         f"front = create_app(load_config({{'observability.metrics': 'false', 'data_dir': {str(tmp_path)!r}}}, {{}}))\n"
         "life = front.lifecycle\n"
         "print(front.front._count, life.counters, life.short_way._pipeline._counts, life.store.metadata.watch,\n"
-        "    life.short_way._pipeline._authenticator._report_stage, [name for name in sys.modules if 'prometheus' in name])"
+        "    life.short_way._pipeline.authenticator._report_stage, [name for name in sys.modules if 'prometheus' in name])"
     )
     done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True)
     assert done.stdout.strip() == "None None None None None []"
