@@ -19,7 +19,7 @@ from tests.support.waiting import PATIENCE_S
 from tests.system.server.certificates import LOOPBACK, signed
 
 
-class Site:
+class MutualTls:
     """The files and ports of a server that trusts the CAs of ann and bob. Each file holds a certificate and its key."""
 
     server: RunningServer
@@ -46,7 +46,7 @@ class Site:
         (self.place / "next").write_bytes(b"".join((self.place / each).read_bytes() for each in parts))
         return str((self.place / "next").replace(self.place / name))
 
-    def start(self, start_server: StartServer, *flags: str) -> Site:
+    def start(self, start_server: StartServer, *flags: str) -> MutualTls:
         require_python("grpc_reflection", "bleepstore[grpc]")
         settings = self.tls | {f"server.{name}_bind": f"127.0.0.1:{port}" for name, port in self.ports.items()}
         settings["observability.metrics_bind"] = settings.pop("server.metrics_bind")

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.api.console.browser import Tab, launched
-from tests.api.console.site import ROOT, Site, at, in_folder, settings
+from tests.api.console.site import ROOT, ConsoleServer, at, in_folder, settings
 from tests.support.servers import RunningServer
 from tests.support.webhooks import Receiver
 
@@ -23,7 +23,7 @@ def site(tmp_path_factory, webhook):
     folder = tmp_path_factory.mktemp("console")
     server = RunningServer(folder / "data", workers=2, environ=settings(folder, webhook.url))
     try:
-        yield Site(server.start())
+        yield ConsoleServer(server.start())
         assert "console.failed" not in server.log()
     finally:
         server.kill9()
@@ -32,7 +32,7 @@ def site(tmp_path_factory, webhook):
 @pytest.fixture
 def start_site(start_server, tmp_path):
     """Return a function that starts a server of its own with these flags."""
-    return lambda *flags: Site(start_server(*flags, environ=settings(tmp_path)))
+    return lambda *flags: ConsoleServer(start_server(*flags, environ=settings(tmp_path)))
 
 
 @pytest.fixture(scope="session")

@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 
 from bleepstore.domain.dates import exact_time
 from bleepstore.metadata.sqlite.connections import open_writer
-from tests.api.console.site import Client, Site
+from tests.api.console.site import Client, ConsoleServer
 from tests.support.bucket_jobs import BucketJobs
 from tests.support.waiting import PATIENCE_S, wait_until
 
@@ -25,7 +25,7 @@ def moment(step_ms: int = 1) -> str:
     return exact_time(at_ms)
 
 
-def damaged(site: Site, step_ms: int = 1, name: str = "") -> tuple[str, str]:
+def damaged(site: ConsoleServer, step_ms: int = 1, name: str = "") -> tuple[str, str]:
     """Return a bucket that has AFTER, and the time at which it had BEFORE."""
     bucket = site.bucket(BEFORE | {"team/emptied/a": b""}, versioned=True, name=name)
     site.s3.delete_object(Bucket=bucket, Key="team/emptied/a")
@@ -46,24 +46,24 @@ def run(client: Client, path: str, **fields) -> tuple[str, str]:
     return job_id, client.get(location).text
 
 
-def execute(site: Site, statement: str) -> None:
+def execute(site: ConsoleServer, statement: str) -> None:
     with closing(open_writer(str(site.server.data_dir / "metadata.db"), "normal")) as connection:
         connection.set_busy_timeout(int(PATIENCE_S * 1_000))
         connection.execute(statement)
 
 
-def holding_jobs(site: Site):
+def holding_jobs(site: ConsoleServer):
     """Keep new jobs from getting their leases."""
     return _rejecting(site, "notes WHEN NEW.name LIKE 'feed.lease.history.%'", "IGNORE")
 
 
-def unfinished_fork(site: Site, source: str, target: str) -> None:
+def unfinished_fork(site: ConsoleServer, source: str, target: str) -> None:
     with _rejecting(site, "versions", "ABORT, 'broken'"):
         assert BucketJobs(site.server).attempt("fork", source, target=target)["state"] == "failed"
 
 
 @contextmanager
-def _rejecting(site: Site, rows: str, how: str):
+def _rejecting(site: ConsoleServer, rows: str, how: str):
     execute(site, f"CREATE TRIGGER rejecting BEFORE INSERT ON {rows} BEGIN SELECT RAISE({how}); END")
     try:
         yield

@@ -52,7 +52,7 @@ def in_folder(bucket: str, prefix: str, actions: str | list[str] = "s3:*") -> li
     ]
 
 
-class Site:
+class ConsoleServer:
     def __init__(self, server: RunningServer) -> None:
         self.server = server
         self.url = f"http://{server.environ['BLEEPSTORE_SERVER_CONSOLE_BIND']}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.api.console.buttons import CHANGES, buttons
-from tests.api.console.site import ROOT, Site, action_on, at, settings
+from tests.api.console.site import ROOT, ConsoleServer, action_on, at, settings
 from tests.support.jobs import allow
 from tests.support.origins import Attached, with_origins, write_files
 
@@ -18,7 +18,7 @@ MARKUP = "<img src=x onerror=alert(1)>"
 @pytest.fixture
 def site(start_server, tmp_path):
     origins = with_origins(nas=write_files(tmp_path / "nas", FILES), usb=tmp_path / "usb")
-    return Site(start_server(environ=origins | settings(tmp_path)))
+    return ConsoleServer(start_server(environ=origins | settings(tmp_path)))
 
 
 def test_origin_from_attach_to_detach(site, new_tab, tmp_path):

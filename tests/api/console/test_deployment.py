@@ -16,7 +16,7 @@ from bleepstore import create_app
 from bleepstore.config import load_config
 from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.service_paths import CONSOLE, LISTENER
-from tests.api.console.site import ROOT, Client, Site, at, settings
+from tests.api.console.site import ROOT, Client, ConsoleServer, at, settings
 from tests.api.iam.openid_provider import CLIENT, CLIENT_SECRET, CONFIGURATION, OpenIdProvider
 from tests.support.cluster import Cluster, free_range
 from tests.support.fault_proxy import Fault, FaultProxy, answer, passing
@@ -125,7 +125,7 @@ def test_console_works_below_a_path(start_server, tmp_path, new_tab, forwarded_a
     with FaultProxy(f"http://{environ['BLEEPSTORE_SERVER_CONSOLE_BIND']}") as proxy:
         proxy.add(Fault(forward, times=10_000))
         url = f"{proxy.url}/tools/store"
-        site = Site(start_server("--server.console_url", url, environ=environ))
+        site = ConsoleServer(start_server("--server.console_url", url, environ=environ))
         assert start_page(site.server) == url
         tab = new_tab(url).log_in(ROOT, at(site.bucket()))
         tab.upload({"name": "a.txt", "mimeType": "text/plain", "buffer": b"below a path"})
@@ -164,7 +164,7 @@ def test_session_works_on_every_node_and_the_overview_shows_a_lost_one(tmp_path)
     for node in cluster.nodes:
         node.environ = {**node.environ, **settings(tmp_path)}
     with cluster.running():
-        first, second, _ = map(Site, cluster.nodes)
+        first, second, _ = map(ConsoleServer, cluster.nodes)
         client = first.client()
         client.url = second.url
         page = client.get("/overview").text
@@ -193,7 +193,7 @@ def test_the_overview_says_that_deletes_are_suspended(start_site):
 
 @pytest.mark.full
 def test_first_visitor_sees_the_earlier_requests_of_all_workers(start_server, tmp_path):
-    site = Site(start_server(environ=settings(tmp_path), workers=2))
+    site = ConsoleServer(start_server(environ=settings(tmp_path), workers=2))
     bucket = site.bucket()
     for _ in range(20):
         assert requests.get(f"{site.server.endpoint}/{bucket}").status_code == 403

@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 import requests
 
-from tests.api.console.site import Site, at, settings
+from tests.api.console.site import ConsoleServer, at, settings
 from tests.api.iam.openid_provider import CLIENT, CLIENT_SECRET, CONFIGURATION, OpenIdProvider, group_ids
 from tests.support.jobs import allow
 from tests.support.ports import free_port
@@ -24,7 +24,7 @@ def test_every_group_counts_up_to_a_stated_limit(start_server, tmp_path, new_tab
             *("--auth.openid_config_url", provider.url + CONFIGURATION, "--auth.openid_client_id", CLIENT),
             *("--auth.openid_client_secret", CLIENT_SECRET, "--server.console_url", url),
         )
-        site = Site(start_server(*flags, environ=environ, workers=2))
+        site = ConsoleServer(start_server(*flags, environ=environ, workers=2))
         bucket, is_intern = site.bucket({"a": b"text"}), {"ForAnyValue:StringEquals": {"jwt:groups": "interns"}}
         denials = [
             {**allow("s3:GetObject", Condition=each), "Effect": "Deny"}

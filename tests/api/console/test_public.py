@@ -12,7 +12,7 @@ import requests
 
 from bleepstore.console.objects.bulk import EXAMINED_STEP
 from bleepstore.core.buckets.policy import with_canned
-from tests.api.console.site import ROOT, Client, Site, action_on, at, hidden, in_folder, names, settings
+from tests.api.console.site import ROOT, Client, ConsoleServer, action_on, at, hidden, in_folder, names, settings
 from tests.system.migration.slashes.stores import Administered
 
 REMOVED = "Removed the public access."
@@ -262,7 +262,7 @@ def test_bucket_that_admits_every_key_is_not_called_public(site, root, new):
 def test_folder_is_shared_on_the_server_command_although_it_ignores_public_acls(tmp_path):
     environ = {**settings(tmp_path), "MINIO_BROWSER": "on"}
     with Administered(tmp_path / "data", environ=environ).running() as server:
-        site = Site(server)
+        site = ConsoleServer(server)
         it = Bucket(site, site.client(), "a/x")
         site.s3.put_object(Bucket=it.name, Key="acl", ACL="public-read")
         assert "now public" in it.share("a/")

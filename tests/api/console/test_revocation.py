@@ -14,7 +14,7 @@ import requests
 
 from bleepstore.metadata.properties import KEY_EPOCHS
 from tests.api.admin.api import Keys
-from tests.api.console.site import ROOT, Client, Site, at, hidden, settings, unique
+from tests.api.console.site import ROOT, Client, ConsoleServer, at, hidden, settings, unique
 from tests.api.iam.openid_provider import CLIENT, CLIENT_SECRET, CONFIGURATION, OpenIdProvider
 from tests.api.s3.notified import heard, listening
 from tests.support.identities import identities_of
@@ -81,7 +81,7 @@ def test_curl_command_of_a_link_can_be_pasted(site, root):
 
 @pytest.mark.full
 def test_what_a_configured_key_began_survives_a_restart_but_not_another_secret(start_server, tmp_path):
-    site = Site(server := start_server(environ=settings(tmp_path), workers=1))
+    site = ConsoleServer(server := start_server(environ=settings(tmp_path), workers=1))
     bucket, client = site.bucket({"a": b"1"}), site.client()
     link = share(site, client, bucket)[0]
     server.restart()

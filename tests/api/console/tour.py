@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tests.api.console.browser import Tab, launched
 from tests.api.console.history import damaged, unfinished_fork
-from tests.api.console.site import ROOT, Site, at, in_folder, settings
+from tests.api.console.site import ROOT, ConsoleServer, at, in_folder, settings
 from tests.support.bucket_jobs import BucketJobs
 from tests.support.jobs import Jobs, rows
 from tests.support.origins import Attached, with_origins, write_files
@@ -139,7 +139,7 @@ def sample_site(folder: Path):
     with Receiver() as webhook:
         server = RunningServer(folder / "data", environ=origins | settings(folder, webhook.url))
         try:
-            yield _filled(Site(server.start()))
+            yield _filled(ConsoleServer(server.start()))
         finally:
             server.kill9()
 
@@ -158,7 +158,7 @@ def looks_of(tab: Tab, name: str):
     tab.page.set_viewport_size({"width": LOOKS[0][0], "height": 800})
 
 
-def _filled(site: Site) -> Site:
+def _filled(site: ConsoleServer) -> ConsoleServer:
     objects = {
         "README.md": "# Weather stations\n\nDaily readings from **three** stations.\n\n## Files\n\n* `readings.csv`: one row a day\n* `raw/`: what the sensors sent\n",
         "readings.csv": READINGS[:400],
@@ -214,7 +214,7 @@ def _filled(site: Site) -> Site:
     return site
 
 
-def _add_history(site: Site) -> None:
+def _add_history(site: ConsoleServer) -> None:
     jobs, (bucket, then) = BucketJobs(site.server), damaged(site, name="shared")
     jobs.rewind(bucket, then, prefix="team/", dry_run=True)
     jobs.rewind(bucket, then, prefix="team/sub/")

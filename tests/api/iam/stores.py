@@ -66,7 +66,7 @@ def is_allowed(call: Callable[..., object], **parameters: Any) -> bool:
     return True
 
 
-class Site:
+class IamServer:
     def __init__(self, server: RunningServer) -> None:
         self.server, self.root = server, Keys(server.access_key, server.secret_key)
         self.client = cache(self._client)

@@ -14,8 +14,8 @@ from tests.api.iam.stores import (
     SHOP,
     SHOP_NUMBER,
     TENANTS,
+    IamServer,
     Keys,
-    Site,
     arn,
     assuming,
     is_allowed,
@@ -28,7 +28,7 @@ pytestmark = pytest.mark.each_engine
 
 @pytest.fixture(scope="module")
 def site(shared_server):
-    return Site(shared_server(workers=2, environ=TENANTS))
+    return IamServer(shared_server(workers=2, environ=TENANTS))
 
 
 def test_a_new_user_with_a_former_name_gets_nothing_until_the_policy_is_stored_again(site, name):

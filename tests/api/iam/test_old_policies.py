@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 
 from bleepstore.bootstrap.policy_review import FEW_MAX
 from tests import ROOT
-from tests.api.iam.stores import BANK, FOREIGN, OURS, SHOP, TENANTS, Site, arn, assuming, old_release, reading
+from tests.api.iam.stores import BANK, FOREIGN, OURS, SHOP, TENANTS, IamServer, arn, assuming, old_release, reading
 from tests.support.iam_users import policy
 from tests.support.tiers import command
 from tests.support.waiting import wait_until
@@ -29,7 +29,7 @@ def old(tmp_path):
 @pytest.fixture
 def site(start_server, old):
     """A store of 0.28.1, in which `ann` may read the bucket `wages` and assume the role `admin`."""
-    site = Site(start_server(**old))
+    site = IamServer(start_server(**old))
     site.ann = site.user("ann")
     site.bucket("wages", reading("Allow", ANN))
     site.role("admin", assuming("Allow", ANN))
@@ -245,7 +245,7 @@ def test_no_request_is_allowed_that_the_old_release_denied(start_server, old, se
 
     The test fails if an Allow needs only the id, or a tenant's new number alone decides a condition.
     """
-    twins, outcomes = Twins([Site(start_server(**old)) for _ in range(2)], seed), Counter()
+    twins, outcomes = Twins([IamServer(start_server(**old)) for _ in range(2)], seed), Counter()
     for name, owner in BUCKETS.items():
         twins.both(lambda site, name=name, owner=owner: site.bucket(name, owner=owner))
     for step in range(steps):

@@ -27,7 +27,7 @@ from tests import ROOT
 from tests.api.origins.services import S3_SERVICES, SERVICES, listed, new_bucket, read, started
 from tests.contract.patience import lift
 from tests.support import comparer
-from tests.support.client_certificates import Site
+from tests.support.client_certificates import MutualTls
 from tests.support.fault_proxy import ALWAYS, Fault, answer, cut_download, hang, passing, receive_body, swallow
 from tests.support.origins import Attached, with_origins
 from tests.support.servers import boto_client
@@ -255,7 +255,7 @@ def test_virtual_host_style(start_server, monkeypatch):
 
 @on("minio")
 def test_a_private_ca_a_client_certificate_and_customer_keys(old, start_server, tmp_path, monkeypatch):
-    site = Site(tmp_path)
+    site = MutualTls(tmp_path)
     server = start_server(*(f"--{name}={path}" for name, path in site.tls.items()), scheme="https")
     s3 = server.client(verify=site.own, client_cert=site.file("ann"))
     s3.create_bucket(Bucket=old.name)

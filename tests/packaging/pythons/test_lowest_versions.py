@@ -11,7 +11,7 @@ import requests
 from packaging.requirements import Requirement
 
 from tests import ROOT
-from tests.api.console.site import Site, at
+from tests.api.console.site import ConsoleServer, at
 from tests.support.components import require_conda_python
 from tests.support.installed import install
 from tests.support.select import records, select
@@ -51,7 +51,7 @@ def python(request, tmp_path):
 
 @pytest.mark.parametrize("python", ["others"], indirect=True)
 def test_a_server_works_on_the_lowest_versions(python, new_server, tmp_path):
-    site, body = Site(server := new_server(workers=2).start()), random.Random(0).randbytes(3_000_000)
+    site, body = ConsoleServer(server := new_server(workers=2).start()), random.Random(0).randbytes(3_000_000)
     bucket = site.bucket({"a.md": b"# Title", "k": b"1\n2\n"})
     for options in (
         {"ChecksumAlgorithm": "CRC32"},

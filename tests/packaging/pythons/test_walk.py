@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import requests
 
-from tests.api.console.site import Site, at
+from tests.api.console.site import ConsoleServer, at
 from tests.support.comparer import assert_holds, snapshot
 from tests.support.components import require_mc, require_python
 from tests.support.nowhere import NO_IDENTITY
@@ -68,7 +68,7 @@ def test_a_store_survives_a_kill_and_every_way_of_copying_it(new_server):
     assert_holds(restored.start().client(), BUCKET, expected)
     migrated.environ |= {"AWS_ACCESS_KEY_ID": server.access_key, "AWS_SECRET_ACCESS_KEY": server.secret_key}
     migrated.run("migrate", server.endpoint)
-    assert Site(migrated).contents(BUCKET) == Site(server).contents(BUCKET)
+    assert ConsoleServer(migrated).contents(BUCKET) == ConsoleServer(server).contents(BUCKET)
 
     assert server.terminate() == 0
     assert not re.search("Z (error|warning place)", server.log())
@@ -80,7 +80,7 @@ def test_a_store_survives_a_kill_and_every_way_of_copying_it(new_server):
 
 def test_select_events_the_console_and_monitoring(new_server, webhook, scratch, tmp_path):
     (tmp_path / "state.yaml").write_text(f"buckets: [{{name: {BUCKET}}}]")
-    site = Site(server := new_server(workers=2, server_state_file=tmp_path / "state.yaml").start())
+    site = ConsoleServer(server := new_server(workers=2, server_state_file=tmp_path / "state.yaml").start())
     rule = {"QueueArn": "arn:minio:sqs::hook:webhook", "Events": ["s3:ObjectCreated:*"]}
     site.s3.put_bucket_notification_configuration(
         Bucket=BUCKET, NotificationConfiguration={"QueueConfigurations": [rule]}
@@ -134,7 +134,7 @@ def test_copies_on_several_disks_and_a_cold_tier(new_server, tmp_path):
         storage_aws_endpoint_url=cold.endpoint,
     )  # fmt: skip
     hot.environ |= {"AWS_ACCESS_KEY_ID": cold.access_key, "AWS_SECRET_ACCESS_KEY": cold.secret_key}
-    Site(hot.start()).bucket({"k": CONTENTS["300000"]})
+    ConsoleServer(hot.start()).bucket({"k": CONTENTS["300000"]})
     hot.run("tier", "flush")
     assert hot.terminate() == 0
 
@@ -147,7 +147,7 @@ def test_the_pytest_plugin(python, tmp_path):
 
 @only_like_macos
 def test_a_query_removes_its_files_when_the_server_is_killed(new_server, scratch):
-    site = Site(server := new_server().start())
+    site = ConsoleServer(server := new_server().start())
     assert resource.prlimit(server.worker_pids()[0], resource.RLIMIT_NOFILE)[0] > 256
     assert not list(Path(f"/proc/{server.pid}/root/proc").iterdir())
     bucket = site.bucket({"k": bz2.compress(b"a,b\n" * 250_000) * 100_000})

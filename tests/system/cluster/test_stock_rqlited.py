@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.api.console.site import Site, settings
+from tests.api.console.site import ConsoleServer, settings
 from tests.support.components import require_database, require_stock_rqlited
 from tests.support.launchers import refusal_at_start
 from tests.support.releases import RQLITED
@@ -46,7 +46,7 @@ def test_the_warning_lasts_until_our_build_runs(setup: str, tmp_path: Path) -> N
         for text in (server.log(), server.run("config", "check").stderr, *map(healthy_status, commands)):
             assert RISK in text
             assert f"{COMMAND} {tmp_path}`" in text
-        assert RISK in Site(server).client().get("/overview").text
+        assert RISK in ConsoleServer(server).client().get("/overview").text
         assert RISK in json.loads(server.run("disk", "status", "--json").stdout)["warnings"][0]
 
         program.unlink()

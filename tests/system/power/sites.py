@@ -45,7 +45,7 @@ SCRATCH = re.compile(r"/backup\.tmp|/extensions|/dechunker-|/db\.sqlite-|/lock$"
 DAMAGE = ("rqlited.damaged", "rqlited.repairing", "metadata.voter_lost", "failed to open store", "panic:")
 
 
-class Site:
+class Installation:
     """`cuts` has a line for each power cut so far."""
 
     def __init__(self, setup: str, folder: Path, file_system: str, stack: ExitStack) -> None:
@@ -79,7 +79,7 @@ class Site:
 
     @classmethod
     @contextmanager
-    def built(cls, setup: str, folder: Path, file_system: str = "ext4") -> Iterator[Site]:
+    def built(cls, setup: str, folder: Path, file_system: str = "ext4") -> Iterator[Installation]:
         """Provide a site that has not been started. A failure shows the ends of the logs, and keeps the disks' files."""
         folder.mkdir(exist_ok=True)
         with ExitStack() as stack:

@@ -10,10 +10,10 @@ from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.rqlite.admin import RqliteAdmin
 from tests.support.waiting import PATIENCE_S
 from tests.system.power.gate import Call
-from tests.system.power.sites import Site
+from tests.system.power.sites import Installation
 
 
-def voters_of(site: Site) -> list[RqliteAdmin]:
+def voters_of(site: Installation) -> list[RqliteAdmin]:
     settings = managed_rqlite.connected(site.servers[0].config()).metadata.raft
     return [RqliteAdmin(settings, url) for url in settings.urls]
 
@@ -27,7 +27,7 @@ def snapshot(voter: RqliteAdmin) -> bool:
     return False
 
 
-def snapshot_all(site: Site) -> None:
+def snapshot_all(site: Installation) -> None:
     s3 = site.servers[0].client()
     for voter in voters_of(site):
         site.wait(lambda: site.load.fill(s3, 1) or snapshot(voter), "a snapshot")  # noqa: B023

@@ -16,7 +16,7 @@ from tests.support.servers import RunningServer
 from tests.system.cluster.operating import succeeds
 from tests.system.power.disks import FILE_SYSTEMS, Kept
 from tests.system.power.gate import Call
-from tests.system.power.sites import FOUR_DISKS, THREE_NODES, Site
+from tests.system.power.sites import FOUR_DISKS, THREE_NODES, Installation
 from tests.system.power.snapshots import apart_from_snapshots
 
 pytestmark = pytest.mark.timeout(3_600)
@@ -33,7 +33,7 @@ def serving(server: RunningServer) -> Iterator[RunningServer]:
 @pytest.mark.parametrize("file_system", FILE_SYSTEMS)
 @pytest.mark.parametrize("kept", [Kept.NOTHING, Kept.NAMES])
 def test_a_backup_that_has_succeeded_is_complete(tmp_path: Path, file_system: str, kept: Kept) -> None:
-    with Site.built("one-disk", tmp_path, file_system) as site:
+    with Installation.built("one-disk", tmp_path, file_system) as site:
         (repository := site.add_disk("safe") / "new/folder").mkdir(parents=True)
         for name in ("first", "second"):  # the second prunes the first
             site.start(30)
@@ -47,7 +47,7 @@ def test_a_backup_that_has_succeeded_is_complete(tmp_path: Path, file_system: st
 @pytest.mark.parametrize("file_system", FILE_SYSTEMS)
 @pytest.mark.parametrize("kept", [Kept.NOTHING, Kept.NAMES])
 def test_an_export_and_an_import_that_have_succeeded_are_complete(tmp_path: Path, file_system: str, kept: Kept) -> None:
-    with Site.built("one-disk", tmp_path, file_system) as site:
+    with Installation.built("one-disk", tmp_path, file_system) as site:
         safe = site.add_disk("safe")
         for _ in range(2):  # the second replaces the file
             site.start(30)
@@ -76,7 +76,7 @@ def test_each_step_of_a_restore(tmp_path: Path, setup: str, is_large: bool) -> N
     def restore() -> None:
         site.wait(lambda: _has_restored(site, repository), "the restore")
 
-    with Site.built(setup, tmp_path / "site") as site:
+    with Installation.built(setup, tmp_path / "site") as site:
         if setup != "one-disk":
             site.switch_on()
             site.wait(lambda: all(each.is_ready() for each in site.servers), "the empty store")
@@ -88,7 +88,7 @@ def test_each_step_of_a_restore(tmp_path: Path, setup: str, is_large: bool) -> N
         site.assert_sound()
 
 
-def _has_restored(site: Site, repository: Path) -> bool:
+def _has_restored(site: Installation, repository: Path) -> bool:
     """A restore that was cut after its last commit is complete, and cannot be repeated."""
     done = site.run("restore", repository)
     return done.returncode == 0 or "already" in done.stdout

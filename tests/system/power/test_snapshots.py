@@ -13,7 +13,7 @@ from bleepstore.cluster.voters.rqlite_files import FULL_NEEDED, SNAPSHOTS
 from tests.support.components import require_stock_rqlited
 from tests.system.power.disks import Kept
 from tests.system.power.gate import HOLD, PASS, Call
-from tests.system.power.sites import FOUR_DISKS, THREE_NODES, Site
+from tests.system.power.sites import FOUR_DISKS, THREE_NODES, Installation
 from tests.system.power.snapshots import snapshot, snapshot_all, voters_of
 
 pytestmark = pytest.mark.timeout(3_600)
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.timeout(3_600)
 SNAPSHOT_STEPS_MIN = 8
 
 
-def cut_in_snapshots(site: Site, step: int, *, is_full: bool) -> bool:
+def cut_in_snapshots(site: Installation, step: int, *, is_full: bool) -> bool:
     """Cut the power when all three voters are at this step. Return false if their snapshots have fewer steps."""
     voters, steps = voters_of(site), Counter[str]()
     directories = [Path(each.usage().directory) for each in voters]
@@ -60,7 +60,7 @@ def cut_in_snapshots(site: Site, step: int, *, is_full: bool) -> bool:
     ],
 )
 def test_each_step_of_a_snapshot(tmp_path: Path, setup: str, file_system: str, kind: str) -> None:
-    with Site.built(setup, tmp_path, file_system) as site:
+    with Installation.built(setup, tmp_path, file_system) as site:
         site.start()
         for step in itertools.count():
             snapshot_all(site)  # removes what the last cut has left, so that the steps are always the same
@@ -73,7 +73,7 @@ def test_each_step_of_a_snapshot(tmp_path: Path, setup: str, file_system: str, k
         site.wait_until_healthy()
 
 
-def cut_after_two_snapshots(site: Site) -> None:
+def cut_after_two_snapshots(site: Installation) -> None:
     site.start()
     for _ in range(2):
         snapshot_all(site)
@@ -83,12 +83,12 @@ def cut_after_two_snapshots(site: Site) -> None:
 
 @pytest.mark.ci
 def test_a_cut_just_after_a_snapshot(tmp_path: Path) -> None:
-    with Site.built(FOUR_DISKS, tmp_path) as site:
+    with Installation.built(FOUR_DISKS, tmp_path) as site:
         cut_after_two_snapshots(site)
 
 
 def test_a_stock_rqlited_fails_that(tmp_path: Path) -> None:
-    with Site.built(FOUR_DISKS, tmp_path) as site:
+    with Installation.built(FOUR_DISKS, tmp_path) as site:
         site.servers[0].environ |= {"BLEEPSTORE_CLUSTER_RQLITED": require_stock_rqlited()}
         site.servers[0].environ |= {"BLEEPSTORE_METADATA_ACCEPT_WEAK_DURABILITY": "true"}
         with pytest.raises(AssertionError, match="a voter is damaged|lost: "):

@@ -10,7 +10,7 @@ import pytest
 from bleepstore.cluster.voters.rqlite_files import SNAPSHOTS
 from tests.system.power.disks import Kept
 from tests.system.power.gate import Call
-from tests.system.power.sites import FOUR_DISKS, THREE_NODES, Site
+from tests.system.power.sites import FOUR_DISKS, THREE_NODES, Installation
 from tests.system.power.snapshots import apart_from_snapshots, snapshot_all
 
 pytestmark = pytest.mark.timeout(3_600)
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.timeout(3_600)
 
 @pytest.mark.parametrize("setup", ["one-disk", FOUR_DISKS, THREE_NODES])
 def test_each_step_of_the_first_start(tmp_path: Path, setup: str) -> None:
-    with Site.built(setup, tmp_path) as site:
+    with Installation.built(setup, tmp_path) as site:
         site.cut_at_each_step(apart_from_snapshots, site.wait_until_serving)
         site.assert_returns_whole()
         site.load.fill(site.servers[0].client(), 5)
@@ -37,7 +37,7 @@ def test_each_step_of_a_join(tmp_path: Path) -> None:
         site.wait(lambda: site.run("cluster", "join", new.address).returncode == 0, "the join")
         site.wait_until_healthy()
 
-    with Site.built(THREE_NODES, tmp_path) as site:
+    with Installation.built(THREE_NODES, tmp_path) as site:
         site.start()
         snapshot_all(site)  # so that the new node needs a snapshot
         site.add(new := site.cluster.add_node())
@@ -69,7 +69,7 @@ def test_each_step_of_a_heal(tmp_path: Path, setup: str) -> None:
             shutil.rmtree(each) if each.is_dir() else each.unlink()
         site.cut(Kept.NAMES, f"{disk.name} is wiped")
 
-    with Site.built(setup, tmp_path, "xfs") as site:
+    with Installation.built(setup, tmp_path, "xfs") as site:
         site.start(60)
         site.excused = ("metadata.voter_lost",)
         wipe(lost := tmp_path / "disk1")

@@ -10,7 +10,7 @@ from tests.support import tiers
 from tests.support.servers import RunningServer
 from tests.system.power.disks import FILE_SYSTEMS, Kept
 from tests.system.power.gate import nth
-from tests.system.power.sites import FOUR_DISKS, ONE_PROCESS, THREE_NODES, Site
+from tests.system.power.sites import FOUR_DISKS, ONE_PROCESS, THREE_NODES, Installation
 
 pytestmark = pytest.mark.timeout(1_800)
 
@@ -18,7 +18,7 @@ CUTS = {**dict.fromkeys(ONE_PROCESS, 6), FOUR_DISKS: 8, THREE_NODES: 8, "tiered-
 WRITES_MIN, CALLS_MAX = 10, 150
 
 
-def cut_under_load(site: Site) -> None:
+def cut_under_load(site: Installation) -> None:
     """Cut at a drawn call of any process, some time after the first writes have been acknowledged."""
     wanted = site.load.acknowledged + WRITES_MIN
     site.gate.stop_at(nth(site.dice.randrange(CALLS_MAX), lambda _: site.load.acknowledged >= wanted))
@@ -33,7 +33,7 @@ def cut_under_load(site: Site) -> None:
 @pytest.mark.parametrize("file_system", FILE_SYSTEMS)
 @pytest.mark.parametrize("setup", CUTS)
 def test_cuts_under_load_lose_nothing(tmp_path: Path, setup: str, file_system: str) -> None:
-    with Site.built(setup, tmp_path, file_system) as site:
+    with Installation.built(setup, tmp_path, file_system) as site:
         site.start()
         for _ in range(CUTS[setup]):
             cut_under_load(site)
@@ -53,7 +53,7 @@ def test_cuts_under_load_lose_nothing(tmp_path: Path, setup: str, file_system: s
 
 
 def test_a_server_that_does_not_sync_its_commits_is_found(tmp_path: Path) -> None:
-    with Site.built("one-disk", tmp_path) as site:
+    with Installation.built("one-disk", tmp_path) as site:
         site.servers[0].environ |= {"BLEEPSTORE_METADATA_SQLITE_SYNCHRONOUS": "normal"}
         site.servers[0].environ |= {"BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "3600"}  # the sweep would sync
         site.start()

@@ -22,7 +22,7 @@ in_a_cluster = pytest.mark.parametrize("site", ["cluster"], indirect=True)
 in_both_modes = pytest.mark.parametrize("site", ["machine", "cluster"], indirect=True)
 
 
-class Site:
+class TieredServer:
     """A cold tier behind a proxy that can inject faults, and the server that uses it."""
 
     def __init__(self, service, folder, stack):
@@ -87,7 +87,7 @@ class Site:
         self.use(copy)
 
 
-class ClusterSite(Site):
+class ClusterSite(TieredServer):
     """Three nodes use the cold tier. `server` is the first of them."""
 
     def start(self, workers=1, **settings):
@@ -156,4 +156,4 @@ def site(request, tmp_path):
         if getattr(request, "param", "machine") == "cluster":
             yield stack.enter_context(cluster_on_minio(tmp_path))
         else:
-            yield Site(request.getfixturevalue("service"), tmp_path, stack)
+            yield TieredServer(request.getfixturevalue("service"), tmp_path, stack)

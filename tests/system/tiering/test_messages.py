@@ -10,7 +10,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from bleepstore.cli.admin.client import AdminError
-from tests.api.console.site import Site, settings
+from tests.api.console.site import ConsoleServer, settings
 from tests.api.iam.conftest import Account
 from tests.support import tiered_cluster, tiers
 from tests.support.advice import advised
@@ -92,7 +92,7 @@ def test_a_state_file_waits_for_the_cold_tier_and_does_not_hide_the_rebuild(site
             call()
     assert "bleepstore tier rebuild" in site.run("backup", str(site.folder / "backup"), code=1)
     assert not tiers.tables(site.server.data_dir / "metadata.db")["buckets"]
-    visitor = Site(site.server).client()
+    visitor = ConsoleServer(site.server).client()
     for page in ("/overview", "/jobs"):
         assert "bleepstore tier rebuild" in visitor.get(page).text
 

@@ -8,7 +8,7 @@ import urllib.request
 
 import pytest
 
-from tests.api.console.site import Site as Console, settings as console_settings
+from tests.api.console.site import ConsoleServer as Console, settings as console_settings
 from tests.support import fault_proxy, tiers
 from tests.support.cluster import Cluster
 from tests.support.fault_proxy import ALWAYS, Fault

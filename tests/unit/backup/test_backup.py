@@ -62,7 +62,7 @@ def engine(place: Path) -> SqliteStore:
     return SqliteStore(str(place / "metadata.db"), reserve_bytes=0)
 
 
-class Site:
+class BackedUpStore:
     """A store on disk, its backup repository, and the stores restored from that repository."""
 
     def __init__(self, root: Path, make_storage: MakeStorage = local) -> None:
@@ -148,8 +148,8 @@ class Site:
 
 
 @pytest.fixture
-def site(tmp_path: Path) -> Iterator[Site]:
-    made = Site(tmp_path)
+def site(tmp_path: Path) -> Iterator[BackedUpStore]:
+    made = BackedUpStore(tmp_path)
     yield made
     made.close()
 
@@ -157,7 +157,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
 class Interrupting(DirectoryRepository):
     """A repository that calls `action` once, before the first blob is stored."""
 
-    def __init__(self, site: Site, action: Callable[[], object]) -> None:
+    def __init__(self, site: BackedUpStore, action: Callable[[], object]) -> None:
         super().__init__(str(site.place), makes=True)
         self._action: Callable[[], object] | None = action
         self.objects: list[str] = []
@@ -179,7 +179,7 @@ class Interrupting(DirectoryRepository):
 @pytest.mark.parametrize("make_storage", [local, sqlite, several])
 def test_a_restored_store_has_every_object(tmp_path: Path, make_storage: MakeStorage) -> None:
     """R-30. This covers plain objects, copies, multipart objects and open uploads, on one backend and on several."""
-    site = Site(tmp_path, make_storage)
+    site = BackedUpStore(tmp_path, make_storage)
     try:
         world = site.world
         world.put("plain", b"plain")
@@ -204,7 +204,7 @@ def test_a_restored_store_has_every_object(tmp_path: Path, make_storage: MakeSto
         site.close()
 
 
-def test_a_second_backup_copies_only_new_data(site: Site) -> None:
+def test_a_second_backup_copies_only_new_data(site: BackedUpStore) -> None:
     """R-30. No blob is copied twice, and snapshots also share unchanged metadata chunks."""
     for number in range(20):
         site.world.put(f"k{number}", os.urandom(1_000))
@@ -220,7 +220,7 @@ def test_a_second_backup_copies_only_new_data(site: Site) -> None:
 
 
 @pytest.mark.ci
-def test_an_object_deleted_while_it_is_copied_is_in_the_backup(site: Site) -> None:
+def test_an_object_deleted_while_it_is_copied_is_in_the_backup(site: BackedUpStore) -> None:
     """R-30. The sweep runs with no grace period."""
     for number in range(30):
         site.world.put(f"k{number}", os.urandom(100))
@@ -239,7 +239,7 @@ def test_an_object_deleted_while_it_is_copied_is_in_the_backup(site: Site) -> No
 @pytest.mark.ci
 @pytest.mark.parametrize("why", ["slow target", "mutant"])
 def test_a_backup_retries_when_its_gc_pin_expires_or_is_ignored(
-    site: Site, monkeypatch: pytest.MonkeyPatch, why: str
+    site: BackedUpStore, monkeypatch: pytest.MonkeyPatch, why: str
 ) -> None:
     """R-30. The backup outlasts its GC pin, or the sweep ignores the pin.
 
@@ -264,7 +264,7 @@ def test_a_backup_retries_when_its_gc_pin_expires_or_is_ignored(
 
 
 @pytest.mark.parametrize("pattern", ["objects/*/*/*", "metadata/*/*", "snapshots/*/metadata.txt"])
-def test_a_backup_fails_if_its_files_vanish_while_it_runs(site: Site, pattern: str) -> None:
+def test_a_backup_fails_if_its_files_vanish_while_it_runs(site: BackedUpStore, pattern: str) -> None:
     class Losing(DirectoryRepository):
         def put(self, name: str, chunks: Iterable[bytes], size_bytes: int) -> None:
             super().put(name, chunks, size_bytes)
@@ -279,7 +279,7 @@ def test_a_backup_fails_if_its_files_vanish_while_it_runs(site: Site, pattern: s
 
 @pytest.mark.ci
 @pytest.mark.parametrize("fault", ["reversed", "objects/", "manifest.json", "snapshots/"])
-def test_a_faulty_listing_makes_pruning_remove_nothing_that_is_needed(site: Site, fault: str) -> None:
+def test_a_faulty_listing_makes_pruning_remove_nothing_that_is_needed(site: BackedUpStore, fault: str) -> None:
     class Faulty(DirectoryRepository):
         def list(self, prefix: str) -> Iterator[Entry]:
             found = (each for each in super().list(prefix) if fault not in each.name)
@@ -295,7 +295,7 @@ def test_a_faulty_listing_makes_pruning_remove_nothing_that_is_needed(site: Site
     assert site.restored.keys() == set("abc")
 
 
-def test_a_backup_follows_a_snapshot_whose_run_is_forgotten_or_not_recorded(site: Site) -> None:
+def test_a_backup_follows_a_snapshot_whose_run_is_forgotten_or_not_recorded(site: BackedUpStore) -> None:
     site.back_up()
     site.world.later(1)
     later = " ".join(f"{site.world.now_ms():x}-{number}" for number in range(lineage.RUNS_MAX))
@@ -306,7 +306,7 @@ def test_a_backup_follows_a_snapshot_whose_run_is_forgotten_or_not_recorded(site
     site.back_up()
 
 
-def test_a_killed_backup_blocks_garbage_collection_until_its_pin_expires(site: Site) -> None:
+def test_a_killed_backup_blocks_garbage_collection_until_its_pin_expires(site: BackedUpStore) -> None:
     site.world.put("k", b"bytes")
     site.world.delete("k")
     assert not pins.set_pin(site.metadata, "killed", site.world.now_ms())
@@ -315,12 +315,12 @@ def test_a_killed_backup_blocks_garbage_collection_until_its_pin_expires(site: S
     assert site.sweep() == 1
 
 
-def test_a_gc_pin_dated_far_in_the_future_is_ignored(site: Site) -> None:
+def test_a_gc_pin_dated_far_in_the_future_is_ignored(site: BackedUpStore) -> None:
     pins.set_pin(site.metadata, "ahead", site.world.now_ms() + 86_400_000)
     assert not pins.is_pinned(site.metadata, site.world.now_ms())
 
 
-def test_gc_pins_of_two_backups_are_independent(site: Site) -> None:
+def test_gc_pins_of_two_backups_are_independent(site: BackedUpStore) -> None:
     now_ms = site.world.now_ms()
     for name in ("one", "two"):
         pins.set_pin(site.metadata, name, now_ms)
@@ -331,7 +331,7 @@ def test_gc_pins_of_two_backups_are_independent(site: Site) -> None:
     assert not pins.is_pinned(site.metadata, now_ms)
 
 
-def test_an_unreadable_object_is_named_and_older_backups_stay(site: Site) -> None:
+def test_an_unreadable_object_is_named_and_older_backups_stay(site: BackedUpStore) -> None:
     site.world.put("good", b"good")
     first = site.back_up()
     blob = site.world.put("rotten", b"fresh")
@@ -349,7 +349,9 @@ def test_an_unreadable_object_is_named_and_older_backups_stay(site: Site) -> Non
     site.check()
 
 
-def test_a_backup_succeeds_while_the_metadata_store_rejects_writes(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_backup_succeeds_while_the_metadata_store_rejects_writes(
+    site: BackedUpStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A backup is needed most when the disk is full."""
     site.world.put("k", b"bytes")
 
@@ -361,7 +363,7 @@ def test_a_backup_succeeds_while_the_metadata_store_rejects_writes(site: Site, m
     site.check()
 
 
-def test_a_metadata_only_backup_has_no_blobs_and_restores_without_them(site: Site) -> None:
+def test_a_metadata_only_backup_has_no_blobs_and_restores_without_them(site: BackedUpStore) -> None:
     blob = site.world.put("k", b"bytes")
     manifest = site.back_up(has_objects=False)
     assert (manifest.blobs, manifest.has_objects) == (0, False)
@@ -383,7 +385,7 @@ def test_a_metadata_only_backup_has_no_blobs_and_restores_without_them(site: Sit
 # -- several runs in one repository ----------------------------------------------------------------------------------
 
 
-def test_pruning_keeps_the_newest_snapshots_and_all_foreign_files(site: Site) -> None:
+def test_pruning_keeps_the_newest_snapshots_and_all_foreign_files(site: BackedUpStore) -> None:
     for number in range(4):
         site.world.put("k", f"content {number}".encode())
         site.world.put(f"k{number}", f"object {number}".encode())
@@ -410,7 +412,7 @@ def test_pruning_keeps_the_newest_snapshots_and_all_foreign_files(site: Site) ->
     assert len(blobs) == 5  # k0 to k3, and the last content of k
 
 
-def test_metadata_only_and_full_backups_are_pruned_separately(site: Site) -> None:
+def test_metadata_only_and_full_backups_are_pruned_separately(site: BackedUpStore) -> None:
     """In addition, a snapshot with missing objects never causes an older, complete one to be pruned."""
     blob = site.world.put("k", b"bytes")
     first = site.back_up()
@@ -429,7 +431,7 @@ def test_metadata_only_and_full_backups_are_pruned_separately(site: Site) -> Non
     site.check(first.id)
 
 
-def test_pruning_is_deferred_while_another_backup_runs(site: Site) -> None:
+def test_pruning_is_deferred_while_another_backup_runs(site: BackedUpStore) -> None:
     site.world.put("k", b"bytes")
     site.back_up()
     site.back_up()
@@ -440,7 +442,7 @@ def test_pruning_is_deferred_while_another_backup_runs(site: Site) -> None:
     assert len(backup_format.complete(backup_format.snapshot_files(site.target()))) == 2
 
 
-def test_a_backup_waits_for_a_pruning_run_until_its_lock_is_stale(site: Site) -> None:
+def test_a_backup_waits_for_a_pruning_run_until_its_lock_is_stale(site: BackedUpStore) -> None:
     """The lock of a run that died while deleting is ignored once its file is stale."""
     deleting = RepositoryLock(site.target(), "0a-b")
     assert deleting.may_delete()
@@ -456,7 +458,7 @@ def test_a_backup_waits_for_a_pruning_run_until_its_lock_is_stale(site: Site) ->
     assert len(waits) == 1
 
 
-def test_a_backup_suspended_for_too_long_cannot_renew_its_lock(site: Site) -> None:
+def test_a_backup_suspended_for_too_long_cannot_renew_its_lock(site: BackedUpStore) -> None:
     clock = [0.0]
     repository_lock = RepositoryLock(site.target(), "0a-b", monotonic=lambda: 0.0, wall_s=lambda: clock[0])
     repository_lock.enter(list)
@@ -466,7 +468,7 @@ def test_a_backup_suspended_for_too_long_cannot_renew_its_lock(site: Site) -> No
 
 
 @pytest.mark.ci
-def test_two_concurrent_backups_are_both_complete(site: Site) -> None:
+def test_two_concurrent_backups_are_both_complete(site: BackedUpStore) -> None:
     """The runs' names have the same suffix, but their snapshot ids must differ.
 
     Fails if `RepositoryLock.enter` keeps the run's name.
@@ -487,9 +489,9 @@ def test_two_concurrent_backups_are_both_complete(site: Site) -> None:
         site.check(manifest.id)
 
 
-def test_a_repository_rejects_backups_of_another_store(site: Site, tmp_path: Path) -> None:
+def test_a_repository_rejects_backups_of_another_store(site: BackedUpStore, tmp_path: Path) -> None:
     site.back_up()
-    other = Site(tmp_path / "other")
+    other = BackedUpStore(tmp_path / "other")
     try:
         with pytest.raises(BackupError, match="the backups of another store"):
             other.back_up(site.target())
@@ -520,7 +522,7 @@ def shorten(path: Path) -> None:
 @pytest.mark.parametrize(
     "pattern", ["objects/main/*/*", "metadata/*/*", "snapshots/*/objects.txt.gz", "snapshots/*/metadata.txt"]
 )
-def test_damage_is_found_and_not_restored(site: Site, pattern: str, harm: Callable[[Path], None]) -> None:
+def test_damage_is_found_and_not_restored(site: BackedUpStore, pattern: str, harm: Callable[[Path], None]) -> None:
     """R-30. Damage to a single bit, byte or file is detected."""
     site.world.put("k", os.urandom(1_000))
     site.back_up()
@@ -532,7 +534,7 @@ def test_damage_is_found_and_not_restored(site: Site, pattern: str, harm: Callab
     assert not (site.root / "restored" / "metadata.db").exists()
 
 
-def test_a_restore_that_skips_damage_restores_intact_objects_and_fsck_reports_the_rest(site: Site) -> None:
+def test_a_restore_that_skips_damage_restores_intact_objects_and_fsck_reports_the_rest(site: BackedUpStore) -> None:
     site.world.put("good", b"good")
     blob = site.world.put("bad", b"bad")
     site.back_up()
@@ -551,7 +553,7 @@ def test_a_restore_that_skips_damage_restores_intact_objects_and_fsck_reports_th
 
 
 def test_a_full_repository_fails_the_backup_and_leaves_older_snapshots_intact(
-    site: Site, monkeypatch: pytest.MonkeyPatch
+    site: BackedUpStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     site.world.put("k", b"bytes")
     first = site.back_up()
@@ -571,7 +573,7 @@ def test_a_full_repository_fails_the_backup_and_leaves_older_snapshots_intact(
     assert not [name for name in site.files() if name.endswith(".partial")]
 
 
-def test_an_interrupted_backup_leaves_a_complete_snapshot_or_none(site: Site) -> None:
+def test_an_interrupted_backup_leaves_a_complete_snapshot_or_none(site: BackedUpStore) -> None:
     """R-30. The manifest is written last. A mutant that writes it earlier leaves an incomplete snapshot here."""
     for number in range(5):
         site.world.put(f"k{number}", os.urandom(100))
@@ -594,7 +596,7 @@ def test_an_interrupted_backup_leaves_a_complete_snapshot_or_none(site: Site) ->
 class Failing(DirectoryRepository):
     """A repository that accepts `count` files and then fails."""
 
-    def __init__(self, site: Site, count: int) -> None:
+    def __init__(self, site: BackedUpStore, count: int) -> None:
         super().__init__(str(site.place), makes=True)
         self._left = itertools.count(count, -1)
 
@@ -604,7 +606,7 @@ class Failing(DirectoryRepository):
         super().put(name, pieces, size_bytes)
 
 
-def test_an_unmounted_repository_is_not_recreated(site: Site) -> None:
+def test_an_unmounted_repository_is_not_recreated(site: BackedUpStore) -> None:
     """A disk that is unmounted during a backup leaves an empty directory behind."""
     site.world.put("k", b"bytes")
 
@@ -624,7 +626,7 @@ def test_a_missing_repository_or_parent_directory_is_reported(tmp_path: Path) ->
 
 
 @pytest.mark.full
-def test_files_that_root_backs_up_or_restores_belong_to_the_directorys_owner(site: Site) -> None:
+def test_files_that_root_backs_up_or_restores_belong_to_the_directorys_owner(site: BackedUpStore) -> None:
     """A server or a backup that runs as the directory's owner must be able to use the files afterwards."""
     require_root()
     site.world.put("k", b"bytes")
@@ -638,7 +640,7 @@ def test_files_that_root_backs_up_or_restores_belong_to_the_directorys_owner(sit
 
 
 @pytest.mark.ci
-def test_an_interrupted_restore_can_be_resumed(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupted_restore_can_be_resumed(site: BackedUpStore, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(40):
         site.world.put(f"k{number}", os.urandom(1_000))
     manifest = site.back_up()
@@ -668,7 +670,7 @@ def test_an_interrupted_restore_can_be_resumed(site: Site, monkeypatch: pytest.M
     assert not (site.root / "restored" / "restore.json").exists()
 
 
-def test_restoring_into_a_non_empty_backend_is_rejected(site: Site) -> None:
+def test_restoring_into_a_non_empty_backend_is_rejected(site: BackedUpStore) -> None:
     site.world.put("k", b"bytes")
     site.back_up()
     (site.root / "restored" / "objects").mkdir(parents=True)
@@ -683,8 +685,8 @@ def test_restoring_into_a_non_empty_backend_is_rejected(site: Site) -> None:
     assert [path.name for path in (site.root / "restored").glob("objects/blobs/*/*/*")] == [blob]
 
 
-def test_restore_names_a_required_backend_that_is_not_configured(site: Site, tmp_path: Path) -> None:
-    several_site = Site(tmp_path / "several", several)
+def test_restore_names_a_required_backend_that_is_not_configured(site: BackedUpStore, tmp_path: Path) -> None:
+    several_site = BackedUpStore(tmp_path / "several", several)
     try:
         several_site.metadata.remember_backend("cold")
         with several_site.world.storage.members()["cold"].create() as writer:
@@ -700,7 +702,7 @@ def test_restore_names_a_required_backend_that_is_not_configured(site: Site, tmp
         several_site.close()
 
 
-def test_the_metadata_can_be_reassembled_by_hand(site: Site) -> None:
+def test_the_metadata_can_be_reassembled_by_hand(site: BackedUpStore) -> None:
     """This follows the procedure in specs/backup.md for recovery without BleepStore."""
     site.world.put("k", b"bytes")
     manifest = site.back_up()
@@ -711,7 +713,7 @@ def test_the_metadata_can_be_reassembled_by_hand(site: Site) -> None:
     assert len(data) == manifest.metadata_bytes
 
 
-def test_a_backup_in_a_newer_format_is_rejected(site: Site) -> None:
+def test_a_backup_in_a_newer_format_is_rejected(site: BackedUpStore) -> None:
     manifest = site.back_up()
     path = site.place / "snapshots" / manifest.id / "manifest.json"
     path.write_text(path.read_text().replace('"format": 1', '"format": 2'))
@@ -719,7 +721,7 @@ def test_a_backup_in_a_newer_format_is_rejected(site: Site) -> None:
         site.check()
 
 
-def test_restoring_with_another_engine_names_the_engines_that_can(site: Site, tmp_path: Path) -> None:
+def test_restoring_with_another_engine_names_the_engines_that_can(site: BackedUpStore, tmp_path: Path) -> None:
     manifest, other = site.back_up(), World()
     restore = Restore(other.metadata, other.storage, site.target(), manifest, str(tmp_path / "restore.json"), nothing)
     with pytest.raises(BackupError, match=r"memory cannot restore this backup\. .* engine sqlite or raft"):

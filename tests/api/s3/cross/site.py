@@ -23,7 +23,7 @@ TIERED = "tiered"  # SQLite, with all blobs evicted before the tool runs, and wi
 ORIGIN_FILES = {f"{FOLDER}origin/uncopied": b"stays in the origin", "renamed": b"is copied by its rename"}
 
 
-class Site:
+class MixedStore:
     """A server with three backends and an origin.
 
     `expected` is the content that the server must have. A tool that changes objects on purpose updates it.
@@ -120,7 +120,7 @@ class Site:
         self.server.start()
 
 
-Tool = Callable[[Site], None]
+Tool = Callable[[MixedStore], None]
 
 
 def check_tool(tool: Tool, folder: Path, *, engine: type[Database] | None = None, backend: str = "local") -> None:
@@ -128,7 +128,7 @@ def check_tool(tool: Tool, folder: Path, *, engine: type[Database] | None = None
     if storages.VARIABLE in os.environ or engines.VARIABLE in os.environ:
         pytest.skip("these servers have engines and backends of their own")
     with ExitStack() as stack:
-        site = Site(folder, engine, stack, backend)
+        site = MixedStore(folder, engine, stack, backend)
         tool(site)
         sweep(site.server)
         if site.service:

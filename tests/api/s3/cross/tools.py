@@ -8,7 +8,7 @@ from urllib.parse import unquote_plus
 
 from bleepstore.domain.config.reports import OPTIONAL_FIELDS
 from tests.api.s3 import kinds, notified, report_files
-from tests.api.s3.cross.site import Site, Tool
+from tests.api.s3.cross.site import MixedStore, Tool
 from tests.api.s3.kinds import BUCKETS, COLD, CURRENT, FOLDER
 from tests.support import replication
 from tests.support.bucket_jobs import BucketJobs
@@ -21,7 +21,7 @@ from tests.support.webhooks import Receiver
 from tests.system.reliability.aftermath import NO_GRACE, sweep
 
 
-def export_and_import(site: Site) -> None:
+def export_and_import(site: MixedStore) -> None:
     site.server.kill9()
     site.run("export", str(site.folder / "export"))
     site.use_empty_metadata()
@@ -29,7 +29,7 @@ def export_and_import(site: Site) -> None:
     site.start_on_other_metadata()
 
 
-def import_over_itself(site: Site) -> None:
+def import_over_itself(site: MixedStore) -> None:
     """Export the metadata and import it over the same store. Unfinished uploads cannot be continued afterwards.
 
     A bucket with object locks cannot be replaced, so it is removed from the export.
@@ -44,7 +44,7 @@ def import_over_itself(site: Site) -> None:
     site.expected = {at: each for at, each in site.expected.items() if "parts" not in each or at[0] == "versioned"}
 
 
-def backup_and_restore(site: Site) -> None:
+def backup_and_restore(site: MixedStore) -> None:
     """Back up the store and restore it.
 
     `bleepstore backup` supports only SQLite. Other engines are copied with their own tools, and the blobs stay in
@@ -64,7 +64,7 @@ def backup_and_restore(site: Site) -> None:
     site.start_on_other_metadata()
 
 
-def move_bucket(site: Site) -> None:
+def move_bucket(site: MixedStore) -> None:
     for bucket in BUCKETS:
         site.run("move-bucket", bucket, "other")
     sweep(site.server)
@@ -72,7 +72,7 @@ def move_bucket(site: Site) -> None:
     assert not list(site.folder.glob("data-disk*/fragments/*/*/*/*"))
 
 
-def mv(site: Site) -> None:
+def mv(site: MixedStore) -> None:
     for bucket in BUCKETS:
         site.run("mv", f"{bucket}/{FOLDER}", f"{bucket}/out/")
     site.expected = {
@@ -86,14 +86,14 @@ def mv(site: Site) -> None:
             ]
 
 
-def lifecycle_transition(site: Site) -> None:
+def lifecycle_transition(site: MixedStore) -> None:
     kinds.transition(site.s3, FOLDER)
     site.expected = {
         at: each if "parts" in each else each | {"StorageClass": COLD} for at, each in site.expected.items()
     }
 
 
-def lifecycle_expiry(site: Site) -> None:
+def lifecycle_expiry(site: MixedStore) -> None:
     """Expire the noncurrent versions that are not locked. Many of them share blobs with versions that remain."""
 
     def is_due(listed: dict[str, str]) -> bool:
@@ -109,7 +109,7 @@ def lifecycle_expiry(site: Site) -> None:
     site.expected = {at: each for at, each in site.expected.items() if at not in doomed}
 
 
-def inventory(site: Site) -> None:
+def inventory(site: MixedStore) -> None:
     """Take an inventory in each format. It must show every version as the S3 API does."""
     site.s3.create_bucket(Bucket="reports")
     for bucket, format_ in zip(BUCKETS, cycle(("CSV", "Parquet"))):
@@ -126,7 +126,7 @@ def inventory(site: Site) -> None:
         ]
 
 
-def mv_and_notify(site: Site) -> None:
+def mv_and_notify(site: MixedStore) -> None:
     """Rename everything, and kill the server before it delivers. Each new object must be announced as it is listed."""
     with Receiver() as receiver:
         site.server.environ = {**site.server.environ, **notified.webhooks(primary=receiver)}
@@ -145,9 +145,9 @@ def mv_and_notify(site: Site) -> None:
             ]
 
 
-def replicate(site: Site) -> None:
+def replicate(site: MixedStore) -> None:
     """Replicate the versioned bucket through a remote target, and read every kind of object from the replica."""
-    here, s3, on = replication.Site(site.server), site.s3, replication.ON
+    here, s3, on = replication.MixedStore(site.server), site.s3, replication.ON
     site.server.environ = {**replication.settings(), **site.server.environ}
     site.server.restart()
     replica = replication.versioned(s3, locks=True)
@@ -158,7 +158,7 @@ def replicate(site: Site) -> None:
     assert_alike(s3, "versioned", s3, replica)
 
 
-def batch_copy(site: Site) -> None:
+def batch_copy(site: MixedStore) -> None:
     """Copy every current object with a batch job. A job cannot read the objects that have a customer's key."""
     jobs = Jobs(site.server)
     for bucket in BUCKETS:
@@ -172,7 +172,7 @@ def batch_copy(site: Site) -> None:
             site.s3.delete_object(Bucket=jobs.bucket, Key=f"{bucket}/{key}")  # the source must keep the shared blobs
 
 
-def rewind(site: Site, bucket: str) -> None:
+def rewind(site: MixedStore, bucket: str) -> None:
     """Delete every key and undo that. Then delete the old versions that are not locked, whose bytes the new ones need."""
     s3, jobs, old = site.s3, BucketJobs(site.server), kinds.versions(site.s3, bucket)
     time = jobs.fork(bucket, "unused", dry_run=True)["began"]
@@ -191,7 +191,7 @@ def rewind(site: Site, bucket: str) -> None:
             del site.expected[bucket, key, each["VersionId"]]
 
 
-def replace_by_fork(site: Site, bucket: str, target: str) -> None:
+def replace_by_fork(site: MixedStore, bucket: str, target: str) -> None:
     BucketJobs(site.server).fork(bucket, target)
     listed = site.s3.list_object_versions(Bucket=bucket)
     for each in (*listed["Versions"], *listed.get("DeleteMarkers", ())):
@@ -199,7 +199,7 @@ def replace_by_fork(site: Site, bucket: str, target: str) -> None:
     site.s3.delete_bucket(Bucket=bucket)
 
 
-def rewind_and_fork(site: Site) -> None:
+def rewind_and_fork(site: MixedStore) -> None:
     """Rewind the bucket with locks. Replace each of the others by a fork of its fork, and delete both sources."""
     rewind(site, "versioned")
     forked = [bucket for bucket in BUCKETS if bucket != "versioned"]
@@ -212,12 +212,12 @@ def rewind_and_fork(site: Site) -> None:
     site.expected = {at: each for at, each in site.expected.items() if at[0] not in forked or at[2] == CURRENT}
 
 
-def fsck(site: Site) -> None:
+def fsck(site: MixedStore) -> None:
     """Run fsck, which must not move any blob to lost and found."""
     assert "salvaged 0" in site.run("fsck", "--adopt", *NO_GRACE)
 
 
-def scrub(site: Site) -> None:
+def scrub(site: MixedStore) -> None:
     """Run the scrub, which must verify every version and report none."""
     if site.is_erasure:  # the command succeeds only with full redundancy
         (site.folder / "unplugged").rename(site.folder / "data-disk1")
@@ -227,14 +227,14 @@ def scrub(site: Site) -> None:
     assert report["versions_verified"] + 2 == sum(len(kinds.versions(site.s3, bucket)) for bucket in BUCKETS)
 
 
-def inspect(site: Site) -> None:
+def inspect(site: MixedStore) -> None:
     """Run the tools that only report on objects. They can share a store, because none of them may change it."""
     fsck(site)
     scrub(site)
     inventory(site)
 
 
-def copy_elsewhere(site: Site) -> None:
+def copy_elsewhere(site: MixedStore) -> None:
     """Run the tools that copy objects to other buckets and must leave the originals unchanged."""
     replicate(site)
     batch_copy(site)

@@ -37,7 +37,7 @@ LOOK_EVERY_S = 20
 CAUGHT_UP_S = ABSENT_AFTER_MS // 1_000 + 3 * MINUTE_S
 
 
-class Site:
+class ClockRig:
     """A store, the machines that run it, and the true time."""
 
     def __init__(self) -> None:
@@ -83,7 +83,7 @@ class Site:
 class Machine:
     """A server whose wall clock is `wrong_s` ahead."""
 
-    def __init__(self, site: Site, boot: str, wrong_s: int) -> None:
+    def __init__(self, site: ClockRig, boot: str, wrong_s: int) -> None:
         self.wrong_s, booted_s = wrong_s, site.true_s
         local = LocalClock(lambda: site.true_ms() + self.wrong_s * 1_000, lambda: site.true_s - booted_s)
         self.store = store_of(
@@ -114,14 +114,14 @@ class Machine:
 
 
 @pytest.fixture
-def site() -> Site:
-    return Site()
+def site() -> ClockRig:
+    return ClockRig()
 
 
 # -- objects ----------------------------------------------------------------------------------------------------------
 
 
-def test_a_server_with_a_fast_clock_expires_nothing_early(site: Site) -> None:
+def test_a_server_with_a_fast_clock_expires_nothing_early(site: ClockRig) -> None:
     """Fails if a moment's date is the machine's wall clock."""
     site.boot().put("k")
     site.expire_after(14)
@@ -137,7 +137,7 @@ def test_a_server_with_a_fast_clock_expires_nothing_early(site: Site) -> None:
     assert not site.has("k")
 
 
-def test_a_server_with_a_fast_clock_does_not_take_the_lifecycle_lease(site: Site) -> None:
+def test_a_server_with_a_fast_clock_does_not_take_the_lifecycle_lease(site: ClockRig) -> None:
     """Otherwise the garbage that it creates would stay for years. Fails if `Moment.is_ahead` is never true."""
     right = site.boot()
     right.put("k")
@@ -151,7 +151,7 @@ def test_a_server_with_a_fast_clock_does_not_take_the_lifecycle_lease(site: Site
     assert wrong.sweep() == 1
 
 
-def test_many_jumps_and_restarts_expire_nothing(site: Site) -> None:
+def test_many_jumps_and_restarts_expire_nothing(site: ClockRig) -> None:
     """Fails if an earlier boot of the same machine counts as an independent witness of the time."""
     machine = site.boot()
     machine.put("k")
@@ -168,7 +168,7 @@ def test_many_jumps_and_restarts_expire_nothing(site: Site) -> None:
     assert site.has("k")
 
 
-def test_containers_on_one_machine_count_as_one_clock(site: Site) -> None:
+def test_containers_on_one_machine_count_as_one_clock(site: ClockRig) -> None:
     """Fails if containers on one machine count as independent witnesses of the time."""
     site.boot(kernel="one").put("k")
     site.expire_after(14)
@@ -180,7 +180,7 @@ def test_containers_on_one_machine_count_as_one_clock(site: Site) -> None:
     assert site.has("k")
 
 
-def test_objects_written_under_a_slow_clock_do_not_expire_early(site: Site) -> None:
+def test_objects_written_under_a_slow_clock_do_not_expire_early(site: ClockRig) -> None:
     """Fails if `stamp_ms` is the wall clock."""
     machine = site.boot()
     site.expire_after(14)
@@ -201,7 +201,7 @@ def test_objects_written_under_a_slow_clock_do_not_expire_early(site: Site) -> N
 
 
 @pytest.mark.parametrize("has_looked", [False, True])
-def test_a_server_with_a_fast_clock_does_not_end_retention_early(site: Site, has_looked: bool) -> None:
+def test_a_server_with_a_fast_clock_does_not_end_retention_early(site: ClockRig, has_looked: bool) -> None:
     """Fails if `Store.date_ms` is `now_ms`."""
     machine = site.boot()
     site.metadata.set_versioning(BUCKET, Versioning.ENABLED, "enable")
@@ -218,7 +218,7 @@ def test_a_server_with_a_fast_clock_does_not_end_retention_early(site: Site, has
     machine.delete("k", version.version_id)
 
 
-def test_a_server_with_a_slow_clock_applies_the_full_default_retention(site: Site) -> None:
+def test_a_server_with_a_slow_clock_applies_the_full_default_retention(site: ClockRig) -> None:
     """Fails if `stamp_ms` is the wall clock."""
     right, wrong = site.boot(), site.boot(-2 * DAY_S)
     site.metadata.set_versioning(BUCKET, Versioning.ENABLED, "enable")
@@ -238,7 +238,7 @@ def test_the_date_is_zero_until_the_store_clock_has_been_read() -> None:
 
 @pytest.mark.parametrize("wrong_s", [600, -600, -15])
 @pytest.mark.parametrize("deleter", [0, 1])
-def test_clock_skew_does_not_shorten_the_grace_period(site: Site, wrong_s: int, deleter: int) -> None:
+def test_clock_skew_does_not_shorten_the_grace_period(site: ClockRig, wrong_s: int, deleter: int) -> None:
     """Fails if the difference between two machines' wall clocks counts as elapsed time.
 
     It also fails if `State.wall_ms` does not use LAG_MAX_MS.
@@ -256,7 +256,7 @@ def test_clock_skew_does_not_shorten_the_grace_period(site: Site, wrong_s: int, 
     assert site.running[0].sweep() == 1
 
 
-def test_a_restart_with_a_wrong_clock_does_not_shorten_the_grace_period(site: Site) -> None:
+def test_a_restart_with_a_wrong_clock_does_not_shorten_the_grace_period(site: ClockRig) -> None:
     """Fails if the downtime of a restart is taken from the wall clock, even when capped at an hour."""
     machine = site.boot()
     machine.put("k")
@@ -272,23 +272,23 @@ def test_a_restart_with_a_wrong_clock_does_not_shorten_the_grace_period(site: Si
 # -- catching up ------------------------------------------------------------------------------------------------------
 
 
-def lag_s(site: Site, machine: Machine) -> float:
+def lag_s(site: ClockRig, machine: Machine) -> float:
     return (site.true_ms() - machine.clock.read().date_ms) / 1_000
 
 
-def test_a_server_that_was_stopped_for_a_month_catches_up_at_once(site: Site) -> None:
+def test_a_server_that_was_stopped_for_a_month_catches_up_at_once(site: ClockRig) -> None:
     machine = site.boot()
     site.true_s += 30 * DAY_S
     assert lag_s(site, machine) == 0
 
 
-def test_servers_stopped_together_count_the_elapsed_month_once(site: Site) -> None:
+def test_servers_stopped_together_count_the_elapsed_month_once(site: ClockRig) -> None:
     one, two = site.boot(), site.boot()
     site.true_s += 30 * DAY_S
     assert [one.clock.peek().date_ms, one.clock.read().date_ms, two.clock.peek().date_ms] == [site.true_ms()] * 3
 
 
-def test_a_machine_that_was_off_for_minutes_catches_up_by_itself(site: Site) -> None:
+def test_a_machine_that_was_off_for_minutes_catches_up_by_itself(site: ClockRig) -> None:
     site.boot()
     site.power_off(5 * MINUTE_S)
     machine = site.boot()
@@ -296,7 +296,7 @@ def test_a_machine_that_was_off_for_minutes_catches_up_by_itself(site: Site) -> 
     assert lag_s(site, machine) == 0
 
 
-def test_two_machines_that_were_off_for_a_month_catch_up_by_themselves(site: Site) -> None:
+def test_two_machines_that_were_off_for_a_month_catch_up_by_themselves(site: ClockRig) -> None:
     site.boot()
     site.power_off(30 * DAY_S)
     site.boot()
@@ -305,7 +305,7 @@ def test_two_machines_that_were_off_for_a_month_catch_up_by_themselves(site: Sit
     assert all(0 <= lag_s(site, machine) <= LAG_MAX_MS / 1_000 for machine in site.running)
 
 
-def test_two_machines_correct_an_initially_wrong_date(site: Site) -> None:
+def test_two_machines_correct_an_initially_wrong_date(site: ClockRig) -> None:
     site.boot(20 * DAY_S).wrong_s = 0
     machine = site.boot()
     site.later(CAUGHT_UP_S)
@@ -313,7 +313,7 @@ def test_two_machines_correct_an_initially_wrong_date(site: Site) -> None:
 
 
 def test_a_lone_machine_that_was_off_for_a_month_needs_its_clock_accepted(
-    site: Site, caplog: pytest.LogCaptureFixture
+    site: ClockRig, caplog: pytest.LogCaptureFixture
 ) -> None:
     site.boot().put("k")
     site.expire_after(14)
@@ -330,7 +330,7 @@ def test_a_lone_machine_that_was_off_for_a_month_needs_its_clock_accepted(
     assert not site.has("k")
 
 
-def test_the_clock_continues_from_the_state_of_an_earlier_release(site: Site) -> None:
+def test_the_clock_continues_from_the_state_of_an_earlier_release(site: ClockRig) -> None:
     """The leases and condemned blobs of an earlier release are stamped with that release's steady time.
 
     Its system property is kept for servers that still use it.
@@ -346,7 +346,7 @@ def test_the_clock_continues_from_the_state_of_an_earlier_release(site: Site) ->
 
 
 @pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(2, 30))])
-def test_a_wrong_clock_alongside_a_correct_one_never_puts_the_store_ahead(site: Site, seed: int) -> None:
+def test_a_wrong_clock_alongside_a_correct_one_never_puts_the_store_ahead(site: ClockRig, seed: int) -> None:
     dice = random.Random(seed)
     site.boot()
     wrong = site.boot()

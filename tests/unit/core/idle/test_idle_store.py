@@ -25,7 +25,7 @@ from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import MAIN
 from tests.support.damage import flip
 from tests.support.databases import Rqlite
-from tests.unit.core.idle.workers import SETTLE_S, Site
+from tests.unit.core.idle.workers import SETTLE_S, CountingRig
 from tests.unit.metadata.engines.rqlite_scenes import Rig, node, rig  # noqa: F401 - fixtures
 
 pytestmark = pytest.mark.ci
@@ -35,9 +35,9 @@ LEASES = {"places", "sweep", "lifecycle", "heal:", "survey", "scrub:"}
 
 
 @pytest.fixture
-def site(rig: Rig, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
+def site(rig: Rig, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[CountingRig]:
     """Four disks with rqlite and one object. The worker "one" has been idle for a while."""
-    site = Site(tmp_path, rig.another(), monkeypatch)
+    site = CountingRig(tmp_path, rig.another(), monkeypatch)
     with closing(site.storage):
         site.gate = site.start_worker("one")
         site.ref = site.put()
@@ -45,7 +45,7 @@ def site(rig: Rig, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[
         yield site
 
 
-def test_an_idle_hour_on_rqlite_takes_little_more_than_one_commit_a_minute(site: Site) -> None:
+def test_an_idle_hour_on_rqlite_takes_little_more_than_one_commit_a_minute(site: CountingRig) -> None:
     site.start_worker("two")
     site.run_counted(HOUR_S)
     assert site.commits <= 80
@@ -60,7 +60,7 @@ def test_an_idle_hour_on_sqlite_takes_little_more_than_one_commit_a_minute(tmp_p
     with closing(SqliteStore(str(tmp_path / "metadata.db"))) as metadata:
         metadata.migrate()
         metadata.open()
-        site = Site(tmp_path / "disks", metadata, monkeypatch)
+        site = CountingRig(tmp_path / "disks", metadata, monkeypatch)
         with closing(site.storage):
             site.start_worker("one", heals=False)
             site.start_worker("two", heals=False)
@@ -74,7 +74,7 @@ def test_an_idle_hour_on_sqlite_takes_little_more_than_one_commit_a_minute(tmp_p
 # -- leases and the clock ----------------------------------------------------------------------------------------------
 
 
-def test_no_lease_lapses_and_the_clock_is_saved_every_minute(site: Site) -> None:
+def test_no_lease_lapses_and_the_clock_is_saved_every_minute(site: CountingRig) -> None:
     for _ in range(200):
         site.run(1)
         assert site.holders_now() == dict.fromkeys(LEASES, "one")
@@ -82,7 +82,7 @@ def test_no_lease_lapses_and_the_clock_is_saved_every_minute(site: Site) -> None
         assert site.world.clock_ms - saved.machines[-1].reading.wall_ms <= SAVE_EVERY_MS
 
 
-def test_another_worker_takes_over_all_leases_as_soon_as_ever(site: Site) -> None:
+def test_another_worker_takes_over_all_leases_as_soon_as_ever(site: CountingRig) -> None:
     site.start_worker("two")
     site.run(100)
     site.kill("one")
@@ -92,7 +92,7 @@ def test_another_worker_takes_over_all_leases_as_soon_as_ever(site: Site) -> Non
     assert site.holders_now() == dict.fromkeys(LEASES, "two")
 
 
-def test_a_jump_of_the_wall_clock_is_saved_at_the_next_reading(site: Site) -> None:
+def test_a_jump_of_the_wall_clock_is_saved_at_the_next_reading(site: CountingRig) -> None:
     before = loaded(properties.CLOCK.text(site.metadata))
     site.world.jump(-HOUR_S)
     site.run(LEASE_EVERY_S)
@@ -103,7 +103,7 @@ def test_a_jump_of_the_wall_clock_is_saved_at_the_next_reading(site: Site) -> No
 
 
 @pytest.mark.parametrize("delay_s", [0, 25])
-def test_the_loss_of_one_write_is_detected_by_a_running_worker(site: Site, node: Rqlite, delay_s: int) -> None:
+def test_the_loss_of_one_write_is_detected_by_a_running_worker(site: CountingRig, node: Rqlite, delay_s: int) -> None:
     """The write comes from another process, as a command's does. Fails if only the worker's own writes count."""
     site.run(delay_s)
     dump = node.dump()
@@ -115,7 +115,7 @@ def test_the_loss_of_one_write_is_detected_by_a_running_worker(site: Site, node:
     assert site.gate.is_outdated
 
 
-def test_the_loss_of_one_write_is_detected_at_the_next_start(site: Site, node: Rqlite) -> None:
+def test_the_loss_of_one_write_is_detected_at_the_next_start(site: CountingRig, node: Rqlite) -> None:
     dump = node.dump()
     site.put()
     site.run(HEARTBEAT_S)
@@ -125,7 +125,7 @@ def test_the_loss_of_one_write_is_detected_at_the_next_start(site: Site, node: R
     assert "an older copy was restored" in site.monitor().why_suspended(MAIN)
 
 
-def test_a_new_worker_does_not_count_its_way_past_a_rollback(site: Site, node: Rqlite) -> None:
+def test_a_new_worker_does_not_count_its_way_past_a_rollback(site: CountingRig, node: Rqlite) -> None:
     """The worker ticks while it waits for the restored lease. Fails if the marker stays one count above the dump."""
     dump, dumped_s = node.dump(), site.world.seconds
     site.put()
@@ -140,7 +140,7 @@ def test_a_new_worker_does_not_count_its_way_past_a_rollback(site: Site, node: R
     assert gate.why_suspended(MAIN) == WENT_BACK
 
 
-def test_a_write_between_the_look_and_the_commit_of_a_tick_is_counted_later(site: Site) -> None:
+def test_a_write_between_the_look_and_the_commit_of_a_tick_is_counted_later(site: CountingRig) -> None:
     ticks = Ticks(site.metadata)
 
     def propose_and_write(session):
@@ -154,7 +154,7 @@ def test_a_write_between_the_look_and_the_commit_of_a_tick_is_counted_later(site
 
 
 @pytest.mark.parametrize("delay_s", [0, 10])
-def test_a_starting_server_sees_that_an_idle_one_is_running(site: Site, delay_s: int) -> None:
+def test_a_starting_server_sees_that_an_idle_one_is_running(site: CountingRig, delay_s: int) -> None:
     """Earlier releases also renew their lease while they wait, and those commits wake the counter."""
     site.run(delay_s)
     with Peers(site.metadata, site.world.now_ms, site.run) as peers:
@@ -167,7 +167,7 @@ def test_a_starting_server_sees_that_an_idle_one_is_running(site: Site, delay_s:
 # -- work that arrives -------------------------------------------------------------------------------------------------
 
 
-def test_garbage_is_deleted_within_seconds_of_its_grace_period(site: Site) -> None:
+def test_garbage_is_deleted_within_seconds_of_its_grace_period(site: CountingRig) -> None:
     site.world.delete(site.ref)
     site.run(SETTLE_S)
     site.world.unwatched(site.world.store.garbage_grace_s - SETTLE_S - 60)
@@ -177,20 +177,20 @@ def test_garbage_is_deleted_within_seconds_of_its_grace_period(site: Site) -> No
     assert not site.codes(site.ref)
 
 
-def test_a_task_that_another_process_announces_starts_within_seconds(site: Site) -> None:
+def test_a_task_that_another_process_announces_starts_within_seconds(site: CountingRig) -> None:
     tasks.record(site.metadata, "late")
     site.run(tasks.CHECK_EVERY_S)
     assert site.started == ["one"]
 
 
-def test_damage_that_a_read_has_met_is_healed_at_the_next_look(site: Site) -> None:
+def test_damage_that_a_read_has_met_is_healed_at_the_next_look(site: CountingRig) -> None:
     site.lose(0, site.ref)
     site.disk(1).add_pending(site.ref)
     site.run(LOOK_EVERY_S + 1)
     assert site.is_in_place(site.ref)
 
 
-def test_a_disk_that_goes_or_returns_is_noticed_at_the_next_look(site: Site) -> None:
+def test_a_disk_that_goes_or_returns_is_noticed_at_the_next_look(site: CountingRig) -> None:
     member = site.member(0)
     site.unplug(0, is_noticed=False)
     site.run(LOOK_EVERY_S)
@@ -202,7 +202,7 @@ def test_a_disk_that_goes_or_returns_is_noticed_at_the_next_look(site: Site) -> 
 
 
 @pytest.mark.parametrize("writer", ["client", "healer"])
-def test_a_disk_that_is_rolled_back_over_a_write_is_noticed(site: Site, writer: str, caplog) -> None:
+def test_a_disk_that_is_rolled_back_over_a_write_is_noticed(site: CountingRig, writer: str, caplog) -> None:
     """Fails for the healer if its writes come without a commit, because the disks' counters then rest."""
     ref = site.ref
     if writer == "healer":

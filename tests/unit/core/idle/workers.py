@@ -35,7 +35,7 @@ from tests.unit.healing.rig import Rig
 SETTLE_S = 400  # after this long without a change, a store is as idle as it gets
 
 
-class Site(Rig):
+class CountingRig(Rig):
     """`commits` and `reads` count the calls of `metadata`, and `documents` the writes to the disks, by name."""
 
     def __init__(self, root: Path, metadata: MetadataStore, monkeypatch: pytest.MonkeyPatch) -> None:

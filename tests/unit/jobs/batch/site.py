@@ -28,7 +28,7 @@ WRITES = ("put_note", "change_identities", "publish", "update_version")
 STEPS_MAX = 100
 
 
-class Site(World):
+class BatchWorld(World):
     def __init__(self) -> None:
         super().__init__()
         self._client = RoleSession(self._server(self.metadata), self.job("client"))

@@ -17,7 +17,7 @@ from bleepstore.jobs.batch import execution, manifests, progress as checkpoints,
 from tests.support.faulty import Countdown, Crash, faulty
 from tests.unit.core.world import BUCKET, md5
 from tests.unit.jobs.batch.definitions import ARN, COPY_IN_PLACE, GENERATOR, KEYS, LISTED, MANIFEST
-from tests.unit.jobs.batch.site import WRITES, Site
+from tests.unit.jobs.batch.site import WRITES, BatchWorld
 
 ROWS = b"".join(b"bucket,%s,%032d\n" % (key, number) for key in (b"a", b"b") for number in range(5))
 FILE = {"key": "rows", "MD5checksum": md5(ROWS)}
@@ -25,10 +25,10 @@ COPY = COPY_IN_PLACE.replace("<StorageClass>", "<TargetKeyPrefix>in/copies</Targ
 
 
 @pytest.fixture
-def site(monkeypatch: pytest.MonkeyPatch) -> Site:
+def site(monkeypatch: pytest.MonkeyPatch) -> BatchWorld:
     monkeypatch.setattr(execution, "BATCH_TASKS", 2)
     monkeypatch.setattr(selections, "PAGE_ROWS", 2)
-    return Site()
+    return BatchWorld()
 
 
 def inventory(**changes: object) -> bytes:
@@ -36,7 +36,7 @@ def inventory(**changes: object) -> bytes:
     return json.dumps(usual | changes).encode()
 
 
-def job_for(site: Site, manifest: bytes) -> Job:
+def job_for(site: BatchWorld, manifest: bytes) -> Job:
     site.put("rows", ROWS)
     site.put("own", manifest)
     source = MANIFEST.replace("/list", "/own").replace(md5(LISTED), md5(manifest))
@@ -61,7 +61,7 @@ def job_for(site: Site, manifest: bytes) -> Job:
     ids=lambda value: value if isinstance(value, str) else "",
 )
 def test_a_manifest_beyond_a_limit_fails_its_job(
-    site: Site, monkeypatch: pytest.MonkeyPatch, manifest: bytes, words: str
+    site: BatchWorld, monkeypatch: pytest.MonkeyPatch, manifest: bytes, words: str
 ) -> None:
     monkeypatch.setitem(vars(manifests), "EMPTY_ROWS_MAX", 100)
     monkeypatch.setitem(vars(manifests), "KEY_VERSIONS_MAX", 4)
@@ -71,7 +71,7 @@ def test_a_manifest_beyond_a_limit_fails_its_job(
     assert words in site.found("j").failures[0].reason
 
 
-def test_other_jobs_run_while_a_slow_manifest_is_checked(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_other_jobs_run_while_a_slow_manifest_is_checked(site: BatchWorld, monkeypatch: pytest.MonkeyPatch) -> None:
     worker = site.runner()
     site.create(site.job("other"))
     site.step(worker, 1)
@@ -83,7 +83,7 @@ def test_other_jobs_run_while_a_slow_manifest_is_checked(site: Site, monkeypatch
     assert site.reported("j") == ["list"]
 
 
-def test_an_inventory_resumes_among_the_versions_of_a_key(site: Site) -> None:
+def test_an_inventory_resumes_among_the_versions_of_a_key(site: BatchWorld) -> None:
     site.create(job_for(site, inventory()))
     for _ in range(10):
         site.step(site.runner(), 1)
@@ -97,7 +97,7 @@ def test_newer_objects_are_reported_once_and_do_not_end_the_job(monkeypatch: pyt
     """The job's own copies and report are newer too, and are in the listed folder."""
     monkeypatch.setattr(runner, "THRESHOLD_TASKS", 2)
     for fail_at in range(1, 30):
-        site = Site()
+        site = BatchWorld()
         site.create(site.job("j", COPY, GENERATOR.replace("in/<", "in/</member><member>job-<")))
         for key in (*KEYS[:3], "in/copies/by-a-client"):
             site.put(key, b"newer")
@@ -110,7 +110,7 @@ def test_newer_objects_are_reported_once_and_do_not_end_the_job(monkeypatch: pyt
         assert site.reported("j") == [*KEYS, "in/copies/by-a-client"]
 
 
-def test_newer_objects_are_not_counted_as_tasks_while_the_job_runs(site: Site) -> None:
+def test_newer_objects_are_not_counted_as_tasks_while_the_job_runs(site: BatchWorld) -> None:
     site.create(site.job("j", source=GENERATOR))
     site.put(KEYS[0], b"newer")
     runner_ = site.runner()
@@ -121,7 +121,7 @@ def test_newer_objects_are_not_counted_as_tasks_while_the_job_runs(site: Site) -
     assert (stored.task_counts.failed, stored.counts.failed) == (0, 1), "earlier releases subtract it themselves"
 
 
-def test_a_job_says_how_many_objects_have_gone(site: Site) -> None:
+def test_a_job_says_how_many_objects_have_gone(site: BatchWorld) -> None:
     site.create(site.job("j", source=GENERATOR))
     site.step(site.runner(), 1)
     for key in KEYS[:2]:
@@ -130,7 +130,7 @@ def test_a_job_says_how_many_objects_have_gone(site: Site) -> None:
     assert "no longer match: 2 of 5." in site.found("j").status_reason
 
 
-def test_a_copy_onto_itself_does_not_undo_a_write_of_a_client(site: Site) -> None:
+def test_a_copy_onto_itself_does_not_undo_a_write_of_a_client(site: BatchWorld) -> None:
     class ClientWritesFirst(Countdown):
         def run(self, call: Callable[..., Any], *args: Any, **options: Any) -> Any:
             if args[0].key == KEYS[0]:

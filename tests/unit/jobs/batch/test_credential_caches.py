@@ -13,7 +13,7 @@ from bleepstore.jobs.batch import records
 from bleepstore.metadata import properties
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.unit.jobs.batch.site import Site
+from tests.unit.jobs.batch.site import BatchWorld
 
 
 @pytest.mark.parametrize("engine", ["memory", "sqlite"])
@@ -22,7 +22,7 @@ def test_jobs_and_dead_letters_leave_the_generation_of_identities_alone(engine: 
         metadata.migrate()
         metadata.open()
         before = metadata.identities_generation()
-        records.create(metadata, Site().job("j"))
+        records.create(metadata, BatchWorld().job("j"))
         created = properties.JOBS_CHANGED.read(metadata)
         records.update(metadata, "j", lambda job: replace(job, ended_ms=1))
         assert created not in ("", properties.JOBS_CHANGED.read(metadata))

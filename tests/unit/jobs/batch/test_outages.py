@@ -10,19 +10,20 @@ from bleepstore import runtime
 from bleepstore.core.background import BACKOFF_MIN_S
 from bleepstore.core.durable_jobs.runner import LOOK_EVERY_S, JobKind, Runner
 from bleepstore.core.leases import HeartbeatLease
+from bleepstore.core.tasks import BATCH
 from bleepstore.domain.batch import JobStatus
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.jobs.batch import records, runner
+from bleepstore.jobs.batch import runner
 from bleepstore.metadata import properties
 from tests.support.faulty import faulty
-from tests.unit.jobs.batch.site import STEPS_MAX, Outage, Site
+from tests.unit.jobs.batch.site import STEPS_MAX, BatchWorld, Outage
 
 pytestmark = pytest.mark.full
 
 
 def test_many_attempts_within_a_short_outage_do_not_fail_a_job() -> None:
     """Every change of a job wakes the runner, so attempts can follow each other closely."""
-    site = Site()
+    site = BatchWorld()
     site.create(site.job("j"))
     worker = site.runner(faulty(site.metadata, Outage(2 * runner.FAULTS_MAX), ("publish",)))
     for _ in range(STEPS_MAX):
@@ -33,11 +34,11 @@ def test_many_attempts_within_a_short_outage_do_not_fail_a_job() -> None:
 
 
 def test_a_failing_runner_keeps_its_pause_until_a_job_changes(monkeypatch: pytest.MonkeyPatch) -> None:
-    site = Site()
+    site = BatchWorld()
     site.create(site.job("j"))
     worker = site.runner(faulty(site.metadata, Outage(STEPS_MAX), ("publish",)))
     monkeypatch.setattr(runtime, "spawn", lambda call: call() if call == worker._run else None)
-    poll = Runner(worker.store, JobKind(records.TASK, properties.JOBS_CHANGED, lambda _: [worker])).poll
+    poll = Runner(worker.store, JobKind(BATCH, properties.JOBS_CHANGED, lambda _: [worker])).poll
     for _ in range(5):
         site.later(LOOK_EVERY_S * 2)
         poll()
@@ -52,7 +53,7 @@ def test_a_failing_runner_keeps_its_pause_until_a_job_changes(monkeypatch: pytes
 
 def test_no_job_runs_while_another_process_holds_the_lease_named_batch() -> None:
     """Nodes of earlier releases take this lease too, so its name and kind must stay."""
-    site = Site()
+    site = BatchWorld()
     site.create(site.job("j"))
     other, worker = HeartbeatLease(site.store, "batch"), site.runner()
     other.keep()

@@ -17,13 +17,13 @@ from bleepstore.s3.outcome import Outcome
 from tests.support.jobs import ACCOUNT, allow, policy, trust
 from tests.unit.core.world import BUCKET, OWNER
 from tests.unit.jobs.batch.definitions import KEYS
-from tests.unit.jobs.batch.site import ROUTER, Site
+from tests.unit.jobs.batch.site import ROUTER, BatchWorld
 
 BY = Actor("root")
 
 
 def test_a_running_job_stops_and_counts_its_tasks_when_the_trust_is_withdrawn() -> None:
-    site = Site()
+    site = BatchWorld()
     identities = Identities(site.metadata, IdentityKey(site.metadata, "text"), Principal(OWNER, "root", "key"), {}, {})
     role = roles.create_role(identities, BY, "tagger", trust(), site.now_ms())
     attachments.put_inline_policy(identities, BY, Role, role.name, "own", policy(allow("s3:*")))

@@ -15,7 +15,7 @@ from bleepstore.metadata import properties
 from tests.support.faulty import Countdown, Crash, faulty
 from tests.unit.core.world import BUCKET
 from tests.unit.jobs.batch.definitions import COPY_IN_PLACE, GENERATOR, KEYS, MANIFEST, TAG
-from tests.unit.jobs.batch.site import STEPS_MAX, WRITES, Outage, Site
+from tests.unit.jobs.batch.site import STEPS_MAX, WRITES, BatchWorld, Outage
 
 
 @pytest.fixture(autouse=True)
@@ -35,7 +35,7 @@ def test_each_task_is_counted_and_reported_once_after_a_crash_at_any_write(
 ) -> None:
     """Fails if claimed tasks are not stored, because a copied object is newer than the job and no longer selected."""
     for fail_at in range(1, STEPS_MAX):
-        site, countdown = Site(), Countdown(fail_at, after=after)
+        site, countdown = BatchWorld(), Countdown(fail_at, after=after)
         site.create(site.job("j", operation, source))
         with suppress(Crash):
             site.step(site.runner(faulty(site.metadata, countdown, WRITES)))
@@ -50,7 +50,7 @@ def test_each_task_is_counted_and_reported_once_after_a_crash_at_any_write(
 
 
 def test_a_job_with_a_higher_priority_pauses_the_active_one() -> None:
-    site = Site()
+    site = BatchWorld()
     worker = site.runner()
     site.create(site.job("low"))
     site.step(worker, 2)
@@ -66,7 +66,7 @@ def test_a_job_with_a_higher_priority_pauses_the_active_one() -> None:
 
 
 def test_a_cancelled_job_stops_and_reports_the_tasks_that_ran() -> None:
-    site = Site()
+    site = BatchWorld()
     worker = site.runner()
     site.create(site.job("j"))
     site.step(worker, 2)
@@ -77,7 +77,7 @@ def test_a_cancelled_job_stops_and_reports_the_tasks_that_ran() -> None:
 
 
 def test_two_workers_that_both_believe_they_hold_the_lease_report_each_task_once() -> None:
-    site = Site()
+    site = BatchWorld()
     site.create(site.job("j"))
     workers = [site.runner(), site.runner()]
     for number in range(10):
@@ -89,7 +89,7 @@ def test_two_workers_that_both_believe_they_hold_the_lease_report_each_task_once
 
 
 def test_a_report_whose_files_were_deleted_fails_the_job() -> None:
-    site = Site()
+    site = BatchWorld()
     worker = site.runner()
     site.create(site.job("j"))
     site.step(worker, 2)
@@ -100,7 +100,7 @@ def test_a_report_whose_files_were_deleted_fails_the_job() -> None:
 
 def test_a_lasting_outage_of_the_report_fails_the_job_and_a_short_one_does_not() -> None:
     for outages, status in ((runner.FAULTS_MAX - 1, JobStatus.COMPLETE), (2 * runner.FAULTS_MAX, JobStatus.FAILED)):
-        site = Site()
+        site = BatchWorld()
         site.create(site.job("j"))
         worker = site.runner(faulty(site.metadata, Outage(outages), ("publish",)))
         for _ in range(STEPS_MAX):
@@ -111,7 +111,7 @@ def test_a_lasting_outage_of_the_report_fails_the_job_and_a_short_one_does_not()
 
 
 def test_a_job_from_a_backup_waits_for_confirmation() -> None:
-    site = Site()
+    site = BatchWorld()
     site.create(site.job("j"))
     site.step(site.runner(), 2)
     site.metadata.put_note(properties.JOB_EPOCH.name, "another", records.epoch(site.metadata))
@@ -123,7 +123,7 @@ def test_a_job_from_a_backup_waits_for_confirmation() -> None:
 
 
 def test_an_unconfirmed_job_fails_after_30_days() -> None:
-    site = Site()
+    site = BatchWorld()
     site.create(replace(site.job("j"), needs_confirmation=True))
     for days, status in ((0, JobStatus.SUSPENDED), (29, JobStatus.SUSPENDED), (2, JobStatus.FAILED)):
         site.later(days * 86_400)
@@ -133,7 +133,7 @@ def test_an_unconfirmed_job_fails_after_30_days() -> None:
 
 def test_ended_jobs_are_limited_by_number_and_age(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(records, "ENDED_MAX", 2)
-    site = Site()
+    site = BatchWorld()
     for name in "cba":
         site.create(site.job(name))
         site.step(site.runner())
@@ -147,7 +147,7 @@ def test_ended_jobs_are_limited_by_number_and_age(monkeypatch: pytest.MonkeyPatc
 def test_a_job_with_too_many_tasks_fails_before_it_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(execution, "TASKS_MAX", len(KEYS))
     monkeypatch.setattr(execution, "SLICE_ENTRIES", 2)
-    site = Site()
+    site = BatchWorld()
     site.create(site.job("over"))
     site.create(site.job("within", source=GENERATOR))
     site.step(site.runner())
