@@ -13,11 +13,14 @@ import hmac
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
-from hashlib import _Hash as Hash
 from itertools import pairwise
+from typing import TYPE_CHECKING
 from urllib.parse import unquote_to_bytes
 
 from bleepstore.domain.errors import InvalidURI
+
+if TYPE_CHECKING:
+    from hashlib import _Hash as Hash
 
 ALGORITHM = "AWS4-HMAC-SHA256"
 SERVICE = "s3"

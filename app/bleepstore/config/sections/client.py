@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import os
 from contextlib import suppress
-from ssl import SSLContext
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import ConfigError, errors_in, setting
 from bleepstore.config.paths.relative import FilePath
-from bleepstore.util import pem
 from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.text_files import read_bytes
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
 
 FILE_MAX_BYTES: Final = 1 << 20
 
@@ -40,6 +41,8 @@ class ClientCertificate:
     def add_to(self, context: SSLContext) -> SSLContext:
         """Make a context present the certificate, if there is one, and return it."""
         if self.cert_file:
+            from bleepstore.util import pem
+
             self.read()  # its errors name the setting
             with errors_in("client.cert_file", ConfigError):
                 pem.load_pair(context, self.cert_file, self.key_file or self.cert_file)
