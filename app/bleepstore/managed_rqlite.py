@@ -12,7 +12,7 @@ from typing import Final
 
 from bleepstore.config import Config
 from bleepstore.config.checks.cluster import VOTERS
-from bleepstore.config.kinds import ConfigError, host_and_port
+from bleepstore.config.kinds import ConfigError, host_and_port, host_with_port
 from bleepstore.config.sections.metadata import Raft
 from bleepstore.storage.erasure.layout import LAYOUT_FILE, Layout, UnreadableLayout
 from bleepstore.storage.peers import credentials
@@ -61,7 +61,7 @@ def on_loopback(config: Config) -> Config:
     The secret is the file `secret` in `cluster.data_dir`, or empty if there is none. It only guards the ports against
     other users of the machine, so it may be lost while the server is stopped.
     """
-    address = joined("127.0.0.1", host_and_port(config.cluster.bind_addr)[1])
+    address = host_with_port("127.0.0.1", host_and_port(config.cluster.bind_addr)[1])
     secret = ""
     with suppress(FileNotFoundError), open(os.path.join(config.cluster.data_dir, SECRET_FILE), "rb") as file:
         secret = file.read().decode(errors="replace")
@@ -108,8 +108,4 @@ def raft_address(address: str) -> str:
 
 def with_port_offset(address: str, offset: int) -> str:
     host, port = host_and_port(address)
-    return joined(host, port + offset)
-
-
-def joined(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    return host_with_port(host, port + offset)

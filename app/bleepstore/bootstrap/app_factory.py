@@ -39,6 +39,7 @@ from bleepstore.s3.settings import Settings
 from bleepstore.s3.views import BLUEPRINTS
 from bleepstore.s3.wsgi_adapter import serve_s3
 from bleepstore.s3.wsgi_app import Application, WsgiApp
+from bleepstore.util.callbacks import do_nothing
 from bleepstore.util.lazy_import import LazyModule
 from bleepstore.util.text_files import decoded
 
@@ -246,16 +247,12 @@ def _limits(config: Config, metrics: Metrics | None) -> tuple[RequestLimits | No
     Call this before the fork, so that all workers share the limiters' counters.
     """
     limits = config.server.limits
-    count_limited = _ignore if metrics is None else metrics.limited
-    count_failure = _ignore if metrics is None else metrics.auth_failed
+    count_limited = do_nothing if metrics is None else metrics.limited
+    count_failure = do_nothing if metrics is None else metrics.auth_failed
     requests = None
     if limits.user_requests_per_s or limits.address_requests_per_s:
         requests = RequestLimits(limits.user_requests_per_s, limits.address_requests_per_s, count_limited)
     return requests, FailureLimit(limits.address_failures_per_min, count_failure, count_limited)
-
-
-def _ignore(label: str) -> None:
-    """Do nothing. This is used in place of a counter when metrics are disabled."""
 
 
 def _credential_finder(config: Config, store: Store) -> Callable[[str], Credential | None]:

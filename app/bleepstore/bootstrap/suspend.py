@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.util.callbacks import do_nothing
 
 
 @contextmanager
@@ -26,7 +27,7 @@ def deferring_suspend(metadata: MetadataStore) -> Iterator[None]:
     os.set_blocking(writing, False)
     # The main thread may be busy in SQLite for minutes, so another thread reads the signal and stops the process.
     before = signal.set_wakeup_fd(writing, warn_on_full_buffer=False)
-    signal.signal(signal.SIGTSTP, _ignore)
+    signal.signal(signal.SIGTSTP, do_nothing)  # only a signal with a handler is written to the wakeup pipe
     thread = threading.Thread(target=_stop_on_signal, args=(reading, metadata), daemon=True)
     thread.start()
     try:
@@ -50,7 +51,3 @@ def _stop_on_signal(reading: int, metadata: MetadataStore) -> None:
                 # Send the signal to this thread. If another thread received it, this one would keep running briefly and
                 # could leave the `with` block before the process stops.
                 signal.pthread_kill(threading.get_ident(), signal.SIGSTOP)
-
-
-def _ignore(*_: object) -> None:
-    """Do nothing. Python writes a signal to the wakeup pipe only if the signal has a handler."""

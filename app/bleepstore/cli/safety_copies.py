@@ -11,6 +11,7 @@ from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.config import Config, ConfigError
 from bleepstore.util import safety_copies
 from bleepstore.util.sizes import decimal_size
+from bleepstore.util.sqlite_files import is_marked_damaged
 
 
 def add_command(commands: Commands, text: str) -> None:
@@ -42,7 +43,7 @@ def release(invocation: Invocation) -> int:
         copies = safety_copies.listed(database)
         if unknown := names - {each.name for each in copies}:
             raise BackupError(f"There is no safety copy {min(unknown)} in {safety_copies.directory_of(database)}.")
-        if not names and (safety_copies.is_damaged(database) or not os.path.exists(database)):
+        if not names and (is_marked_damaged(database) or not os.path.exists(database)):
             raise BackupError(f"{database} is damaged or missing, so you may need its copies. Name those to delete.")
         chosen = [each for each in copies if (each.name in names if names else each.is_held)]
         for each in chosen:

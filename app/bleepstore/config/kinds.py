@@ -304,6 +304,10 @@ def host_and_port(text: str) -> tuple[str, int]:
     return host.removeprefix("[").removesuffix("]"), int(port)
 
 
+def host_with_port(host: str, port: int) -> str:
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
 def chosen(value: int | Auto, automatic: T) -> int | T:
     """Return `value`, or return `automatic` if the value is "auto"."""
     return automatic if value == "auto" else value

@@ -249,3 +249,8 @@ def account_id_of(owner_id: str) -> str:
 
 
 _ROOT_ID = canonical_id("root")
+
+
+def as_folder(prefix: str) -> str:
+    """End a prefix with a slash, unless it is empty. Otherwise "photos" would include "photos-private/"."""
+    return prefix if not prefix or prefix.endswith("/") else f"{prefix}/"

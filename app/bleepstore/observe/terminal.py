@@ -36,5 +36,5 @@ def print_json(found: object) -> None:
 
 
 def notify(text: str) -> None:
-    """Tell the operator something on standard error."""
+    """Tell the operator something on standard error. Start-up checks use this, because they run before logging does."""
     sys.stderr.write(f"bleepstore: {text}\n")

@@ -15,6 +15,8 @@ from typing import Any
 
 from greenlet import getcurrent, greenlet
 
+from bleepstore.util.callbacks import do_nothing
+
 IDLE_GREENLETS_MAX = 256
 
 _switch = greenlet.switch  # gevent's own switch checks for hooks that a pooled greenlet does not have
@@ -30,7 +32,7 @@ class GreenletPool:
         self._hub = hub
         self._idle: list[greenlet] = []
         # The function that a new greenlet runs first. As an argument, it would stay alive as long as the greenlet.
-        self._first: Callable[[], object] = _nothing
+        self._first: Callable[[], object] = do_nothing
 
     def run(self, function: Callable[[], object]) -> None:
         """Start a function in a pooled greenlet. If the function raises an exception, gevent's hub reports it.
@@ -46,7 +48,7 @@ class GreenletPool:
 
     def _serve(self) -> None:
         idle, hub, this = self._idle, self._hub, getcurrent()
-        function, self._first = self._first, _nothing
+        function, self._first = self._first, do_nothing
         while True:
             try:
                 function()
@@ -59,7 +61,3 @@ class GreenletPool:
             del function
             idle.append(this)
             function = _switch(hub)
-
-
-def _nothing() -> None:
-    """Do nothing. `GreenletPool._first` holds this placeholder except while a new greenlet is being started."""

@@ -9,12 +9,10 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, Generic, TypeVar
 
+from bleepstore.util.callbacks import do_nothing
+
 T = TypeVar("T")
 R = TypeVar("R")
-
-
-def _nothing() -> None:
-    """Do nothing. The default for optional hooks."""
 
 
 class Ticket(Generic[T, R]):
@@ -56,8 +54,8 @@ class QueueThread(ABC, Generic[T, R]):
         perform: Callable[[list[Ticket[T, R]]], None],
         *,
         group_max: int = 512,
-        prepare: Callable[[], None] = _nothing,
-        settle: Callable[[], None] = _nothing,
+        prepare: Callable[[], None] = do_nothing,
+        settle: Callable[[], None] = do_nothing,
     ) -> None:
         self.name = name
         self._perform = perform

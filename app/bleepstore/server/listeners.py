@@ -8,7 +8,7 @@ from functools import cache
 from typing import Final
 
 from bleepstore.config import Config
-from bleepstore.config.kinds import host_and_port
+from bleepstore.config.kinds import host_and_port, host_with_port
 from bleepstore.config.values.addresses import AUTO
 from bleepstore.s3.routing.service_paths import ADMIN, CONSOLE, WEBSITE
 from bleepstore.util.frozen import frozen_dataclass
@@ -44,8 +44,8 @@ def listeners(config: Config) -> tuple[Listener, ...]:
     if server.dual_stack and host == "0.0.0.0" and _has_dual_stack():  # noqa: S104
         host = "::"
         if console and (server.console_bind == AUTO or console.startswith(":")):
-            console = _bind(host, host_and_port(console)[1])
-    found = [Listener(S3, _bind(host, server.port))]
+            console = host_with_port(host, host_and_port(console)[1])
+    found = [Listener(S3, host_with_port(host, server.port))]
     binds = (
         (METRICS, observability.metrics_bind),
         (CONSOLE, console),
@@ -86,8 +86,4 @@ def _has_dual_stack() -> bool:
 def _with_host(bind: str, config: Config) -> str:
     host, port = host_and_port(bind)
     # Without a host, listen on all addresses of the main port's family (IPv4 or IPv6).
-    return _bind(host or ("::" if ":" in config.server.host else "0.0.0.0"), port)  # noqa: S104
-
-
-def _bind(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    return host_with_port(host or ("::" if ":" in config.server.host else "0.0.0.0"), port)  # noqa: S104

@@ -8,7 +8,6 @@ startup take one-third longer.
 from __future__ import annotations
 
 import os
-import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
@@ -34,6 +33,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identities import replacement_warning
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
+from bleepstore.observe.terminal import notify
 from bleepstore.runtime.data_lock import DataLock, DataLocked
 from bleepstore.runtime.fork import fork, wait_for_exit
 from bleepstore.server import durability
@@ -63,7 +63,7 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
     """
     _refuse_data_of_node(config)
     store = build_store(config)
-    start, enabled = Start(store, _print, master_pid is not None, checks_cold_tier), features.enabled(config)
+    start, enabled = Start(store, notify, master_pid is not None, checks_cold_tier), features.enabled(config)
     for feature in enabled:
         feature.create_metadata(start)
     _migrate(store.metadata, master_pid)
@@ -84,14 +84,14 @@ def run_recovery(config: Config, master_pid: int | None = None, *, checks_cold_t
         slashes.adopt_at_start(config, store)
         unavailable = store.ownership.start()
         for text in backend_warnings(unavailable):
-            _print(text)
+            notify(text)
         check_master_keys(config, store, requires_all=master_pid is not None)  # a restore needs no master keys
-        prepare_identity_key(config, store, _print)
-        warn_of_unrestricted(config, store, _print)
+        prepare_identity_key(config, store, notify)
+        warn_of_unrestricted(config, store, notify)
         if store.metadata.identities("policy", "", 1):
             _warn_of_replaced_policies(store)
         if start.is_whole:  # a restore must succeed on a machine without the tenants
-            review_if_few(store, _print)
+            review_if_few(store, notify)
         features.check(config, start)
         main = store.storage.members()[MAIN]
         if main.cleans_at_start and MAIN not in unavailable:
@@ -138,7 +138,7 @@ def _migrate(metadata: MetadataStore, master_pid: int | None) -> None:
             if not metadata.is_remote or time.monotonic() > until_s:
                 raise
             if not is_announced:
-                _print(f"waiting for the metadata: {error.advice}")
+                notify(f"waiting for the metadata: {error.advice}")
                 is_announced = True
             time.sleep(SERVER_POLL_S)
             # The master has died. Stop waiting, because this process's lock would block the next start.
@@ -153,7 +153,7 @@ def _warn_of_unread_sqlite(config: Config, metadata: MetadataStore) -> None:
     """
     engine, path = config.metadata.engine, config.metadata.sqlite.path
     if engine not in ("sqlite", "memory") and os.path.exists(path) and not metadata.usage(0).buckets:
-        _print(
+        notify(
             f"the metadata engine {engine} has no buckets, and does not read those in {path}. To migrate them, run "
             "`bleepstore export --with-secrets` with the engine sqlite, then `bleepstore import` with the new one."
         )
@@ -209,18 +209,18 @@ def recover(config: Config, server_id: str, master_pid: int) -> int:
             run_recovery(config, master_pid)
             return 0
         with DataLock(config.data_dir).exclusive() as lock:
-            check_database(config, _print)
+            check_database(config, notify)
             run_recovery(config, master_pid)
             lock.claim(server_id, master_pid)
     except (PlaceUnavailable, MetadataUnavailable) as error:
-        _print(f"cannot start: {error.advice}")
+        notify(f"cannot start: {error.advice}")
         return EXIT_REFUSED
     except DataLocked as error:
         is_above_objects = config.storage.backend == "local" and not config.metadata.path
-        _print(f"cannot start: {error}{SHARED_OBJECTS_ADVICE if is_above_objects else ''}")
+        notify(f"cannot start: {error}{SHARED_OBJECTS_ADVICE if is_above_objects else ''}")
         return EXIT_REFUSED
     except (ConfigError, S3Error, OSError) as error:
-        _print(f"cannot start: {with_path(str(error), error)}")
+        notify(f"cannot start: {with_path(str(error), error)}")
         return EXIT_REFUSED
     return 0
 
@@ -229,8 +229,4 @@ def _warn_of_replaced_policies(store: Store) -> None:
     from bleepstore.core.identities.policies import replaced_built_ins
 
     for name in replaced_built_ins(store.identities()):
-        _print(replacement_warning(name))
-
-
-def _print(text: str) -> None:
-    sys.stderr.write(f"bleepstore: {text}\n")
+        notify(replacement_warning(name))

@@ -18,7 +18,7 @@ from logging import getLogger
 from typing import Final, NamedTuple
 
 from bleepstore.util import durable_files, file_modes
-from bleepstore.util.sqlite_files import damage_marker_of, file_size, log_files
+from bleepstore.util.sqlite_files import file_size, is_marked_damaged, log_files
 
 DIRECTORY: Final = "safety-copies"
 UNFINISHED: Final = "unfinished"
@@ -47,10 +47,6 @@ def is_copy(path: str) -> bool:
     return _NAME.fullmatch(os.path.basename(path)) is not None
 
 
-def is_damaged(database: str) -> bool:
-    return os.path.exists(damage_marker_of(database))
-
-
 def listed(database: str) -> list[Copy]:
     """Return the copies, oldest first. While the database is known to be damaged, all are held. Raises: OSError."""
     directory = directory_of(database)
@@ -58,7 +54,7 @@ def listed(database: str) -> list[Copy]:
         names = set(os.listdir(directory))
     except (FileNotFoundError, NotADirectoryError):
         return []
-    are_held, copies = is_damaged(database), []
+    are_held, copies = is_marked_damaged(database), []
     for name in names:
         if found := _NAME.fullmatch(name):
             path = os.path.join(directory, name)

@@ -10,9 +10,8 @@ from typing import Final
 
 from bleepstore.cluster.greetings.hello import HELLO_MAX_S, Hello
 from bleepstore.config import Config
-from bleepstore.config.kinds import host_and_port
+from bleepstore.config.kinds import host_and_port, host_with_port
 from bleepstore.domain.errors import S3Error
-from bleepstore.managed_rqlite import joined
 from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.storage.peers.client import Peer
 from bleepstore.storage.peers.errors import PeerRejected, RemoteError
@@ -44,7 +43,7 @@ def seeds(config: Config) -> tuple[list[str], list[str]]:
     for host, port in map(host_and_port, cluster.peers):
         try:
             found = socket.getaddrinfo(host, port, family, socket.SOCK_STREAM)
-            addresses += [joined(str(each[4][0]), port) for each in found[:ADDRESSES_MAX]]
+            addresses += [host_with_port(str(each[4][0]), port) for each in found[:ADDRESSES_MAX]]
         except OSError as error:
             failures.append(f"Cannot resolve {host}: {error.strerror}.")
     return addresses, failures

@@ -13,10 +13,9 @@ from bleepstore.cluster.node.state import RAFT_DIRECTORY, Waiting
 from bleepstore.cluster.voters import log_end, rqlite_files
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
 from bleepstore.config import Config
-from bleepstore.config.kinds import host_and_port
+from bleepstore.config.kinds import host_and_port, host_with_port
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import S3Error
-from bleepstore.managed_rqlite import joined
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.metadata.sql.garbage import UNREFERENCED
 from bleepstore.storage.erasure.disk import DiskUnavailable, is_full
@@ -105,4 +104,4 @@ def _own_address(config: Config) -> str:
     """Return an address that reaches this process. Where the command runs, `cluster.advertise_addr` may not."""
     host, port = host_and_port(config.cluster.bind_addr)
     is_any = not config.is_cluster or not host.strip("0.:")
-    return joined("127.0.0.1" if is_any else host, port)
+    return host_with_port("127.0.0.1" if is_any else host, port)

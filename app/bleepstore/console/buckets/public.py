@@ -16,9 +16,9 @@ from bleepstore.console.access.presets import VERSION, literal
 from bleepstore.console.buckets import public_folders
 from bleepstore.console.buckets.public_folders import WHOLE_BUCKET, Folder
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects.paths import as_folder
 from bleepstore.console.pacing import giving_way
 from bleepstore.console.pages import done, render
+from bleepstore.domain.names import as_folder
 from bleepstore.domain.policy import parser
 from bleepstore.runtime import paced
 from bleepstore.s3.views.buckets.policy import KEEP_PRINCIPALS

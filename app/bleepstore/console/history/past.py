@@ -11,12 +11,13 @@ import flask
 from bleepstore.auth.authz import resource as access
 from bleepstore.console import context, forms, gateway
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects import listing, paths, reach
+from bleepstore.console.objects import listing, reach
 from bleepstore.console.pacing import give_way
 from bleepstore.console.pages import render
 from bleepstore.core import lookup
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import InvalidBucketState
+from bleepstore.domain.names import as_folder
 from bleepstore.domain.types import Page, Version, Versioning, VersionQuery
 from bleepstore.history.timeline import Cut, KeyHistory, page_at
 from bleepstore.s3.access.authorize import PolicyContext
@@ -44,7 +45,7 @@ class Listing(NamedTuple):
 
 @bp.get("/past")
 def folder(bucket: str) -> str:
-    prefix, now_ms = paths.as_folder(forms.exact("prefix")), context.store().now_ms()
+    prefix, now_ms = as_folder(forms.exact("prefix")), context.store().now_ms()
     at_ms, trusts_replicas = forms.moment_ms("time", now_ms), bool(forms.text("trust_replica_times"))
     query = VersionQuery(bucket, prefix, "/", forms.exact("after"), limit=listing.PAGE_ROWS)
     read = partial(_read, query, Cut(at_ms, trusts_replicas))

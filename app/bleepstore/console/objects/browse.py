@@ -11,8 +11,9 @@ from bleepstore.console import forms, gateway
 from bleepstore.console.access import anonymous
 from bleepstore.console.context import may
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects import listing, paths, reach, sorting
+from bleepstore.console.objects import listing, reach, sorting
 from bleepstore.console.pages import done, render
+from bleepstore.domain.names import as_folder
 from bleepstore.domain.types import ListQuery, VersionQuery
 
 bp = flask.Blueprint("browse", __name__)
@@ -20,7 +21,7 @@ bp = flask.Blueprint("browse", __name__)
 
 @bp.get("")
 def folder(bucket: str) -> str | Response:
-    prefix = paths.as_folder(forms.exact("prefix"))
+    prefix = as_folder(forms.exact("prefix"))
     after, shows_deleted = forms.exact("after"), bool(forms.text("deleted"))
     can, order = reach.in_folder(bucket, prefix), sorting.Order.requested()
     url = partial(

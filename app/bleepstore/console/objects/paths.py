@@ -12,11 +12,6 @@ def parent(key: str) -> str:
     return key[: key.removesuffix("/").rfind("/") + 1]
 
 
-def as_folder(prefix: str) -> str:
-    """Complete a typed address. Otherwise, sharing or searching "photos" would include "photos-private/"."""
-    return prefix if not prefix or prefix.endswith("/") else f"{prefix}/"
-
-
 def basename(key: str) -> str:
     return key[len(parent(key)) :].removesuffix("/") or "/"
 

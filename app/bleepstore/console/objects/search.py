@@ -14,13 +14,14 @@ from bleepstore import runtime
 from bleepstore.console import forms, gateway
 from bleepstore.console.access import anonymous
 from bleepstore.console.errors import Failure
-from bleepstore.console.objects import listing, paths, reach
+from bleepstore.console.objects import listing, reach
 from bleepstore.console.pacing import give_way
 from bleepstore.console.pages import render
 from bleepstore.core import lookup
 from bleepstore.core.objects import versions
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.header_text import text_of
+from bleepstore.domain.names import as_folder
 from bleepstore.domain.policy.globs import Glob
 from bleepstore.domain.types import Listed, ListQuery, Version
 from bleepstore.s3.access.authorize import may
@@ -96,7 +97,7 @@ class Slice(NamedTuple):
 
 @bp.get("/search")
 def page(bucket: str) -> str:
-    prefix = paths.as_folder(forms.exact("prefix"))
+    prefix = as_folder(forms.exact("prefix"))
     return render("objects/search", bucket=bucket, prefix=prefix, can=reach.in_folder(bucket, prefix))
 
 
@@ -104,7 +105,7 @@ def page(bucket: str) -> str:
 def hits(bucket: str) -> str:
     criteria, earlier = Criteria.requested(), forms.number("found") or 0
     rows = WHOLE_SCAN_ROWS if criteria.tag or criteria.metadata else SCAN_ROWS
-    query = ListQuery(bucket, paths.as_folder(forms.exact("prefix")), "", forms.exact("after"), rows, with_owners=False)
+    query = ListQuery(bucket, as_folder(forms.exact("prefix")), "", forms.exact("after"), rows, with_owners=False)
     wanted = min(SLICE_HITS, ROUND_HITS - earlier % ROUND_HITS)
     result = gateway.run(
         "ConsoleSearch", "s3:ListBucket", listing.target(query), partial(_scan, query, criteria, wanted)

@@ -23,6 +23,7 @@ from bleepstore.console.objects import paths
 from bleepstore.console.objects.address import Address
 from bleepstore.console.pages import render
 from bleepstore.core.identities import stamps
+from bleepstore.domain.names import as_folder
 
 bp = flask.Blueprint("share", __name__)
 
@@ -63,7 +64,7 @@ def link(bucket: str) -> str:
 
 @bp.post("/share/folder")
 def folder(bucket: str) -> str:
-    server, prefix, is_listed = _server(), paths.as_folder(forms.exact("prefix")), bool(forms.text("listed"))
+    server, prefix, is_listed = _server(), as_folder(forms.exact("prefix")), bool(forms.text("listed"))
     clients = public.publish(bucket, prefix, is_listed=is_listed)
     has_list = is_listed and clients.may("s3:ListBucket", prefix)
     base = server + gateway.target(bucket, prefix or None).removesuffix("/") + "/"

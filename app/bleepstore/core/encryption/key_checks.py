@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import json
 import secrets
-import sys
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING, Final
@@ -24,6 +23,7 @@ from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.keys.base import Wrapped
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.observe.terminal import notify
 
 if TYPE_CHECKING:
     from bleepstore.domain.types import Version
@@ -134,7 +134,7 @@ def _check_against_objects(
         if count >= SAMPLE_ROWS and (contradicted <= proven or not may_read_all):
             break
         if count == SAMPLE_ROWS:
-            warn(f"the master key {', '.join(sorted(contradicted - proven))} seems wrong; searching for its objects")
+            notify(f"the master key {', '.join(sorted(contradicted - proven))} seems wrong; searching for its objects")
         if encryption is None or encryption.kind == SSE_C or encryption.key_id not in names:
             continue
         wrapped = Wrapped(encryption.wrapped_key, encryption.key_id)
@@ -147,7 +147,7 @@ def _check_against_objects(
     if contradicted - proven:
         raise WrongMasterKey(contradicted - proven)
     for name in sorted(lacking):
-        warn(
+        notify(
             f"two master keys were used under the name {name}. One of them is not configured, so its objects cannot be "
             "read. Add that key to encryption.keys under a new name."
         )
@@ -167,14 +167,6 @@ def all_versions(metadata: MetadataStore) -> Iterator[Version]:
     while versions := metadata.scan_versions(after, PAGE):
         yield from versions
         after = versions[-1].sequence
-
-
-def warn(text: str) -> None:
-    """Write a warning directly to stderr.
-
-    The logger cannot be used, because the master key check, like start-up recovery, runs before logging is configured.
-    """
-    sys.stderr.write(f"bleepstore: {text}\n")
 
 
 def _load(text: str | None) -> dict[str, str]:

@@ -25,6 +25,7 @@ from bleepstore.domain.types import Upload, Version
 from bleepstore.keys.base import VAULT_PREFIX, Wrapped
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.observe.terminal import notify
 
 if TYPE_CHECKING:
     from bleepstore.keys.ring import KeyRing
@@ -125,7 +126,7 @@ def _search(
             subject = f"the removed master key {', '.join(names)}"
             if is_reload:
                 raise MasterKeyNeeded(f"objects may need {subject}. Restart the server, which searches for them.")
-            key_checks.warn(f"searching for objects that need {subject}; to start without this wait, put it back")
+            notify(f"searching for objects that need {subject}; to start without this wait, put it back")
     return None
 
 

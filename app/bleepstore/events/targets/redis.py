@@ -15,6 +15,7 @@ from redis.retry import Retry
 
 from bleepstore.events.targets.base import Message, Unreachable
 from bleepstore.events.targets.driver import DENIED, FAILED, TIMEOUT_S, Driver
+from bleepstore.metadata.system_property import compact_json
 from bleepstore.util.tls_client import tls_context
 
 _KEY_TYPES: Final = {"stream": b"stream", "namespace": b"hash", "access": b"list"}
@@ -98,11 +99,11 @@ class RedisTarget(Driver[redis.Redis]):
     def _add_record(self, pipeline: redis.Redis, record: dict[str, Any]) -> None:
         name = f"{record['s3']['bucket']['name']}/{unquote_plus(record['s3']['object']['key'])}"
         if self._format == "access":
-            pipeline.rpush(self._key, _compact([{"Event": [record], "EventTime": record["eventTime"]}]))
+            pipeline.rpush(self._key, compact_json([{"Event": [record], "EventTime": record["eventTime"]}]))
         elif record["eventName"].endswith(_DELETIONS):
             pipeline.hdel(self._key, name)
         else:
-            pipeline.hset(self._key, name, _compact({"Records": [record]}))
+            pipeline.hset(self._key, name, compact_json({"Records": [record]}))
 
     def _probe(self, connection: redis.Redis) -> None:
         if connection.type(self._key) not in (b"none", _KEY_TYPES[self._format]):
@@ -132,7 +133,3 @@ def _allows_transactions(client: redis.Redis) -> bool:
         client.connection_pool.disconnect()  # the transaction may still be open
         return False
     return True
-
-
-def _compact(value: object) -> str:
-    return json.dumps(value, separators=(",", ":"))

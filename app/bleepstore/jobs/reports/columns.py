@@ -21,6 +21,7 @@ from bleepstore.domain.config.lifecycle import DOCUMENT as LIFECYCLE_DOCUMENT
 from bleepstore.domain.config.reports import OPTIONAL_FIELDS, Configuration
 from bleepstore.domain.encryption import BUCKET_KEY, SSE_C, SSE_KMS, SSE_S3
 from bleepstore.domain.types import NULL_VERSION, Bucket, Version
+from bleepstore.util.callbacks import do_nothing
 from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, parsed_bytes, sized_cache
 
 _ENCRYPTION: Final = {SSE_S3: "SSE-S3", SSE_KMS: "SSE-KMS", SSE_C: "SSE-C"}
@@ -110,15 +111,11 @@ def _readers(store: Store, bucket: Bucket) -> dict[str, tuple[Type, Callable[[Ve
         "ObjectOwner": (Type.TEXT, partial(owner_id, bucket)),
         "LifecycleExpirationDate": (Type.TIME, expires_ms),
         # This server has neither Intelligent-Tiering nor event holds.
-        "IntelligentTieringAccessTier": (Type.TEXT, _nothing),
-        "IntelligentTieringReferenceDate": (Type.TIME, _nothing),
-        "ObjectLockEventHoldStatus": (Type.TEXT, _nothing),
-        "ObjectLockEventHoldDuration": (Type.NUMBER, _nothing),
+        "IntelligentTieringAccessTier": (Type.TEXT, do_nothing),
+        "IntelligentTieringReferenceDate": (Type.TIME, do_nothing),
+        "ObjectLockEventHoldStatus": (Type.TEXT, do_nothing),
+        "ObjectLockEventHoldDuration": (Type.NUMBER, do_nothing),
     }
-
-
-def _nothing(_: Version) -> None:
-    return None
 
 
 def _bucket_key_status(version: Version) -> str:

@@ -19,7 +19,7 @@ from bleepstore.metadata.sqlite.space import DiskSpace
 from bleepstore.metadata.sqlite.wal_check import open_without_log
 from bleepstore.util import durable_files, file_modes, safety_copies
 from bleepstore.util.sizes import decimal_size
-from bleepstore.util.sqlite_files import file_size
+from bleepstore.util.sqlite_files import file_size, is_marked_damaged
 
 KEPT: Final = 2
 FREE_SHARE: Final = 0.25  # all copies together, of the space above the reserve that would be free without them
@@ -62,7 +62,7 @@ def make(database: str, reserve_bytes: int | str, progress: Callable[[float], ob
 
 def hold_earlier_copies(database: str) -> None:
     """Hold the copies if the database is damaged, or has not grown out of them. Raises: OSError, apsw.Error."""
-    if safety_copies.is_damaged(database):
+    if is_marked_damaged(database):
         safety_copies.hold(database)
     elif spare := _spare(database):
         now, copied = _present_state(database), _state_of_copy(spare[-1].path)
@@ -76,7 +76,7 @@ def _make(database: str, space: DiskSpace, progress: Callable[[float], object]) 
         with suppress(FileNotFoundError):
             os.unlink(unfinished + suffix)
     hold_earlier_copies(database)
-    if safety_copies.is_damaged(database):
+    if is_marked_damaged(database):
         raise ServiceUnavailable(f"{database} is damaged, so its safety copies are held and no new one is made.")
     now, spare = _present_state(database), _spare(database)
     if not now.sequence or (spare and _state_of_copy(spare[-1].path) == now):

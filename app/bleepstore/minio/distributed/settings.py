@@ -16,12 +16,11 @@ from bleepstore.cluster.greetings import derived_secret
 from bleepstore.cluster.node import state
 from bleepstore.config import Config
 from bleepstore.config.checks.cluster import DISKS, WILDCARDS
-from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port, walk
+from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port, host_with_port, walk
 from bleepstore.config.minio.data_dir import check_minio_data
 from bleepstore.config.minio.options import NODE_DIRECTORY, NODE_RECORD
 from bleepstore.config.model import all_settings
 from bleepstore.config.sources.readers import DEFAULT, FLAG, resolve
-from bleepstore.managed_rqlite import joined
 from bleepstore.minio.distributed import own_node, urls
 from bleepstore.observe.terminal import notify
 from bleepstore.util import file_modes
@@ -109,8 +108,8 @@ def _node_settings(patterns: Sequence[str], config: Config, given: Mapping[str, 
     return {
         "cluster.node_id": own.node_id,
         "cluster.peers": list(config.cluster.peers) or urls.peer_addresses(list(nodes), port - own.peer_port),
-        "cluster.bind_addr": joined(host, port),
-        "cluster.advertise_addr": joined(own.host, port),
+        "cluster.bind_addr": host_with_port(host, port),
+        "cluster.advertise_addr": host_with_port(own.host, port),
         "cluster.data_dir": next(used, homes[0]),
         DISKS: nodes[own],
     }

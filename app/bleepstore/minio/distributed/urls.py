@@ -9,10 +9,9 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from bleepstore.config.checks.cluster import DISKS_MAX, VOTERS, expand_ranges
-from bleepstore.config.kinds import ConfigError
+from bleepstore.config.kinds import ConfigError, host_with_port
 from bleepstore.config.sections.server import PORT_MAX
 from bleepstore.config.values.addresses import hostname
-from bleepstore.managed_rqlite import joined
 from bleepstore.storage.erasure.layout import NODES_MAX
 
 USUAL_PORT: Final = 9000
@@ -30,7 +29,7 @@ class Endpoint(NamedTuple):
     port: int
 
     def __str__(self) -> str:
-        return joined(self.host, self.port)
+        return host_with_port(self.host, self.port)
 
     @property
     def node_id(self) -> str:
@@ -80,7 +79,7 @@ def peer_addresses(nodes: Sequence[Endpoint], shift: int) -> list[str]:
                     "use. Choose other ports in the URLs, or set cluster.bind_addr and cluster.peers"
                 )
             taken.add(Endpoint(node.host, port))
-    return [joined(node.host, node.peer_port + shift) for node in nodes]
+    return [host_with_port(node.host, node.peer_port + shift) for node in nodes]
 
 
 def _split(url: str, default_port: int) -> tuple[Endpoint, str]:

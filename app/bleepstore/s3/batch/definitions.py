@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from bleepstore.core.store import Store
 from bleepstore.domain.batch import BadJobRequest, Job, Location, Manifest, Report, Selection
 from bleepstore.domain.errors import S3NotImplemented
-from bleepstore.domain.names import is_version_id
+from bleepstore.domain.names import as_folder, is_version_id
 from bleepstore.jobs.batch import reports
 from bleepstore.s3.batch import elements, operations
 from bleepstore.s3.batch.elements import bucket_of, choice, flag, members, need, only, optional
@@ -113,4 +113,4 @@ def _report(given: Element) -> Report | None:
         raise BadJobRequest(f"The report's Prefix has more than {REPORT_PREFIX_MAX_BYTES} bytes.")
     only_failures = scope is not None and choice(scope, ("AllTasks", "FailedTasksOnly")) == "FailedTasksOnly"
     bucket = bucket_of(need(given, "Bucket"))
-    return Report(bucket, elements.folder(prefix), only_failures, given.word("ExpectedBucketOwner"))
+    return Report(bucket, as_folder(prefix), only_failures, given.word("ExpectedBucketOwner"))

@@ -78,11 +78,6 @@ def bucket_of(element: Element) -> str:
     return arn[1]
 
 
-def folder(prefix: str) -> str:
-    """Return a prefix as AWS uses it for copies and reports, which is as the name of a folder."""
-    return prefix if not prefix or prefix.endswith("/") else f"{prefix}/"
-
-
 def members(parent: Element, name: str) -> list[Element]:
     """Return the items of the list `name`, which may be absent."""
     return only(optional(parent, name), "member").all("member")

@@ -15,7 +15,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.batch import REPLICATE, BadJobRequest
 from bleepstore.domain.dates import http_date
 from bleepstore.domain.errors import MalformedXML
-from bleepstore.domain.names import shown
+from bleepstore.domain.names import as_folder, shown
 from bleepstore.domain.tags import validate_tags
 from bleepstore.domain.xml_text import document, element
 from bleepstore.s3 import xml
@@ -95,7 +95,7 @@ def _copy(given: Element, store: Store) -> Template:
     acl_from_headers(headers, "", "", store.directory)
     lock_in_headers(headers)
     checksum_algorithm(headers)
-    prefix = elements.folder(elements.text(given, "TargetKeyPrefix", 1_024))
+    prefix = as_folder(elements.text(given, "TargetKeyPrefix", 1_024))
     return Template(
         method="PUT", subresource="", headers=tuple(headers), body=b"",
         target_bucket=elements.bucket_of(need(given, "TargetResource")), target_prefix=prefix,

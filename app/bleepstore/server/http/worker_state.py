@@ -16,6 +16,7 @@ from bleepstore.server.http.head_template import SharedTemplates
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.lockstep import Lockstep
 from bleepstore.server.http.next_tick import NextTick
+from bleepstore.util.callbacks import do_nothing
 
 if TYPE_CHECKING:
     import ssl
@@ -63,8 +64,8 @@ class Service:
         self.limits = limits
         self.tls = tls
         self.fast_path = fast_path
-        self._note_connections = note_connections or _nothing
-        self.note_rejected: Callable[[str], None] = note_rejected or _nothing
+        self._note_connections = note_connections or do_nothing
+        self.note_rejected: Callable[[str], None] = note_rejected or do_nothing
         self.is_proxy: Callable[[str], bool] = lambda _: False  # whether an address is that of a trusted proxy
         self.is_stopping = False
         self.is_retired = False  # a reload has replaced the worker, so no connection outlives its current request
@@ -144,7 +145,3 @@ class Service:
             if since is not None and now - since >= (further_s if connection.requests_served else first_s):
                 connection.give_up()
         self.vacancies = 0
-
-
-def _nothing(value: object) -> None:
-    """Do nothing. The default for the `note_connections` and `note_rejected` callbacks of `Service`."""

@@ -12,7 +12,7 @@ from bleepstore.core.archives.tar_reader import TarEntry
 from bleepstore.core.objects.write import NewObject
 from bleepstore.domain import conditions, slashes
 from bleepstore.domain.errors import InvalidRequest, InvalidURI, S3Error, S3NotImplemented
-from bleepstore.domain.names import check_key, shown
+from bleepstore.domain.names import as_folder, check_key, shown
 from bleepstore.domain.types import Condition
 from bleepstore.s3.access.authorize import authorise, policies_apply
 from bleepstore.s3.access.kms import require_kms_for_new
@@ -142,7 +142,7 @@ def _prefix(request: S3Request) -> str:
         prefix = value.encode("latin-1").decode().lstrip("/")
     except UnicodeError:
         raise InvalidRequest(f"{PREFIX} is not valid UTF-8.") from None
-    return prefix if not prefix or prefix.endswith("/") else f"{prefix}/"
+    return as_folder(prefix)
 
 
 def _content_type(name: str) -> str:
