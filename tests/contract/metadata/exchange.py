@@ -156,7 +156,8 @@ class ExchangeContract(RoundTripContract):
                 importer = Importer(scene.store, file, tell=end)
                 with pytest.raises(KeyboardInterrupt):
                     importer.run()
-                importer._flush()  # more is written than the saved progress records
+                importer._flush_versions()  # more is written than the saved progress records
+                importer._flush_identities()
             Importer(scene.store, file).run()
         assert export(scene.store) == list(whole())
 

@@ -8,8 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from bleepstore.auth import signer_cache
-from bleepstore.core.buckets import website
-from bleepstore.domain.config import cors, lifecycle, replication
+from bleepstore.domain.config import cors, lifecycle, replication, website
 from bleepstore.domain.policy import abac
 from bleepstore.metadata.sql import look_ups, rows
 from bleepstore.server.http import parser
@@ -27,7 +26,7 @@ CACHES: dict[str, Callable[[str], object]] = {
     "lifecycle": lambda text: lifecycle.load(lifecycle.dump(lifecycle.Configuration((lifecycle.Rule(text, True),)))),
     "replication": lambda text: replication.load(json.dumps({"role": text, "rules": []})),
     "tags": lambda text: rows._load_pairs(json.dumps([["name", text]])),
-    "website": lambda text: website._load(json.dumps([text, None, [], None])),
+    "website": lambda text: website.load(json.dumps([text, None, [], None])),
 }
 
 

@@ -8,9 +8,8 @@ from bleepstore.domain.config import website
 from bleepstore.domain.config.website import DOCUMENT, Configuration
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
-from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, sized_cache
 
-configuration = documents.reader(DOCUMENT, sized_cache(DOCUMENTS_MAX_BYTES)(website.load), "website")
+configuration = documents.reader(DOCUMENT, website.load, "website")
 
 
 def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:

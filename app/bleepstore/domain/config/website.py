@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest
+from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, sized_cache
 
 DOCUMENT: Final = "website"  # key in `Bucket.documents`; the value is written by `dump`
 RULES_MAX: Final = 50
@@ -143,6 +144,7 @@ def dump(configuration: Configuration) -> str:
     return json.dumps(configuration, separators=(",", ":"))
 
 
+@sized_cache(DOCUMENTS_MAX_BYTES)
 def load(text: str) -> Configuration:
     """Parse the output of `dump`. Raises: ValueError or TypeError for any other input."""
     suffix, error_key, rules, everything = json.loads(text)
