@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 
 import pytest
 
 from bleepstore.admin.state_file.workspace import unrecorded
-from bleepstore.bootstrap import state_file, worker_hooks
+from bleepstore.bootstrap import state_file
+from bleepstore.config import load_config
 from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import BUCKET_MAX_CHARS, ENTRY_MAX_CHARS, Invalid, conformed
-from bleepstore.core import background
+from bleepstore.core import task_runner
+from bleepstore.core.feature import Worker
 from bleepstore.domain.types import Versioning
 from bleepstore.metadata import properties
 from tests.support.stores import mode_in
@@ -56,10 +59,14 @@ def test_a_read_only_server_does_not_apply_its_file(start_server, tmp_path):
 @pytest.mark.full
 def test_the_file_is_applied_once_a_fence_is_lifted(tmp_path, monkeypatch):
     (file := tmp_path / "state.yaml").write_text("buckets: [{name: abc}]")
-    monkeypatch.setattr(background, "READ_ONLY_POLL_S", POLL_S)
+    monkeypatch.setattr(task_runner, "MODE_POLL_S", POLL_S)
     fence = "fenced"
     with in_memory({}, mode=mode_in(test=lambda: fence)) as space:
-        worker_hooks._provision(space.store, state_file.Provisioner(str(file), space.store, unrecorded), waits=True)
+        store = replace(space.store, tasks=task_runner.TaskRunner(space.store.mode))
+        feature = state_file.StateFileFeature(load_config({"server.state_file": str(file)}, {}))
+        feature.before_fork(store, unrecorded)
+        feature.start(Worker(store, "test", None, unrecorded, is_reload=False))
+        assert not store.metadata.note(properties.STATE_FILE.name)
         fence = ""
         wait_until(lambda: space.store.metadata.note(properties.STATE_FILE.name), "the state file")
         assert space.store.metadata.bucket("abc")
