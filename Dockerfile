@@ -11,7 +11,7 @@
 # Docker's legacy builder runs every stage above its target, so the stages are ordered from the smallest image to the
 # largest. In each image the packages come before the application, so that a change of source does not touch them.
 
-ARG PYTHON_IMAGE=python:3.12-slim
+ARG PYTHON_IMAGE=python:3.14-slim
 
 # The packages that every image has. The stages that derive from this one install only their additions, under /out.
 FROM ${PYTHON_IMAGE} AS packages
@@ -117,7 +117,7 @@ LABEL org.opencontainers.image.version="${VERSION}" org.opencontainers.image.rev
 
 # rqlited links to the C library, so it is built on the base image in which it will run.
 FROM ${PYTHON_IMAGE} AS rqlite
-ARG GO_VERSION=1.26.8
+ARG GO_VERSION=1.27.5
 WORKDIR /src
 RUN apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates gcc libc6-dev golang-go patch
 # Debian's Go is too old for rqlite. It fetches a newer release as a module, and verifies its checksum.

@@ -1,5 +1,5 @@
 # Every target creates the environment that it needs in .venv, which is reused until a lock file changes. The only
-# external requirements are Python 3.11 or newer and its packages. uv is used if it is installed, because it is faster.
+# external requirements are Python 3.14 or newer and its packages. uv is used if it is installed, because it is faster.
 
 SHELL := /bin/sh
 .SHELLFLAGS := -eu -c
@@ -7,8 +7,8 @@ SHELL := /bin/sh
 
 VENV := .venv
 BIN := $(VENV)/bin
-FIND_PYTHON := for name in python3 python3.11 python3.12 python3.13 python3.14; do \
-	if "$$name" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then echo "$$name"; exit; fi; done
+FIND_PYTHON := for name in python$$(cat .python-version) python3 python3.15; do \
+	if "$$name" -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null; then echo "$$name"; exit; fi; done
 PYTHON ?= $(shell $(FIND_PYTHON))
 UV ?= $(shell uv --version >/dev/null 2>&1 && echo uv)
 
@@ -144,7 +144,7 @@ version: ## Copy the version in app/bleepstore/version.py into the chart, the sc
 		helm/bleepstore/Chart.yaml helm/bleepstore/README.md docs/start/install.md docs/start/kubernetes.md schemas/*.openapi.yaml
 
 UPGRADE ?= --upgrade
-COMPILE = uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
+COMPILE = uv pip compile --quiet --universal --python-version 3.14 --generate-hashes --no-emit-index-url \
 	--custom-compile-command "make lock" pyproject.toml
 
 .PHONY: lock
@@ -184,7 +184,7 @@ clean: ## Remove the environment, caches and build output, but keep ./data
 # -- The environment ---------------------------------------------------------------------------------------------------
 
 $(VENV)/bin/python:
-	@if [ -z "$(PYTHON)" ]; then echo "Python 3.11 or newer is needed: make $(MAKECMDGOALS) PYTHON=/path/to/python3" >&2; exit 1; fi
+	@if [ -z "$(PYTHON)" ]; then echo "Python 3.14 or newer is needed: make $(MAKECMDGOALS) PYTHON=/path/to/python3" >&2; exit 1; fi
 	@if [ -n "$(UV)" ]; then $(UV) venv --quiet --allow-existing --seed --python "$(PYTHON)" $(VENV); else "$(PYTHON)" -m venv $(VENV); fi
 
 $(VENV)/.run: requirements/base.lock | $(VENV)/bin/python

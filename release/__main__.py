@@ -22,7 +22,7 @@ DIST: Final = ROOT / "dist"
 ENGINE_TIMEOUT_S: Final = 60
 
 _DESCRIPTIONS: Final = {
-    "go": "Go 1.21 or newer",
+    "go": "Go 1.27 or newer",
     "cc": "a C compiler",
     "patch": "the program patch",
     "helm": "Helm 3 or 4",

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds rqlite 8.43.4 with the fixes in patches/, as DIRECTORY/rqlited: sh rqlite/build.sh DIRECTORY
-# It needs Go 1.21 or newer, a C compiler and patch. Go downloads the sources and checks them against go.sum.
+# It needs Go 1.27 or newer, a C compiler and patch. Go downloads the sources and checks them against go.sum.
 set -eu
 
 fail() {
@@ -10,7 +10,7 @@ fail() {
 
 [ $# -eq 1 ] && [ "${1#-}" = "$1" ] && [ -n "$1" ] || fail "name one directory for rqlited, such as /usr/local/bin"
 for program in go "${CC:-cc}" patch; do
-  command -v "${program%% *}" >/dev/null || fail "$program was not found. The build needs Go 1.21 or newer, a C compiler and patch"
+  command -v "${program%% *}" >/dev/null || fail "$program was not found. The build needs Go 1.27 or newer, a C compiler and patch"
 done
 mkdir -p "$1" && [ -w "$1" ] || fail "cannot write to $1"
 target=$(cd "$1" && pwd)/rqlited

@@ -1,7 +1,7 @@
 // Pins the sources from which build.sh builds rqlited.
 module rqlite-for-bleepstore
 
-go 1.26.0
+go 1.27.0
 
 require github.com/rqlite/rqlite/v8 v8.43.4
 

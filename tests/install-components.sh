@@ -41,7 +41,7 @@ install() {
     pgbackrest) pgbackrest_with_postgres ;;
     postgres) postgres postgres 17.10 ;;
     prometheus) unpacked prometheus usr/bin/prometheus ;; # with promtool
-    pythons) conda python3.12 python=3.12; conda python3.14 python=3.14 python-gil ;;
+    pythons) conda python3.14 python=3.14 python-gil; conda python3.15 python=3.15 python-gil ;;
     rabbitmq) conda rabbitmq rabbitmq-server=4.2.5 ;;
     rclone) conda rclone rclone=1.73.3 ;;
     redis) redis ;;
@@ -153,7 +153,7 @@ python_packages() {
   installed "$name" "$1"
 }
 
-# java_libraries NAME FOLDER: copies the dependencies in FOLDER/pom.xml into .tools/NAME/libs. They need Java 17 or newer.
+# java_libraries NAME FOLDER: copies the dependencies in FOLDER/pom.xml into .tools/NAME/libs. They need Java 25.
 java_libraries() {
   source=$(cksum "$2/pom.xml")
   if is_current "$1" "$source"; then return; fi
@@ -195,11 +195,11 @@ go_program() {
   shift 2
   if is_current "$program" "$source"; then return; fi
   if [ -z "$(go env GOTOOLCHAIN 2>/dev/null)" ]; then
-    (conda go go-nocgo=1.26)
+    (conda go go-nocgo=1.27)
     PATH=$PWD/.tools/go/bin:$PATH
   fi
   if ! has go; then
-    echo "$program was not built: that takes Go 1.21 or newer. Its tests are skipped." >&2
+    echo "$program was not built: that takes Go 1.27 or newer. Its tests are skipped." >&2
     return
   fi
   # To build faster, omit debug information and let the compiler use more memory.

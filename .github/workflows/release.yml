@@ -53,7 +53,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - run: make dist
         env:
@@ -73,7 +73,7 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     # A program that is built on Debian 12 runs with glibc 2.34. On the runner's own system, it may need a newer one.
-    container: python:3.11-bookworm
+    container: python:3.14-bookworm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
@@ -81,7 +81,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - run: |
           git config --global --add safe.directory "$PWD"

@@ -322,7 +322,7 @@ tests:
 # install and upgrade.
 loadtest:
   enabled: false
-  image: {registry: "", repository: locustio/locust, tag: "2.47.0", digest: "", pullPolicy: IfNotPresent} # any image that has Locust
+  image: {registry: "", repository: locustio/locust, tag: "2.49.0", digest: "", pullPolicy: IfNotPresent} # any image that has Locust
   scenarios: [Mixed] # Mixed, ReadHeavy, WriteHeavy, ListHeavy, Multipart, Presigned, MLShuffle, MLBatches, Checkpoint, Backup
   users: 16
   spawnRate: 16

@@ -135,7 +135,7 @@ class Client:
                 self._unsent = self._unsent[self.sock.send(self._unsent) :]
             elif self.state == "served":
                 self._check(self.sock.recv(RATE_BYTES_PER_S) or None)
-        except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
             pass
         except OSError:
             self.state = "cut"

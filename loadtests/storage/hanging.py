@@ -64,7 +64,7 @@ def _wait(gateway: RunningServer, number: int, piece: memoryview, ended: list[fl
             client.put(f"hanging{number}", piece, 1)
         else:
             client.get("large", PIECE_BYTES)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         ended.append(time.monotonic() - began_s)
 
 

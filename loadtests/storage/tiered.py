@@ -77,7 +77,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _start(stack: ExitStack, folder: Path, setup: setups.Setup, *, is_cluster: bool) -> list[Stage]:
     ours, theirs = multiprocessing.Pipe()
-    service = multiprocessing.Process(target=_serve, args=(folder, theirs))
+    service = multiprocessing.get_context("fork").Process(target=_serve, args=(folder, theirs))
     service.start()
     theirs.close()
     stack.callback(service.join)

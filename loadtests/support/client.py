@@ -25,7 +25,7 @@ POLL_S = 1.0
 SILENCE_MAX_S = 30.0  # a run ends with errors if no response completes for this long
 ERRORS_MAX = 1_000
 TIMEOUT_S = 60.0  # of a blocking socket
-GROUP = "prime256v1"  # about as cheap as X25519, which most clients offer but Python 3.11 cannot select
+GROUP = "prime256v1"  # about as cheap as X25519, which most clients offer
 
 _LENGTH = b"\r\ncontent-length:"
 _CHUNKED = b"\r\ntransfer-encoding: chunked"
@@ -198,7 +198,7 @@ class Load:
         """
         try:
             count = connection.sock.recv_into(self._buffer)
-        except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        except ssl.SSLWantReadError, ssl.SSLWantWriteError:
             return False
         if not count:
             raise ConnectionResetError("the server closed the connection")
@@ -256,7 +256,7 @@ class _Connection:
         while self._unsent:
             try:
                 count = self.sock.send(self._unsent[0])
-            except (BlockingIOError, ssl.SSLWantWriteError):
+            except BlockingIOError, ssl.SSLWantWriteError:
                 return False
             except ssl.SSLWantReadError:
                 return True  # the handshake waits for the server

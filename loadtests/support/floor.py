@@ -27,7 +27,7 @@ import zlib
 from collections import deque
 from collections.abc import Callable, Generator
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import parse_qs
 
 BLOCK_BYTES = 256 << 10
@@ -35,8 +35,9 @@ JOURNALED_BYTES_MAX = 64 << 10
 BODY_BYTES_MAX = 257 << 20  # only the pages that a body touches take memory
 DISK_THREADS = 8
 
-T = TypeVar("T")
-Steps = Generator[int | Future[Any], None, T]  # yields what it waits for: an epoll event, or the work of a thread
+type Steps[T] = Generator[
+    int | Future[Any], None, T
+]  # yields what it waits for: an epoll event, or the work of a thread
 
 _RANGE = re.compile(rb"\r\nrange: bytes=(\d+)-(\d+)")
 _LENGTH = re.compile(rb"\r\nContent-Length: (\d+)")
@@ -216,7 +217,7 @@ class Loop:
     def _step(self, fd: int) -> None:
         try:
             awaited = next(self._connections[fd][1])
-        except (StopIteration, OSError, ValueError):  # the only way to report an error is to close the connection
+        except StopIteration, OSError, ValueError:  # the only way to report an error is to close the connection
             self._awaited.pop(fd, None)
             self._connections.pop(fd)[0].close()
             return

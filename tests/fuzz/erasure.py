@@ -56,7 +56,7 @@ def read_layout(data: bytes) -> bool:
         fields = json.loads(data)
         del fields["checksum"]
         stored = sealed.dump(fields | {"sets": (fields["sets"] * SETS)[:SETS]}, fields["format"])
-    except (ValueError, TypeError, KeyError, RecursionError):
+    except ValueError, TypeError, KeyError, RecursionError:
         return False
     try:
         layout = Layout.load(stored)

@@ -85,7 +85,7 @@ def read_encrypted(data: bytes) -> bool:
         head, _, packages = data.partition(b"\n")
         try:
             system = {name: text.encode() for name, text in json.loads(head).items()}
-        except (ValueError, AttributeError, RecursionError):
+        except ValueError, AttributeError, RecursionError:
             return False
         key = decryption.object_key(system, "objects", "sse-kms", MASTERS)
         assert decryption.opened(packages, key) == b"abc"

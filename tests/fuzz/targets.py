@@ -78,7 +78,7 @@ def _entries(packed: bytes, *, reads: bool) -> list[TarEntry] | None:
             if reads:
                 assert sum(iter(partial(reader.read_into, memoryview(bytearray(4_096))), 0)) == file.size_bytes
         assert reader.skip(4 << 20)
-    except (InvalidRequest, EntityTooLarge, S3NotImplemented):
+    except InvalidRequest, EntityTooLarge, S3NotImplemented:
         return None
     return files
 

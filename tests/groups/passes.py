@@ -27,7 +27,7 @@ class Passes:
             return None
         try:
             return Result(**json.loads((self._folder / name).read_text()))
-        except (FileNotFoundError, ValueError):  # a run that is killed can leave an empty file
+        except FileNotFoundError, ValueError:  # a run that is killed can leave an empty file
             return None
 
     def record(self, name: str, result: Result) -> None:

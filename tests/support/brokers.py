@@ -229,7 +229,7 @@ class Kafka(Broker):
     def __init__(self, folder: Path) -> None:
         super().__init__(folder)
         self._kafka = require_python("confluent_kafka", "confluent-kafka")
-        require_path(str(TOOLS / "kafka/libs"), "make test-deps, with Maven and Java 17")
+        require_path(str(TOOLS / "kafka/libs"), "make test-deps, with Maven and Java 25")
         self._java = [
             require("java"), "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", TOOLS / "kafka/libs/*",
         ]  # fmt: skip

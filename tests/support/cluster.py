@@ -125,7 +125,7 @@ class RunningNode(RunningServer):
             try:
                 client.request("GET", path)
                 return client.getresponse().status
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 return None
 
     def hello(self) -> Hello | None:

@@ -28,7 +28,7 @@ NODE_MAJOR_MIN = 20  # required by the AWS SDK for JavaScript
 TOOLS = ROOT / ".tools"  # filled by install-components.sh
 NODE_MODULES = ROOT / "tests/clients/tools/node_modules"
 WITH_CONDA = "make test-deps, with micromamba"
-WITH_GO = "make test-deps, with Go 1.21 or newer"
+WITH_GO = "make test-deps, with Go 1.27 or newer"
 
 # Commands whose Debian package has another name.
 _PACKAGES = {"aws": "awscli", "node": "nodejs", "ip": "iproute2", "promtool": "prometheus"}

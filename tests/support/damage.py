@@ -43,6 +43,6 @@ def download(s3: Any, bucket: str, key: str, range_: str = "", context: ssl.SSLC
         error.close()
         if error.code != 500:
             raise
-    except (http.client.IncompleteRead, ConnectionResetError):
+    except http.client.IncompleteRead, ConnectionResetError:
         pass
     return None

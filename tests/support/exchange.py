@@ -35,7 +35,7 @@ class _Lane:
             place, method, _ = self.asked[0]
             try:
                 answer = self.wire.answer(method)
-            except (Truncated, ConnectionError):
+            except Truncated, ConnectionError:
                 if self.wire.rest:
                     raise
                 answer = None

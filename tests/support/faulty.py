@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from bleepstore.domain.types import BlobRef
-
-T = TypeVar("T")
 
 
 class Crash(BaseException):
@@ -40,7 +38,7 @@ class Countdown:
         raise self._error()
 
 
-def faulty(target: T, countdown: Countdown, methods: Collection[str]) -> T:
+def faulty[T](target: T, countdown: Countdown, methods: Collection[str]) -> T:
     """Wrap `target` so that calls to `methods` go through the countdown. Everything else is unchanged."""
     return cast("T", _Faulty(target, countdown, methods))
 

@@ -9,7 +9,6 @@ The machine's own network is not changed, and no namespace has a route to it.
 
 from __future__ import annotations
 
-import ctypes
 import os
 import secrets
 import subprocess
@@ -24,7 +23,6 @@ from tests.support.components import require, require_root
 from tests.support.servers import RunningServer
 
 SUBNET = "10.0.0"
-CLONE_NEWNET = 0x4000_0000
 
 
 @dataclass
@@ -131,13 +129,8 @@ def _ip(namespace: str, *commands: str) -> None:
 def _inside(namespace: str | Path) -> Iterator[None]:
     """Move the calling thread into a namespace. New threads, processes and sockets stay there after the block."""
     with open("/proc/thread-self/ns/net", "rb") as before, Path("/run/netns", namespace).open("rb") as wanted:
-        _enter(wanted.fileno())
+        os.setns(wanted, os.CLONE_NEWNET)
         try:
             yield
         finally:
-            _enter(before.fileno())
-
-
-def _enter(descriptor: int) -> None:
-    if ctypes.CDLL(None, use_errno=True).setns(descriptor, CLONE_NEWNET):  # os.setns needs Python 3.12
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+            os.setns(before, os.CLONE_NEWNET)

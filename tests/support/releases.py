@@ -9,7 +9,6 @@ from pathlib import Path
 
 from tests import ROOT
 from tests.support.components import missing_commit, require
-from tests.system.released.stores import SAFELY
 
 BEFORE_BLOCKS = "9c8f581fb9cb337a62955d3b39d5973437c009dc"  # 0.28.1, which has no block checksums
 RQLITED = "BLEEPSTORE_CLUSTER_RQLITED"
@@ -21,5 +20,5 @@ def unpack_release(commit: str, folder: Path, *more: str) -> Path:
     if done.returncode:
         missing_commit(commit)
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        archive.extractall(folder, **SAFELY)
+        archive.extractall(folder)
     return folder / "app"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
 
 # The timeout for something that takes a moment on an idle machine. It only ends a hanging test, and does not test
 # speed.
@@ -16,10 +15,8 @@ POLL_S = 0.02
 POLL_MAX_S = 0.5
 POLL_BACKOFF = 0.04  # of the time waited so far; rapid polling would take the CPU from the work that is awaited
 
-T = TypeVar("T")
 
-
-def wait_until(condition: Callable[[], T | None], what: str, timeout_s: float = PATIENCE_S) -> T:
+def wait_until[T](condition: Callable[[], T | None], what: str, timeout_s: float = PATIENCE_S) -> T:
     """Return the first true value of `condition`. `what` completes the failure message "gave up waiting for …"."""
     for _ in attempts(timeout_s, backoff=POLL_BACKOFF):
         if found := condition():

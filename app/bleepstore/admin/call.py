@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property, wraps
 from itertools import islice
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
 import flask
 
@@ -28,10 +28,6 @@ from bleepstore.domain.principals import Principal
 from bleepstore.s3.outcome import Outcome
 
 PAGE_MAX: Final = 1_000
-
-P = ParamSpec("P")
-R = TypeVar("R")
-T = TypeVar("T")
 
 
 @dataclass
@@ -85,7 +81,7 @@ def call() -> Call:
     return found
 
 
-def allowed(effect: Effect, *actions: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
+def allowed[**P, R](effect: Effect, *actions: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
     """Return a decorator that runs a view if the caller has one of these actions, and the mode admits the effect."""
 
     def decorate(view: Callable[P, R]) -> Callable[P, R]:
@@ -121,7 +117,7 @@ class Paging:
             raise ValidationError(f"limit has to be a number from 1 to {PAGE_MAX}.")
         return cls(query.text("after") or "", int(text))
 
-    def page(
+    def page[T](
         self, name: str, entries: Iterable[T], described: Callable[[T], Mapping[str, Any]], key: str = "name"
     ) -> dict[str, Any]:
         """Return one page of a listing as JSON: `{name: [entry, …], "next": …}`.

@@ -5,16 +5,13 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping
 from enum import StrEnum
-from typing import Any, TypeVar
+from typing import Any
 
 from bleepstore.config.kinds import nearest
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import shown
 from bleepstore.util.text_files import decoded
-
-T = TypeVar("T")
-E = TypeVar("E", bound=StrEnum)
 
 
 class Fields:
@@ -58,7 +55,7 @@ class Fields:
     def flag(self, name: str) -> bool | None:
         return self._of(name, bool, "true or false")
 
-    def choice(self, name: str, default: E) -> E:
+    def choice[E: StrEnum](self, name: str, default: E) -> E:
         """Return a member of the enumeration that `default` belongs to. Raises: ValidationError."""
         text, kind = self.text(name), type(default)
         if text is not None and text not in list(kind):
@@ -98,7 +95,7 @@ class Fields:
             raise ValidationError(f"{name} has to be a date like 2026-12-31T23:59:59Z.")
         return None if moment_s is None else moment_s * 1000
 
-    def _of(self, name: str, kind: type[T], what: str) -> T | None:
+    def _of[T](self, name: str, kind: type[T], what: str) -> T | None:
         value = self._values.get(name)
         if value is not None and not isinstance(value, kind):
             raise ValidationError(f"{name} has to be {what}.")

@@ -111,7 +111,7 @@ class AdminConnection:
         try:
             error: Mapping[str, str] = json.loads(text)
             reason = f"{error['message']} ({error['code']}, request {error['request_id']})"
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return AdminError(
                 f"{self._url} responded with {status}, but does not look like the administration API; is this "
                 "its address?",

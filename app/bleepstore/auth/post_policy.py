@@ -71,7 +71,7 @@ def check(policy: str, fields: Mapping[str, str], now_s: float) -> LengthRange:
 def _read(policy: str) -> dict[str, Any]:
     try:
         document = json.loads(base64.b64decode("".join(policy.split()), validate=True))
-    except (binascii.Error, ValueError, RecursionError):
+    except binascii.Error, ValueError, RecursionError:
         raise _invalid("Invalid JSON.") from None
     if not isinstance(document, dict):
         raise _invalid("Invalid JSON.")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.backup.format import RequiredBlob, ref_of
 from bleepstore.backup.repository import Repository, RepositoryError
@@ -18,7 +18,6 @@ from bleepstore.storage.base import ObjectStorage
 
 PAUSES_S: Final = (0.5, 5.0, 30.0)  # delays between retries; a backup can take days, and networks have brief outages
 
-T = TypeVar("T")
 
 is_digest = re.compile(rf"[0-9a-f]{{32}}|(?:{'|'.join(CHECKSUM_ALGORITHMS)}):[A-Za-z0-9+/=]+", re.ASCII).fullmatch
 
@@ -109,7 +108,7 @@ def readable(chunks: Iterator[bytes]) -> Iterator[bytes]:
     """
     try:
         yield from chunks
-    except (SlowDown, ServiceUnavailable):
+    except SlowDown, ServiceUnavailable:
         raise
     except (S3Error, OSError) as error:
         raise Damaged(f"its bytes cannot be read: {error}") from error
@@ -128,7 +127,7 @@ def verified(chunks: Iterable[bytes], size_bytes: int, digest: str) -> Iterator[
         raise Damaged(problems[0].detail)
 
 
-def _with_retries(attempt: Callable[[], T]) -> T:
+def _with_retries[T](attempt: Callable[[], T]) -> T:
     """Call `attempt`, and retry it after transient errors."""
     errors = (RepositoryError, SlowDown, ServiceUnavailable)
     return retry(

@@ -92,7 +92,8 @@ class Manifest:
             if found["format"] > FORMAT:
                 raise BackupError(f"{source} was written by a newer version of BleepStore ({found.get('version')}).")
             known = {each.name: (_OPTIONAL | found)[each.name] for each in fields(cls)}
-            return cls(**(known | {"backends": tuple(known["backends"])}))
+            known["backends"] = tuple(known["backends"])
+            return cls(**known)
         except (ValueError, KeyError, TypeError) as error:
             raise BackupError(f"{source} is damaged: {type(error).__name__} {error}") from error
 

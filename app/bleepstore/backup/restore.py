@@ -271,5 +271,5 @@ def restored_notes(transfer: Transfer, notes: Mapping[str, str], *, is_held: boo
 def _without_session(text: str) -> str:
     try:
         return json.dumps(json.loads(text) | {"session": "", "previous": ""}, indent=1)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return text

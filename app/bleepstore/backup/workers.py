@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 AT_ONCE = 8
 TICK_S = 1.0
 PROBLEMS_MAX = 100  # more problems than this point to a general fault, not to individual files
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -54,7 +52,7 @@ class Workers:
         self._pool = ThreadPoolExecutor(AT_ONCE, "backup")
         self._busy: dict[Future[Any], Callable[[Any], object]] = {}
 
-    def submit(self, job: Callable[[], T], done: Callable[[T], object]) -> None:
+    def submit[T](self, job: Callable[[], T], done: Callable[[T], object]) -> None:
         """Queue a job, waiting if the queue is full. `done` is called with its result, in the caller's thread.
 
         Raises: the error of an earlier job.

@@ -213,7 +213,7 @@ def _open(store: Store) -> bool:
     try:
         metadata.open_existing()
         properties.STORE_ID.text(metadata)
-    except (MetadataDenied, MetadataMissing):
+    except MetadataDenied, MetadataMissing:
         raise
     except S3Error as error:
         if metadata.shared and not metadata.is_remote and not isinstance(error, SchemaOutdated):

@@ -58,7 +58,7 @@ def _probe(config: Config, path: str) -> tuple[int, str]:
             return status, text
     try:
         return _get(config, path, is_secure=True)
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         status, text = _get(config, path + QUERY, is_secure=False)
         if _SPEAKS_HTTPS in text:
             raise

@@ -13,15 +13,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import field
 from datetime import date
-from typing import Any, Literal, Protocol, TypeVar
+from typing import Any, Literal, Protocol
 
 from bleepstore.util import logins
 from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.text_files import TypedNumber
 
 Auto = Literal["auto"]
-T = TypeVar("T")
-Parsed_co = TypeVar("Parsed_co", covariant=True)
 
 _TRUE = frozenset({"true", "yes", "on", "1"})
 _FALSE = frozenset({"false", "no", "off", "0"})
@@ -40,14 +38,14 @@ class ConfigError(Exception):
         return logins.masked_in(super().__str__())
 
 
-class Kind(Protocol[Parsed_co]):
+class Kind[Parsed](Protocol):
     """The interface of a setting's value type, such as a string or a list.
 
     The `parse` method raises ValueError for an invalid value. Its caller prefixes the error message with the setting's
     source, such as the name of the environment variable.
     """
 
-    def parse(self, value: object) -> Parsed_co: ...
+    def parse(self, value: object) -> Parsed: ...
 
 
 @frozen_dataclass
@@ -84,7 +82,7 @@ class Given:
     rank: int
 
 
-def setting(default: T, kind: Kind[T], help: str, *, is_secret: bool = False) -> T:
+def setting[T](default: T, kind: Kind[T], help: str, *, is_secret: bool = False) -> T:
     """Declare a field of a settings dataclass."""
     declared: T = field(default=default, metadata={"kind": kind, "help": help, "is_secret": is_secret})
     return declared
@@ -124,7 +122,7 @@ def walk(section: object, prefix: str = "") -> Iterator[Setting]:
             yield Setting(prefix + each.name, metadata["kind"], value, metadata["help"], metadata["is_secret"])
 
 
-def fill(section: T, values: Mapping[str, object], prefix: str = "") -> T:
+def fill[T](section: T, values: Mapping[str, object], prefix: str = "") -> T:
     """Return a copy of a section with `values` applied. `values` is keyed by dotted path."""
     changes: dict[str, object] = {}
     for each in dataclasses.fields(section):  # type: ignore[arg-type]
@@ -177,7 +175,7 @@ def from_json(text: str, example: str) -> object:
         return json.loads(text)
     except json.JSONDecodeError as error:
         raise ValueError(f"line {error.lineno}, column {error.colno}: expected JSON such as {example}") from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise ValueError(f"expected JSON such as {example}") from None
 
 
@@ -308,7 +306,7 @@ def host_with_port(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-def chosen(value: int | Auto, automatic: T) -> int | T:
+def chosen[T](value: int | Auto, automatic: T) -> int | T:
     """Return `value`, or return `automatic` if the value is "auto"."""
     return automatic if value == "auto" else value
 

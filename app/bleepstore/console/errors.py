@@ -3,10 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import ParamSpec, TypeVar
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class Failure(Exception):
@@ -20,7 +16,7 @@ class Failure(Exception):
         return False
 
 
-def attempt(call: Callable[P, T], *args: P.args, **options: P.kwargs) -> T | Failure:
+def attempt[**P, T](call: Callable[P, T], *args: P.args, **options: P.kwargs) -> T | Failure:
     """Return a call's result or its failure, for a page that is still useful without that result."""
     try:
         return call(*args, **options)

@@ -11,7 +11,7 @@ import json
 import time
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote, urlencode
 
 import flask
@@ -40,7 +40,6 @@ from bleepstore.util import xml_reader
 HOST: Final = "console"  # without a dot, so that it can never name a bucket or a website
 _PASSED_ON: Final = ("user-agent", "x-forwarded-for", "x-forwarded-proto")
 
-T = TypeVar("T")
 Fields = Mapping[str, str | None]  # query parameters or headers; those that are None are left out
 
 
@@ -72,7 +71,7 @@ def stream(method: str, path: str, body: bytes | xml.Element | Wire = b"", heade
     return _handle(_signed(method, path, sent, headers or {}), None)
 
 
-def run(operation: str, action: str, path: str, view: Callable[[S3Request], T]) -> T:
+def run[T](operation: str, action: str, path: str, view: Callable[[S3Request], T]) -> T:
     """Pass an operation of the console through the pipeline, and return the result of its view. Raises: Failure.
 
     The visitor needs `action`. Without one, the view must authorise the request itself.

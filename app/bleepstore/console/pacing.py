@@ -7,15 +7,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore import runtime
 from bleepstore.console.context import services
 
 STEP_S: Final = 0.001
 PAUSES_MAX: Final = 4  # of STEP_S each, so that the console stays usable on a busy server
-
-T = TypeVar("T")
 
 
 def give_way(own: int = 0) -> None:
@@ -28,7 +26,7 @@ def give_way(own: int = 0) -> None:
         runtime.sleep(STEP_S)
 
 
-def giving_way(items: Iterable[T]) -> Iterator[T]:
+def giving_way[T](items: Iterable[T]) -> Iterator[T]:
     until_s = 0.0
     for item in items:
         if time.perf_counter() >= until_s:

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TypeAlias
-
 from lxml import etree
 
 from bleepstore.console.errors import Failure
 from bleepstore.runtime import paced
 
-Element: TypeAlias = etree._Element
+Element = etree._Element
 
 
 def build(name: str, /, **children: object) -> Element:

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from copy import copy
-from typing import Any, TypeVar
+from typing import Any
 
 from bleepstore.config.model import Config
-
-F = TypeVar("F")
 
 
 class FeatureStates:
@@ -25,7 +23,7 @@ class FeatureStates:
         self._providers: dict[object, Callable[[], object]] = {}
         self._hidden: tuple[object, ...] = ()
 
-    def __getitem__(self, kind: Callable[..., F]) -> F:
+    def __getitem__[F](self, kind: Callable[..., F]) -> F:
         state: F | None = self.get(kind)
         if state is None:
             if kind not in self._built:
@@ -34,7 +32,7 @@ class FeatureStates:
             return built
         return state
 
-    def get(self, kind: Callable[..., F]) -> F | None:
+    def get[F](self, kind: Callable[..., F]) -> F | None:
         """Return the object that a feature has provided, or None if that feature is off."""
         if kind in self._providers and kind not in self._provided:
             self._providers[kind]()

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Protocol, Self, TypeVar
+from typing import Protocol, Self
 
 from bleepstore.config.model import Config
 from bleepstore.core.store import Store
 from bleepstore.domain.types import BlobRef, Body, Bucket, Listed, ListQuery, Page, Version, VersionQuery
 from bleepstore.util.frozen import frozen_dataclass
-
-L = TypeVar("L", bound=Listed)
 
 
 @frozen_dataclass
@@ -81,7 +79,7 @@ class OriginAccess(Protocol):
     def hides(self, bucket: Bucket, version: Version) -> bool:
         """Return whether an attached bucket's version has an excluded name, and so must count as missing."""
 
-    def page(
+    def page[L: Listed](
         self, store: Store, bucket: Bucket, query: ListQuery | VersionQuery, read: Callable[[], Page[L]]
     ) -> Page[L]:
         """Return an attached bucket's page as clients may see it. `read` gives the engine's."""

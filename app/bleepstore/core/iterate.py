@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from bleepstore.domain.multipart import PART_NUMBER_MAX
 from bleepstore.domain.types import BucketQuery, ListQuery, Page, Part, Upload, UploadQuery, Version, VersionQuery
@@ -12,11 +11,10 @@ from bleepstore.metadata.base import MetadataStore
 
 PAGE_ROWS = 1_000
 
-Query = TypeVar("Query", BucketQuery, ListQuery, VersionQuery, UploadQuery)
-Entry = TypeVar("Entry")
 
-
-def pages(list_page: Callable[[Query], Page[Entry]], query: Query) -> Iterator[Sequence[Entry]]:
+def pages[Query: (BucketQuery, ListQuery, VersionQuery, UploadQuery), Entry](
+    list_page: Callable[[Query], Page[Entry]], query: Query
+) -> Iterator[Sequence[Entry]]:
     """Yield the entries of each page of a listing, beginning at `query`. A page is read only when it is needed."""
     while True:
         page = list_page(query)
@@ -30,7 +28,9 @@ def pages(list_page: Callable[[Query], Page[Entry]], query: Query) -> Iterator[S
             query = replace(query, after_upload_id=page.last_id)  # type: ignore[call-arg]  # no query has two types
 
 
-def entries(list_page: Callable[[Query], Page[Entry]], query: Query) -> Iterator[Entry]:
+def entries[Query: (BucketQuery, ListQuery, VersionQuery, UploadQuery), Entry](
+    list_page: Callable[[Query], Page[Entry]], query: Query
+) -> Iterator[Entry]:
     """Yield all entries of a listing, beginning at `query`."""
     for page in pages(list_page, query):
         yield from page

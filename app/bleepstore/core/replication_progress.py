@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 import secrets
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from bleepstore.core.store import Store
 from bleepstore.domain.config.replication import rules_of
@@ -14,8 +14,6 @@ from bleepstore.domain.types import Bucket, Version
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.system_property import Property
-
-T = TypeVar("T")
 
 
 class Counts(NamedTuple):
@@ -138,5 +136,5 @@ def is_in_doubt(metadata: MetadataStore, bucket: Bucket, version: Version) -> bo
     return any(scan and scan.depth >= Depth.COMPARE and version.key > scan.after for scan in scans)
 
 
-def _stored(bucket: Bucket, name: str, unset: T) -> Property[T]:
+def _stored[T](bucket: Bucket, name: str, unset: T) -> Property[T]:
     return properties.REPLICATION.of(f"{bucket.id}:{name}").as_record(unset)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.features.upkeep import Proposal, Renewal
@@ -18,7 +18,6 @@ from bleepstore.observe.singleflight import SingleFlight
 if TYPE_CHECKING:
     from bleepstore.core.clock.ticks import Ticks
 
-T = TypeVar("T")
 
 SHARED_FOR_S: Final = 1.0
 # These are shares of a lease's time to live.
@@ -104,7 +103,7 @@ class Upkeep:
         position = None if self._ticks is None else self._ticks.position
         return None if position is None else position.last_change
 
-    def shared(self, kind: str, read: Callable[[], T]) -> T:
+    def shared[T](self, kind: str, read: Callable[[], T]) -> T:
         """Return the result of `read`. With rqlite, the tasks that ask within SHARED_FOR_S share one call."""
         if self.last_change() is None:
             return read()

@@ -75,7 +75,7 @@ def parse_date(text: str) -> int | None:
     text = text.strip()
     try:
         return _parse_iso(text) if text[:4].isdigit() else _parse_http(text)
-    except (ValueError, KeyError, OverflowError):
+    except ValueError, KeyError, OverflowError:
         return None
 
 

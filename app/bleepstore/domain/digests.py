@@ -137,7 +137,7 @@ def is_checksum(algorithm: str, value: str) -> bool:
     """
     try:
         return len(binascii.a2b_base64(value, strict_mode=True)) == DIGEST_BYTES[algorithm]
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return False
 
 

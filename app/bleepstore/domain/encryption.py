@@ -119,7 +119,7 @@ def check_context(context: str) -> None:
     try:
         pairs = json.loads(base64.b64decode(context, validate=True))
         is_valid = isinstance(pairs, dict) and all(isinstance(value, str) for value in pairs.values())
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         is_valid = False
     if not is_valid:
         raise InvalidArgument(

@@ -98,7 +98,7 @@ class Call:
         try:
             async with asyncio.timeout(self._settings.send_timeout_ms / 1_000):
                 await self._context.write(message.SerializeToString())
-        except (TimeoutError, grpc.aio.InternalError):  # the latter if the client has gone
+        except TimeoutError, grpc.aio.InternalError:  # the latter if the client has gone
             raise RequestTimeout("The client did not read the response in time.") from None
 
     async def forward(

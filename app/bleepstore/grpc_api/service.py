@@ -72,7 +72,7 @@ class ObjectStore:
 async def _run(name: str, call: Call) -> Any:
     try:
         return await _METHODS[name](call, await call.receive_first())
-    except (S3Error, Rejected):
+    except S3Error, Rejected:
         raise
     except Exception:  # grpcio would send the exception's text to the client
         _log.exception("grpc.failed", extra={"operation": name, "request_id": call.request_id})

@@ -110,7 +110,7 @@ class _Healing:
             written |= self._write(self._target, self._at(self._damaged - wanted.keys()))
         except StaleLayout:
             raise
-        except (ServiceUnavailable, SlowDown):
+        except ServiceUnavailable, SlowDown:
             return Outcome.FAILED
         except InternalError:
             return Outcome.LOST if self._answered == {*self._disks.layout.disks} else Outcome.UNREADABLE

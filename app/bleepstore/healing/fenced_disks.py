@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
@@ -11,8 +11,6 @@ from bleepstore.healing.rebuild import Window
 from bleepstore.storage.erasure.calls import Batch, DiskCalls
 from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable, Listed
 from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout, set_of
-
-R = TypeVar("R")
 
 SILENCE_MAX_S: Final = 120.0  # longer than a request would wait, because listing a set on a cold disk is slow
 
@@ -50,7 +48,7 @@ class FencedDisks:
             raise StaleLayout
         return list(answers)
 
-    def ask(self, members: Iterable[Member], call: Callable[[Disk], R]) -> dict[Member, R]:
+    def ask[R](self, members: Iterable[Member], call: Callable[[Disk], R]) -> dict[Member, R]:
         return ask(self.calls, members, call)
 
     def listing(self, member: Member, set_number: int, after: str) -> Sequence[Listed] | None:
@@ -80,7 +78,7 @@ class FencedDisks:
         return found == self.layout
 
 
-def ask(calls: DiskCalls, members: Iterable[Member], call: Callable[[Disk], R]) -> dict[Member, R]:
+def ask[R](calls: DiskCalls, members: Iterable[Member], call: Callable[[Disk], R]) -> dict[Member, R]:
     """Call several disks in parallel, and return the results of those that are neither unavailable nor full."""
     answers: dict[Member, R] = {}
     batch = Batch[R](calls)

@@ -91,7 +91,7 @@ class Task(Background):
             with self.renewing():
                 try:
                     return self._thread.offload(has_news)
-                except (StaleLayout, PoolMissing):
+                except StaleLayout, PoolMissing:
                     return True
 
         return Rest(look)

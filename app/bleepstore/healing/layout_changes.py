@@ -98,7 +98,7 @@ def _learn_from_all_disks(pool: Pool) -> list[Layout]:
     def read(member: Member) -> Layout | None:
         try:
             return Layout.load(pool.disk(member).read_document(LAYOUT) or b"")
-        except (DiskUnavailable, UnreadableLayout):
+        except DiskUnavailable, UnreadableLayout:
             return None
 
     layout = pool.refresh()

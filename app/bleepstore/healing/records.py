@@ -29,7 +29,7 @@ def load(pool_id: str, text: str | bytes | None) -> Record:
     try:
         found = json.loads(text or "")
         is_newer = found.pop("format") > FORMAT
-    except (ValueError, TypeError, KeyError, AttributeError):
+    except ValueError, TypeError, KeyError, AttributeError:
         return {}
     if is_newer:
         raise ServiceUnavailable("The state of healing was written by a newer version of BleepStore: run that version.")

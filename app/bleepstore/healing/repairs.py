@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.core.gc.delete_guard import DeleteGuard
 from bleepstore.core.hooks import ColdCopies
@@ -27,8 +27,6 @@ from bleepstore.storage.erasure.calls import DiskCalls
 from bleepstore.storage.erasure.disk import Disk
 from bleepstore.storage.erasure.layout import Member
 from bleepstore.storage.erasure.pool import Pool
-
-R = TypeVar("R")
 
 BLOBS_AT_ONCE: Final = 8
 BATCH_BLOBS_MAX: Final = 128
@@ -63,7 +61,7 @@ class Repairs:
         except StaleLayout:
             return FencedDisks(self._calls, reconcile(self.metadata, self.pool))
 
-    def glance(self, members: Iterable[Member], read: Callable[[Disk], R]) -> dict[Member, R]:
+    def glance[R](self, members: Iterable[Member], read: Callable[[Disk], R]) -> dict[Member, R]:
         """Read from the disks that answer, without fencing them. Use the result only to decide on beginning a batch."""
         return ask(self._calls, members, read)
 
@@ -133,7 +131,7 @@ class Repairs:
             return result
         try:
             is_fetched = not self._evicted([ref]) and self._tiered.refetch(ref)
-        except (S3Error, OSError):  # the blob is not lost while the service is away
+        except S3Error, OSError:  # the blob is not lost while the service is away
             return Result(Outcome.FAILED)
         return heal(disks, ref, None, spend) if is_fetched else result
 

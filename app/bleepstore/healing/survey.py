@@ -170,5 +170,5 @@ def _misplaced(disks: FencedDisks, set_number: int, refs: Sequence[BlobRef], che
 def _position(disk: Disk, ref: BlobRef, code: Code) -> int | None:
     try:
         return disk.read(ref, code, 0, 0)[0].position
-    except (FragmentMissing, FragmentDamaged):
+    except FragmentMissing, FragmentDamaged:
         return None

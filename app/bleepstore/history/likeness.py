@@ -5,14 +5,11 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import TypeVar
 
 from bleepstore import runtime
 from bleepstore.domain.annotations import COUNT_MAX
 from bleepstore.domain.types import Version
 from bleepstore.metadata.base import MetadataStore
-
-T = TypeVar("T")
 
 
 class Likeness:
@@ -45,7 +42,7 @@ def is_same_object(first: Version, second: Version) -> bool:
     return first.etag == second.etag and _compared_fields(first) == _compared_fields(second)
 
 
-def read_each(metadata: MetadataStore, read: Callable[[Version], T], versions: Sequence[Version]) -> list[T]:
+def read_each[T](metadata: MetadataStore, read: Callable[[Version], T], versions: Sequence[Version]) -> list[T]:
     """Call `read` on each version, and return the results. Calls to a database server run concurrently."""
     if metadata.is_remote:
         return runtime.gather([partial(read, each) for each in versions], metadata.writes_at_once)

@@ -187,7 +187,7 @@ def _public_keys(found: tuple[Mapping[str, Any], ...]) -> Iterator[Any]:
         if each.get("kty") in _KEY_TYPES and each.get("use", "sig") == "sig":
             try:
                 yield JWKRegistry.import_key(dict(each))
-            except (JoseError, ValueError, TypeError):
+            except JoseError, ValueError, TypeError:
                 continue  # skip a key that this version of joserfc cannot import
 
 

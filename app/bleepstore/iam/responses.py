@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import quote
 
 from bleepstore.core.identities.condition_keys import arn_of_policy
@@ -18,11 +18,8 @@ from bleepstore.iam.call import Call
 ITEMS_DEFAULT: Final = 100
 ITEMS_MAX: Final = 1_000
 
-T = TypeVar("T")
-N = TypeVar("N", bound=str | IdentityRecord)
 
-
-def page(call: Call, name: str, items: Iterable[N], render: Callable[[N], str]) -> str:
+def page[N: str | IdentityRecord](call: Call, name: str, items: Iterable[N], render: Callable[[N], str]) -> str:
     """Render one page of a list of names or identities: up to MaxItems items, followed by IsTruncated and Marker.
 
     The caller must already have skipped the items up to the request's Marker, which is the last name of a page.
@@ -34,7 +31,7 @@ def page(call: Call, name: str, items: Iterable[N], render: Callable[[N], str]) 
     return f"{members(name, map(render, found))}{rest(last if isinstance(last, str) else last.name)}"
 
 
-def first(call: Call, items: Iterable[T]) -> tuple[list[T], bool]:
+def first[T](call: Call, items: Iterable[T]) -> tuple[list[T], bool]:
     """Return the first MaxItems items, and whether there are more. Raises: ValidationError."""
     most = call.number("MaxItems", ITEMS_DEFAULT, 1, ITEMS_MAX)
     found = list(islice(items, most + 1))

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.core.identities.condition_keys import BOUNDARY_KEY, keys_of
 from bleepstore.core.identities.directory import Identities
@@ -24,12 +24,11 @@ PARAMETERS: Final[Mapping[type[IdentityRecord], str]] = {User: "UserName", Group
 _POLICY_ARN = re.compile(r"arn:aws:iam::(?:aws|[0-9]{12}):policy/(?:[!-~]*/)?[^/]+")
 _PROVIDER_PREFIX = f"{ARN_PREFIX}oidc-provider/"
 
-R = TypeVar("R", bound=IdentityRecord)
 
 TAGS_KEY: Final = "aws:tagkeys"
 
 
-def target(call: Call, of: type[R], keys: Keys = NO_KEYS, *, or_caller: bool = False) -> R:
+def target[R: IdentityRecord](call: Call, of: type[R], keys: Keys = NO_KEYS, *, or_caller: bool = False) -> R:
     """Return the user, group or role that an IAM request names, after authorising the request.
 
     With `or_caller`, a missing UserName defaults to the caller. The parameter `keys` holds the request's values for
@@ -50,7 +49,7 @@ def target(call: Call, of: type[R], keys: Keys = NO_KEYS, *, or_caller: bool = F
     return found
 
 
-def find(identities: Identities, of: type[R], name: str) -> R | None:
+def find[R: IdentityRecord](identities: Identities, of: type[R], name: str) -> R | None:
     """Return the user, group or role called `name`, or None if it does not exist.
 
     For users, the search includes the root user and the users defined in the server configuration.

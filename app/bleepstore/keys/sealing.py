@@ -35,7 +35,7 @@ class Sealer:
         try:
             text = binascii.a2b_base64(sealed, strict_mode=True)
             return self._aead.decrypt(text[:NONCE_BYTES], text[NONCE_BYTES:], bound)
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             raise WrongKey from None
 
 

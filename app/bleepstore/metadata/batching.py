@@ -7,13 +7,10 @@ import time
 from collections.abc import Callable, Sequence
 from copy import copy
 from threading import Lock
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from bleepstore import runtime
 from bleepstore.runtime.serial_greenlet import SerialGreenlet
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 BATCH_MAX: Final = 128
 LINGER_SHARE: Final = 0.25  # a batch waits for more calls for at most this share of the previous batch's duration
@@ -22,7 +19,7 @@ LINGER_STEP_S: Final = 0.0005
 HUB_LINGER_STEP_S: Final = 0.001  # the event loop has no shorter timer
 
 
-class Batcher(Generic[T, R]):
+class Batcher[T, R]:
     """Passes the items of concurrent calls to the function `perform`, one batch at a time, in a native thread.
 
     `perform` returns one result or exception for each item, in the order of the items. If it raises an exception

@@ -5,14 +5,11 @@ from __future__ import annotations
 import enum
 import json
 from collections.abc import Callable
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.metadata.base import MetadataStore, attempts_at
-
-T = TypeVar("T")
-U = TypeVar("U")
 
 
 class Transfer(enum.Flag):
@@ -31,7 +28,7 @@ def compact_json(value: object) -> str:
     return json.dumps(value, separators=(",", ":"))
 
 
-class Property(NamedTuple, Generic[T]):
+class Property[T](NamedTuple):
     """A property with values of type T or, if `name` ends in "*", a family of them.
 
     `subject` describes it in errors. `load` gets None if the property is unset.
@@ -51,14 +48,14 @@ class Property(NamedTuple, Generic[T]):
     def covers(self, name: str) -> bool:
         return name.startswith(self.name[:-1]) if self.name.endswith("*") else name == self.name
 
-    def encoded(self, load: Callable[[str | None], U], dump: Callable[[U], str] = compact_json) -> Property[U]:
+    def encoded[U](self, load: Callable[[str | None], U], dump: Callable[[U], str] = compact_json) -> Property[U]:
         """Return the same property with another type of value."""
         return Property(self.name, self.kept_by, self.subject, load, dump)
 
     def as_json(self, unset: str = "{}") -> Property[Any]:
         return self.encoded(lambda text: json.loads(text or unset))
 
-    def as_record(self, unset: U) -> Property[U]:
+    def as_record[U](self, unset: U) -> Property[U]:
         """Return the property as a dataclass or named tuple. Earlier releases reject fields that they do not know."""
         return self.encoded(
             lambda text: from_plain(type(unset), json.loads(text)) if text else unset,

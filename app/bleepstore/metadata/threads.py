@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection
 from contextvars import copy_context
 from functools import partial, wraps
 from inspect import isfunction
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.runtime import Threads
@@ -38,10 +38,8 @@ _DIRECT: Final = frozenset(
     }
 )
 
-S = TypeVar("S", bound=type[MetadataStore])
 
-
-def in_threads(*, except_for: Collection[str] = ()) -> Callable[[S], S]:
+def in_threads[S: type[MetadataStore]](*, except_for: Collection[str] = ()) -> Callable[[S], S]:
     """Return a class decorator that makes a metadata engine's public methods run in a dedicated thread pool.
 
     Two kinds of method are not wrapped:

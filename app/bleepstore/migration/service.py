@@ -8,7 +8,7 @@ import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cached_property, partial
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import unquote
 
 from bleepstore.config import ConfigError
@@ -24,14 +24,12 @@ _URL: Final = re.compile(r"https?://([\w.-]+|\[[0-9a-f:.]+\])(:(?P<port>[0-9]{1,
 _WITH_KEYS: Final = re.compile(r"(\w+://)([^:]*):(.*)@(.*)")
 _AWS: Final = re.compile(r"https://s3([.-][a-z0-9-]+)?\.amazonaws\.com")
 
-T = TypeVar("T")
-
 
 class TooLarge(Rejected):
     """A response is longer than its reader allows."""
 
 
-def patiently(call: Callable[[], T]) -> T:
+def patiently[T](call: Callable[[], T]) -> T:
     """Repeat a call while its failure may pass, unless an inner call has done so. Raises: Unavailable, Rejected."""
     try:
         return retry(call, (Unavailable, Rejected), PAUSES_S, only_if=_may_pass)

@@ -117,7 +117,7 @@ def _read(path: str) -> tuple[bytes, int] | None:
         if stat.S_ISREG(status.st_mode):
             try:
                 fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-            except (BlockingIOError, PermissionError):
+            except BlockingIOError, PermissionError:
                 return file.read(RECORD_MAX_BYTES), status.st_uid
     return None
 

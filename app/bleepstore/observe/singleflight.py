@@ -5,11 +5,8 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from bleepstore import runtime
-
-T = TypeVar("T")
 
 WAIT_STEP_S = 0.005
 WAIT_MAX_S = 10.0  # a caller waits this long for another caller's result, and then computes its own
@@ -17,7 +14,7 @@ KEPT_FOR = 20  # an expensive reading is cached for this multiple of its CPU tim
 CHEAP_S = 0.01
 
 
-class SingleFlight(Generic[T]):
+class SingleFlight[T]:
     """Runs one computation of each `kind` at a time, and shares its result with all callers that arrive meanwhile.
 
     A caller may therefore get the result of a computation that began shortly before its own call. Use this class only
@@ -52,7 +49,7 @@ class SingleFlight(Generic[T]):
                 del self._in_flight[kind]
 
 
-class _Call(Generic[T]):
+class _Call[T]:
     result: tuple[T] | tuple[()] = ()  # empty until the computation has returned
     error: Exception | None = None
 
@@ -63,7 +60,7 @@ class _Call(Generic[T]):
             runtime.sleep(WAIT_STEP_S)
 
 
-class CachedReading(Generic[T]):
+class CachedReading[T]:
     """A thread-safe cache for the result of one function. Results that were cheap to compute are not cached.
 
     A result's lifetime is the call's CPU time multiplied by KEPT_FOR (20). For example, a call that takes 0.1 s is

@@ -13,7 +13,7 @@ from bleepstore.config import Config
 from bleepstore.config.paths.description import origin_location
 from bleepstore.config.values.origins import Origin
 from bleepstore.core import bodies, lookup
-from bleepstore.core.hooks import L, OriginAccess
+from bleepstore.core.hooks import OriginAccess
 from bleepstore.core.integrity.expected import expected_of
 from bleepstore.core.integrity.readers import verifying
 from bleepstore.core.mode import Effect
@@ -97,7 +97,7 @@ class Origins:
             )
         return attachment and screen_of(bucket, settings)
 
-    def page(self, store: Store, bucket: Bucket, query: Query, read: Callable[[], Page[L]]) -> Page[L]:
+    def page[L: Listed](self, store: Store, bucket: Bucket, query: Query, read: Callable[[], Page[L]]) -> Page[L]:
         if screen := self.screen(bucket):
             read = cast("Callable[[], Page[L]]", partial(screen.page, store.metadata, query))
         page = read()

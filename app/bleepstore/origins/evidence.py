@@ -38,7 +38,7 @@ def require_copies(round_: OriginRound) -> None:
     def check(row: Version) -> None:
         try:
             bodies.close(open_content(store, row, 0, 1))
-        except (BlobMissing, DamagedData):
+        except BlobMissing, DamagedData:
             now = store.metadata.look_up(row.bucket, row.key, NULL_VERSION).version
             if now is not None and now.content.blob == row.content.blob:
                 raise Refused(

@@ -103,7 +103,7 @@ class OriginJob(DurableJob):
                 round_.record(lambda old: old._replace(request=None))
             if round_.attachment.copy is Copy.ALL and not _is_held(round_.confirm()):
                 self._copy(round_)
-        except (Superseded, NoSuchBucket):
+        except Superseded, NoSuchBucket:
             raise
         except Exception as error:
             reason = status.reason_of(error)

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Container, Iterator
 from contextlib import closing, suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore import runtime
 from bleepstore.core import lookup, replication_progress as progress
@@ -44,7 +44,6 @@ CROSSINGS_MAX: Final = 5
 CROSSING_PAUSES_S: Final = (0.5, 2.0)  # the first and the longest
 TROUBLED_MAX: Final = 1_000  # versions whose attempts are counted
 
-R = TypeVar("R")
 
 _log = logging.getLogger("bleepstore.replication")
 
@@ -396,7 +395,7 @@ class Sender:
     def _versions(self, key: str) -> Iterator[Version]:
         return runtime.paced(versions_of(self._store.metadata, self.bucket.name, key))
 
-    def _attempt(self, version: Version, action: Callable[[], R]) -> R | None:
+    def _attempt[R](self, version: Version, action: Callable[[], R]) -> R | None:
         """Return the result of an action, or None if the version has become FAILED."""
         try:
             return action()

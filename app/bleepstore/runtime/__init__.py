@@ -16,15 +16,12 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextvars import ContextVar
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.runtime.gevent_hub import GeventHub
 from bleepstore.runtime.thread_pool import ThreadPool
 from bleepstore.runtime.work_queue import QueueThread, Ticket as Ticket
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 DISK_THREADS = 16
 SCAN_THREADS = 4
@@ -64,7 +61,7 @@ class Threads:
         self._pool: ThreadPool | None = None  # created when it is first needed, in the hub's thread
         self._free_threads: Any = None
 
-    def offload(self, function: Callable[..., R], *args: Any) -> R:
+    def offload[R](self, function: Callable[..., R], *args: Any) -> R:
         """Run the function in a pool thread and return its result.
 
         If the caller is not in the gevent hub's thread, the function is called directly instead.
@@ -87,7 +84,7 @@ class Threads:
             self._free_threads.release()
         return result
 
-    def begin(self, function: Callable[..., R], *args: Any) -> Callable[[], R] | None:
+    def begin[R](self, function: Callable[..., R], *args: Any) -> Callable[[], R] | None:
         """Start the function in a pool thread, without waiting for it to finish.
 
         Return a callable that waits for the function and returns its result or raises its exception.
@@ -115,7 +112,7 @@ offload = DISK.offload
 offload_scan = Threads(SCAN_THREADS).offload
 
 
-def gather(jobs: Sequence[Callable[[], R]], concurrent_max: int) -> list[R]:
+def gather[R](jobs: Sequence[Callable[[], R]], concurrent_max: int) -> list[R]:
     """Run the jobs, at most `concurrent_max` at a time, and return their results in order.
 
     After a job has failed, no further job starts. Running jobs are never interrupted, so a retry cannot overtake them.
@@ -200,7 +197,7 @@ class Yielder:
         self._until_s = time.perf_counter() + STEP_MAX_S
 
 
-def paced(items: Iterable[T]) -> Iterator[T]:
+def paced[T](items: Iterable[T]) -> Iterator[T]:
     """Iterate over the items, calling `Yielder.pause` before each one so that other requests can run."""
     yielder = Yielder()
     for item in items:
@@ -213,7 +210,7 @@ def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-class SerialThread(QueueThread[T, R]):
+class SerialThread[T, R](QueueThread[T, R]):
     """A native thread that processes queued items in order, in batches. Callers submit items and wait for the results.
 
     A caller can be a greenlet or a thread. If work on an item has not started by the item's deadline, the item is

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Iterator
 from itertools import repeat, takewhile
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore import runtime
 
@@ -14,12 +14,8 @@ PAUSE_MAX_S: Final = 10.0
 STABLE_S: Final = 30.0  # after a run of this length, the next pause is the shortest again
 DOUBLINGS_MAX: Final = 32  # so that a long outage cannot overflow a float
 
-E = TypeVar("E", bound=Exception)
-N = TypeVar("N", int, float)
-T = TypeVar("T")
 
-
-def retry(
+def retry[T, E: Exception](
     call: Callable[[], T],
     errors: type[E] | tuple[type[E], ...],
     pauses_s: Iterable[float],
@@ -48,7 +44,7 @@ def every(pause_s: float, *, for_s: float) -> Iterator[float]:
     return takewhile(lambda _: time.monotonic() < until_s, repeat(pause_s))
 
 
-def pause_after(failures: int, first: N, longest: N) -> N:
+def pause_after[N: (int, float)](failures: int, first: N, longest: N) -> N:
     """Return the pause after this many consecutive failures. It is 0 for none, and doubles from `first` onwards."""
     return min(first * (1 << min(failures - 1, DOUBLINGS_MAX)), longest) if failures else 0
 

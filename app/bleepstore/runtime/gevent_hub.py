@@ -6,12 +6,10 @@ import _thread
 import sys
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.runtime.work_queue import Ticket
-
-R = TypeVar("R")
 
 
 class GeventHub:
@@ -65,7 +63,7 @@ class GeventHub:
 
         (wait_write if is_write else wait_read)(fd, wait_max_s)
 
-    def gather(self, jobs: Sequence[Callable[[], R]], concurrent_max: int) -> list[R]:
+    def gather[R](self, jobs: Sequence[Callable[[], R]], concurrent_max: int) -> list[R]:
         """See `runtime.gather`. Each of up to `concurrent_max` pooled greenlets runs one job after another."""
         waiting = deque(enumerate(jobs))
         results: dict[int, R] = {}

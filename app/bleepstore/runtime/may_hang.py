@@ -10,12 +10,8 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
-from typing import TypeVar
 
 from bleepstore import runtime
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
 class Job:
@@ -72,7 +68,7 @@ def run_all(jobs: Iterable[Job], wait_max_s: float) -> list[bool]:
     return [job.wait(request, since_s, wait_max_s) for job, request in requests]
 
 
-def in_parallel(
+def in_parallel[T, R](
     function: Callable[[T], R], items: Sequence[T], threads_max: int | None = None, timeout_s: float | None = None
 ) -> dict[T, R]:
     """Return the function's result for each item, except for the calls that have not finished within `timeout_s`.

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from bleepstore.runtime import SerialThread
 from bleepstore.runtime.gevent_hub import GeventHub
 from bleepstore.runtime.work_queue import Ticket
 
-T = TypeVar("T")
-R = TypeVar("R")
 
-
-class SerialGreenlet(SerialThread[T, R]):
+class SerialGreenlet[T, R](SerialThread[T, R]):
     """A `SerialThread` whose batches run in a greenlet, which saves two thread switches for each.
 
     Only greenlets may submit work, and the callbacks must not block (invariant I8 in app/DESIGN.md). It is never started

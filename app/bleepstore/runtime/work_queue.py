@@ -7,15 +7,12 @@ import _thread
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from bleepstore.util.callbacks import do_nothing
 
-T = TypeVar("T")
-R = TypeVar("R")
 
-
-class Ticket(Generic[T, R]):
+class Ticket[T, R]:
     """A work item in a `QueueThread`'s queue, with its result or error once it has been processed.
 
     The submitter waits for that outcome. A submitting greenlet is stored in `greenlet` so that it can be woken. A
@@ -34,7 +31,7 @@ class Ticket(Generic[T, R]):
         self.lock: Any = None
 
 
-class QueueThread(ABC, Generic[T, R]):
+class QueueThread[T, R](ABC):
     """A native thread that takes work items (tickets) from a queue and processes them in order, in batches.
 
     The thread never logs. It calls three callbacks for each batch, none of which may raise:

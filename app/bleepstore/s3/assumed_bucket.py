@@ -37,7 +37,7 @@ def attempt(request: S3Request, bucket: Bucket, serve: Callable[[S3Request], S3R
     token = lookup.ASSUMED_BUCKET.set(bucket)
     try:
         return serve(assuming)
-    except (lookup.OutcomeUnknown, lookup.MetadataUnavailable):
+    except lookup.OutcomeUnknown, lookup.MetadataUnavailable:
         raise  # no setting causes these, and a commit that may have succeeded must not be repeated (I9)
     except Exception:
         if _is_current(request, bucket):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 from urllib.parse import quote, urlencode
 
 from bleepstore.auth.authz import resource as access
@@ -26,8 +26,6 @@ from bleepstore.s3.parsing.headers import DEFAULT_STORAGE_CLASS
 from bleepstore.s3.parsing.lock_headers import HOLD, MODE, UNTIL
 from bleepstore.s3.request import S3Request
 
-Entry = TypeVar("Entry", bound=Listed)
-
 PAGE_MAX_CHARS: Final = 1 << 20  # a page ends early once its metadata and tags are this long
 DENIED_METADATA: Final = "x-bleepstore-denied-metadata"
 
@@ -36,7 +34,7 @@ _NOT_IN_XML_NAMES: Final = re.compile(r"[^A-Za-z0-9_.-]")
 _NOT_IN_XML: Final = re.compile("[\ufffe\uffff]")
 
 
-def describe(request: S3Request, page: Page[Entry]) -> tuple[Page[Entry], list[str]]:
+def describe[Entry: Listed](request: S3Request, page: Page[Entry]) -> tuple[Page[Entry], list[str]]:
     """Return the page, which may be shortened, and the XML to add to each entry. The entries must be `Version`s.
 
     Raises: AccessDenied, InvalidArgument.

@@ -440,7 +440,7 @@ def _admit(request: S3Request) -> None:
 def _admit_and_report(request: S3Request, on_authorised: Callable[[S3Request], None]) -> None:
     try:
         _admit(request)
-    except (NoSuchKey, NoSuchVersion):  # or a caller whom `on_authorised` rejects would learn which keys exist
+    except NoSuchKey, NoSuchVersion:  # or a caller whom `on_authorised` rejects would learn which keys exist
         on_authorised(request)
         raise
     if request.rule.operation == "PostObject":

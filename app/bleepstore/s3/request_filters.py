@@ -22,7 +22,7 @@ def matcher(bucket: Bucket, request: S3Request | None) -> Callable[[str], list[s
     """
     try:
         configurations = reports.load(bucket.documents[Kind.METRICS])
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return None  # written by a newer release; requests must not fail for the sake of their metrics
     return partial(_matching, configurations, () if request is None else _tags(request))
 

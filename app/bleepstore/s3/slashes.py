@@ -90,7 +90,7 @@ def _apply_to_source(request: S3Request) -> None:
         if sent[0] != "/" and "//" not in sent:
             return
         bucket = request.bucket if name == request.bucket.name else lookup.bucket(request.store, name)
-    except (InvalidArgument, NoSuchBucket):
+    except InvalidArgument, NoSuchBucket:
         return  # the view reports these, once the caller is authorised
     key = resolve(request.store, bucket, sent)
     if key is None:

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from bleepstore.core.feed.describe import REQUEST
 from bleepstore.core.hooks import Confirmation
 from bleepstore.s3.request import S3Request
 
-T = TypeVar("T")
 
-
-def call_writing(request: S3Request, view: Callable[[S3Request], T]) -> T:
+def call_writing[T](request: S3Request, view: Callable[[S3Request], T]) -> T:
     """Call the view, and wait until its commits may be acknowledged.
 
     `core` needs the request to describe its writes in the change feed.

@@ -16,7 +16,7 @@ from functools import partial
 from http import HTTPStatus
 from threading import Lock
 from time import perf_counter
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from bleepstore import runtime
 from bleepstore.observe.health import NOTHING_HERE, SERVICE_HEADERS, HealthChecks, probe_for
@@ -44,12 +44,11 @@ Environ = dict[str, Any]
 StartResponse = Callable[..., object]
 CountService = Callable[[str, str, int, float, int], None]  # method, path template, status, seconds, bytes sent
 Application = Callable[[Environ, Any], Iterable[bytes]]
-A = TypeVar("A")
 
 _log = logging.getLogger("bleepstore.server")
 
 
-class _LazyApp(Generic[A]):
+class _LazyApp[A]:
     """Creates a Flask application on first use."""
 
     def __init__(self, make: Callable[[], A]) -> None:

@@ -377,7 +377,7 @@ class _Connection(Connection):
                 with closing(body.open()) as chunks:
                     for chunk in runtime.paced(chunks):
                         self.send(chunk)
-            except (ConnectionError, ssl.SSLError):
+            except ConnectionError, ssl.SSLError:
                 early = self._early_head()  # the service may have said why it closed the connection
                 if early is None or early[0] < 300:
                     raise

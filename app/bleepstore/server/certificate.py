@@ -137,7 +137,7 @@ def names_in(content: bytes) -> list[str]:
     try:
         extensions = x509.load_pem_x509_certificate(pem.certificates(content).encode()).extensions
         names = extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (ValueError, x509.ExtensionNotFound, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
+    except ValueError, x509.ExtensionNotFound, x509.DuplicateExtension, x509.UnsupportedGeneralNameType:
         return []
     return [each.lower() for each in names.get_values_for_type(x509.DNSName)]
 

@@ -68,7 +68,7 @@ class Placeholder:
             for listener, name in self._listeners.items():
                 try:
                     connection = listener.accept()[0]
-                except (BlockingIOError, ConnectionError):
+                except BlockingIOError, ConnectionError:
                     continue
                 except OSError:
                     return

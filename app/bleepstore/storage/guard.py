@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from logging import getLogger
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from bleepstore import runtime
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable
@@ -22,7 +22,6 @@ from bleepstore.storage.probe import Probe
 # Minimum time between two checks of the storage location, however many requests are waiting.
 CHECK_INTERVAL_S: Final = 1.0
 
-T = TypeVar("T")
 
 _log = getLogger("bleepstore.places")
 
@@ -134,7 +133,7 @@ class GuardedBackend(Wrapper):
 
     # -- the storage location ------------------------------------------------------------------------------------
 
-    def _call(self, use: Callable[[ObjectStorage], T]) -> T:
+    def _call[T](self, use: Callable[[ObjectStorage], T]) -> T:
         """Call the function `use` with the wrapped backend, and return its result.
 
         If the backend reports that its storage location has disappeared or been replaced (PlaceGone), check the

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from bleepstore import runtime
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
@@ -17,7 +17,6 @@ from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage, Wrapper
 if TYPE_CHECKING:
     from bleepstore.storage.remote.retry import Watch
 
-T = TypeVar("T")
 
 _monotonic = time.monotonic
 
@@ -130,7 +129,7 @@ class MeasuredWriter(BlobWriter):
         self._below.discard()
 
 
-def counted(watch: Watch, op: str, request: Callable[..., T], *args: object) -> T:
+def counted[T](watch: Watch, op: str, request: Callable[..., T], *args: object) -> T:
     """Call `request(*args)`, record its outcome and duration, and pass on its result or exception."""
     began_s = _monotonic()
     outcome = "ok"

@@ -33,7 +33,7 @@ class ClientClock:
             self._is_overdue = True
             self._connection.sendall(b"?")
             return self._receive(REPLY_MAX_S)
-        except (OSError, struct.error):
+        except OSError, struct.error:
             return time.time()
 
     def _receive(self, timeout_s: float) -> float:
@@ -71,5 +71,5 @@ def _now_s() -> float:
     """
     try:
         return min(float(dt.datetime.now(zone).timestamp()) for zone in (None, dt.UTC))
-    except (TypeError, AttributeError):  # the test has replaced `datetime` with an incomplete mock
+    except TypeError, AttributeError:  # the test has replaced `datetime` with an incomplete mock
         return time.time()

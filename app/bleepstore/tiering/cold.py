@@ -7,7 +7,7 @@ import threading
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.backup.blob_copy import Damaged, verified
 from bleepstore.core.objects.read import chunks
@@ -21,8 +21,6 @@ from bleepstore.tiering.log import Blob, Commit
 READS_MAX: Final = 4  # a stored copy counts as damaged after this many bad downloads in a row
 TRANSFERS_MAX: Final = 16  # concurrent uploads or downloads of a background task
 _GZIP: Final = 31  # zlib's `wbits`
-
-T = TypeVar("T")
 
 
 class ColdTier:
@@ -52,7 +50,7 @@ class ColdTier:
             if not reads:
                 return self.storage.size(blob.ref) == blob.size_bytes
             rereading(lambda: sum(map(len, self.read_blob(blob))))
-        except (BlobMissing, Damaged):
+        except BlobMissing, Damaged:
             return False
         return True
 
@@ -102,7 +100,7 @@ class ColdTier:
         self.storage.delete_file(file.name)
 
 
-def rereading(download: Callable[[], T]) -> T:
+def rereading[T](download: Callable[[], T]) -> T:
     """Run `download`, and retry it if it raises Damaged. The bytes may have been corrupted only in transit."""
     for _ in range(READS_MAX - 1):
         with suppress(Damaged):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import Self, TypeVar
+from typing import Self
 
 from bleepstore.config.sections.tiered import Tiered
 from bleepstore.core.mode import READ_ONLY, SALVAGED
@@ -15,9 +15,6 @@ from bleepstore.tiering.hot import HotTier
 from bleepstore.tiering.log import CommitLog
 from bleepstore.tiering.ownership import Ownership
 from bleepstore.tiering.two_tiers import TwoTiers
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +40,7 @@ class Tier:
         """Return why nothing may be written to the cold tier, whoever owns it, or ""."""
         return self.store.mode.why(READ_ONLY, SALVAGED)
 
-    def concurrently(self, transfer: Callable[[T], R], items: Iterable[T]) -> list[R]:
+    def concurrently[T, R](self, transfer: Callable[[T], R], items: Iterable[T]) -> list[R]:
         """Run `transfer` on the items in threads, and return the results in order. An error cancels those not begun."""
         with ThreadPoolExecutor(TRANSFERS_MAX) as pool:
             return list(pool.map(transfer, items))

@@ -253,7 +253,7 @@ class TwoTiers(Wrapper):
             for chunk in body:
                 done_bytes += len(chunk)
                 yield chunk
-        except (InternalError, ServiceUnavailable):
+        except InternalError, ServiceUnavailable:
             rest = start + done_bytes, None if length is None else length - done_bytes
             with suppress(BlobMissing), closing(chunks(self._read_cold(ref, *rest, refills=False))) as cold:
                 yield from cold

@@ -48,7 +48,7 @@ def _requirements(extra: str) -> list[str]:
         project = tomllib.loads((Path(__file__).parent / "../../../pyproject.toml").read_text("utf-8"))["project"]
         if project["name"] == _PROJECT:
             return list(project["optional-dependencies"][extra])
-    except (OSError, KeyError, ValueError):
+    except OSError, KeyError, ValueError:
         pass
     try:
         return [each for each in metadata.requires(_PROJECT) or () if re.search(rf"extra == ['\"]{extra}['\"]", each)]

@@ -10,9 +10,7 @@ from collections.abc import Callable
 from dataclasses import MISSING, FrozenInstanceError, dataclass, field, fields
 from operator import attrgetter
 from reprlib import recursive_repr
-from typing import Any, NoReturn, TypeVar, dataclass_transform
-
-T = TypeVar("T")
+from typing import Any, NoReturn, dataclass_transform
 
 # `new_tuple(SomeNamedTuple, (every, field))` costs a third of the constructor. It is for code that every request runs.
 new_tuple = tuple.__new__
@@ -21,7 +19,7 @@ _FROM_FACTORY = object()  # the default of a parameter whose field has a `defaul
 
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
-def frozen_dataclass(cls: type[T]) -> type[T]:
+def frozen_dataclass[T](cls: type[T]) -> type[T]:
     """Return the equivalent of `dataclass(frozen=True, slots=True)(cls)`.
 
     Raises: TypeError for features that need the standard decorator: base classes, `InitVar`, and the field options

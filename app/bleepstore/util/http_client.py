@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from math import inf
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 from urllib.parse import SplitResult
 
 if TYPE_CHECKING:
@@ -26,8 +26,6 @@ _RECEIVE_BYTES: Final = 65_536
 _MALFORMED: Final = "the response is not valid HTTP"
 _RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
 
-A = TypeVar("A")
-R = TypeVar("R")
 Head = tuple[int, dict[str, str]]  # a response's status, and its headers with lower-case names
 # Gets the error of a socket call, and whether the call was a write. It raises, or returns to have the call repeated.
 Wait = Callable[[OSError, bool], None]
@@ -155,7 +153,7 @@ class Connection:
         self._received_bytes += len(received)
         return received
 
-    def _patiently(self, call: Callable[[A], R], argument: A) -> R:
+    def _patiently[A, R](self, call: Callable[[A], R], argument: A) -> R:
         while time.monotonic() < self._until_s:
             try:
                 return call(argument)

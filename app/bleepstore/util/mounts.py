@@ -58,7 +58,7 @@ def contains(directory: str, path: str) -> bool:
     inner, table = Path(nearest_existing(str(inner))), mounts()
     try:  # in the table, two exports of one NFS server can look alike
         return (outer / on_device(table, inner).relative_to(on_device(table, outer))).samefile(inner)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

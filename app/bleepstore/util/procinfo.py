@@ -32,7 +32,7 @@ def describe(pid: int, root: Path = Path("/proc")) -> str:
         command = (root / str(pid) / "cmdline").read_bytes().decode("utf-8", "replace").replace("\0", " ")
         # The state follows the name, which may contain any character.
         state = (root / str(pid) / "stat").read_text(encoding="utf-8", errors="replace").rpartition(")")[2].split()[0]
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return f"process {pid}"
     command = " ".join(command.split())[:COMMAND_MAX]
     named = f"process {pid} ({command})" if command.isprintable() and command else f"process {pid}"

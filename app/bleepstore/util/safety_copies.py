@@ -52,7 +52,7 @@ def listed(database: str) -> list[Copy]:
     directory = directory_of(database)
     try:
         names = set(os.listdir(directory))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
     are_held, copies = is_marked_damaged(database), []
     for name in names:
@@ -109,7 +109,7 @@ def restore_advice(database: str) -> str:
     """Return lines to append to an error, which say how to restore the newest copy. Return "" if there is none."""
     try:
         *older, newest = listed(database)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     database = os.path.abspath(database)
     commands = [["bleepstore", "restore", "--metadata-only", "--metadata.sqlite.path", database, newest.path]]

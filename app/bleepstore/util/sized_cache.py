@@ -8,10 +8,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from threading import Lock
-from typing import Any, Final, TypeVar
-
-K = TypeVar("K")
-V = TypeVar("V")
+from typing import Any, Final
 
 ENTRY_BYTES: Final = 512  # an entry's bookkeeping, and a small key and value
 PARSED_BYTES_PER_CHAR: Final = 12  # a text and the objects made from it, if those are mostly short strings
@@ -27,7 +24,7 @@ def parsed_bytes(text: str) -> int:
     return ENTRY_BYTES + PARSED_BYTES_PER_CHAR * len(text)
 
 
-def sized_cache(
+def sized_cache[K, V](
     max_bytes: int, size_of: Callable[[Any], int] = parsed_bytes, shared_by: Callable[[Any], Shared] = lambda _: ()
 ) -> Callable[[Callable[[K], V]], Callable[[K], V]]:
     """Cache the results of a function of one argument.
@@ -71,7 +68,7 @@ class SharedObjects:
         return 0 if held[0] else int(self._held.pop(id(shared))[1])
 
 
-class SizedCache(dict[K, V]):
+class SizedCache[K, V](dict[K, V]):
     """Read it like a dictionary, but change it only with `put` and `discard`. Any thread may use it.
 
     The newest entry stays even if it alone exceeds `max_bytes`, because the largest values take longest to make.
@@ -108,7 +105,7 @@ class SizedCache(dict[K, V]):
             self.size_bytes -= self._shared.release(each)
 
 
-class _Computing(SizedCache[K, V]):
+class _Computing[K, V](SizedCache[K, V]):
     compute: Callable[[K], V]
 
     def __missing__(self, key: K) -> V:

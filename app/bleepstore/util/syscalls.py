@@ -39,7 +39,6 @@ MSG_MORE: Final[int] = getattr(socket, "MSG_MORE", 0)
 TCP_CONGESTION: Final[int] = getattr(socket, "TCP_CONGESTION", 0)
 _TCP_CORK: Final[int] = getattr(socket, "TCP_CORK", 0)
 _TCP_NOTSENT_LOWAT: Final[int] = getattr(socket, "TCP_NOTSENT_LOWAT", 0)
-_RWF_NOWAIT: Final[int] = getattr(os, "RWF_NOWAIT", 0)
 _F_FULLFSYNC: Final[int] = getattr(fcntl, "F_FULLFSYNC", 0)
 
 _HUNG_UP: Final[int] = getattr(select, "POLLRDHUP", select.POLLHUP)  # macOS reports POLLHUP at the end of input
@@ -47,6 +46,7 @@ _SO_NWRITE: Final = 0x1024  # on macOS
 _OPENAT2: Final = 437  # the system call number on every architecture except alpha
 _CACHESTAT: Final = 451  # likewise
 _AT_FDCWD: Final = -100
+_RWF_NOWAIT: Final = 8
 _RESOLVE_CACHED: Final = 0x20
 _RESOLVE_BELOW: Final = 0x01 | 0x04 | 0x08  # RESOLVE_NO_XDEV, RESOLVE_NO_SYMLINKS and RESOLVE_BENEATH
 _STATX_FLAGS: Final = 0x1000 | 0x4000  # AT_EMPTY_PATH and AT_STATX_DONT_SYNC
@@ -151,9 +151,7 @@ def read_cached(fd: int, buffers: Sequence[bytearray | memoryview], offset: int)
 
     Raises: BlockingIOError if the read might wait for the disk, and another OSError if the file system cannot tell.
     """
-    if not _RWF_NOWAIT:
-        raise BlockingIOError
-    return os.preadv(fd, buffers, offset, _RWF_NOWAIT)
+    return _cached_reader()(fd, buffers, offset, _RWF_NOWAIT)
 
 
 def is_in_page_cache(fd: int, offset: int, length: int) -> bool:
@@ -263,7 +261,7 @@ def queued_bytes(sock: socket.socket) -> int:
         if IS_MACOS:
             return sock.getsockopt(socket.SOL_SOCKET, _SO_NWRITE)
         return int.from_bytes(fcntl.ioctl(sock, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
-    except (OSError, ValueError):  # ValueError: the socket was closed in the meantime
+    except OSError, ValueError:  # ValueError: the socket was closed in the meantime
         return 0
 
 
@@ -298,7 +296,7 @@ def usable_cpus() -> int:
     """Return the number of CPUs that this process may run on."""
     try:
         return len(os.sched_getaffinity(0))
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return os.cpu_count() or 1
 
 
@@ -353,6 +351,30 @@ def _libc_with_gil() -> Any:
     import ctypes
 
     return ctypes.PyDLL(None)
+
+
+@cache
+def _cached_reader() -> Callable[[int, Sequence[bytearray | memoryview], int, int], int]:
+    """Return `os.preadv` if it takes flags, or else a function that calls the C library's preadv2(2)."""
+    if hasattr(os, "RWF_NOWAIT"):
+        return os.preadv
+    import ctypes
+
+    call = (_libc("preadv64v2") or _libc("preadv2")) if IS_LINUX else None
+    addressof, view_of, word = ctypes.addressof, (ctypes.c_char * 0).from_buffer, ctypes.c_size_t
+
+    def read(fd: int, buffers: Sequence[bytearray | memoryview], offset: int, flags: int) -> int:
+        if call is None:
+            raise BlockingIOError
+        views = [view_of(each) for each in buffers]  # while they exist, no buffer can move
+        words = [number for view, each in zip(views, buffers, strict=True) for number in (addressof(view), len(each))]
+        count: int = call(fd, (word * len(words))(*words), len(views), ctypes.c_int64(offset), flags)
+        del views  # the traceback of an error must not keep the buffers from being resized or released
+        if count < 0:
+            raise OSError(error := ctypes.get_errno(), os.strerror(error))
+        return count
+
+    return read
 
 
 @cache

@@ -54,8 +54,7 @@ def test_a_local_disk_needs_no_thread_and_stays_unmountable(disk):
     source = source_at(disk)
     found = listed(source)
     assert read(source, found["long"]) == LONG
-    if hasattr(os, "RWF_NOWAIT"):
-        assert wait_until(lambda: at_once(source, found["short"]), "a read from the cache") == b"short"
+    assert wait_until(lambda: at_once(source, found["short"]), "a read from the cache") == b"short"
     subprocess.run(["umount", disk], check=True)
     assert at_once(source, found["short"]) is None
 

@@ -56,7 +56,7 @@ def test_a_bill_of_materials_lists_every_package_of_the_image() -> None:
     """S-30."""
     command = [sys.executable, "-m", "release.sbom", "requirements/image.lock"]
     document = json.loads(subprocess.run(command, cwd=ROOT, capture_output=True, check=True, timeout=60).stdout)
-    installed = [pin for pin in _installed("requirements/image.lock") if pin.name != "async-timeout"]  # for 3.11 only
+    installed = _installed("requirements/image.lock")
     pinned = {f"pkg:pypi/{pin.name}@{pin.version}" for pin in installed}
     assert {component["purl"] for component in document["components"]} == pinned
     needed = {url for entry in document["dependencies"] for url in entry["dependsOn"]}

@@ -121,7 +121,7 @@ def downloaders(server, home):
     def boto3(key, path):
         try:
             s3.download_file("data", key, str(path), Config=TransferConfig(preferred_transfer_client="classic"))
-        except (ClientError, RetriesExceededError):
+        except ClientError, RetriesExceededError:
             return False
         return True
 

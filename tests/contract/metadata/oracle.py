@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from bleepstore.domain.types import Page
 
-T = TypeVar("T")
 WALK_PAGES_MAX = 1_000
 FIRST = ""  # as `after_id`, resumes at the key's first row
 
@@ -58,7 +56,7 @@ def _is_behind(rows: Sequence[tuple[str, str]], key: str, id_: str, after_id: st
     return after_id == FIRST or ids.index(id_) > ids.index(after_id)
 
 
-def items_of(page: Page[T], name_and_id: Callable[[T], tuple[str, str]], has_ids: bool) -> list[Item]:
+def items_of[T](page: Page[T], name_and_id: Callable[[T], tuple[str, str]], has_ids: bool) -> list[Item]:
     """Merge a page's entries and prefixes, after checking that both are sorted. Also check the page's `last`."""
     entries = [Item(*name_and_id(entry)) for entry in page.entries]
     prefixes = [Item(name, None) for name in page.common_prefixes]
@@ -71,7 +69,7 @@ def items_of(page: Page[T], name_and_id: Callable[[T], tuple[str, str]], has_ids
     return items
 
 
-def walk(
+def walk[T](
     get_page: Callable[[str, str | None], Page[T]],
     name_and_id: Callable[[T], tuple[str, str]],
     all_items: Sequence[Item],

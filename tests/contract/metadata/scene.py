@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from threading import Barrier
-from typing import TypeVar
 
 from bleepstore.domain import quotas
 from bleepstore.domain.errors import S3Error
@@ -47,8 +46,6 @@ OTHER = "b" * 64
 REGION = "us-east-1"
 START_MS = 1_700_000_000_000
 SWEEP_STEPS_MAX = 500
-
-T = TypeVar("T")
 
 
 class Scene:
@@ -256,7 +253,7 @@ def task(call: Callable[..., object], *args: object) -> Callable[[], object]:
     return partial(call, *args)
 
 
-def race(calls: Sequence[Callable[[], T]]) -> list[T | S3Error]:
+def race[T](calls: Sequence[Callable[[], T]]) -> list[T | S3Error]:
     """Run the calls in threads that start together. Return each call's result, or the S3 error that it raised."""
     barrier = Barrier(len(calls))
 

@@ -69,7 +69,7 @@ def installation(tmp_path_factory):
     return of
 
 
-@pytest.fixture(params=["3.12", "3.14", "like-macos"])
+@pytest.fixture(params=["3.14", "3.15", "like-macos"])
 def python(request, installation):
     """The command that starts the interpreter."""
     if request.param != "like-macos":

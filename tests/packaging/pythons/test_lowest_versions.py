@@ -43,7 +43,7 @@ def floors(extras):
 def python(request, tmp_path):
     (wheel,) = install(tmp_path).parent.glob("*.whl")
     venv, extras = tmp_path / "venv", EXTRAS[request.param]
-    subprocess.run([require_conda_python("3.12"), "-m", "venv", venv], check=True)
+    subprocess.run([require_conda_python("3.14"), "-m", "venv", venv], check=True)
     pip = [venv / "bin/pip", "install", "--quiet", "--no-compile"]
     subprocess.run([*pip, f"{wheel}[{','.join(extras)}]", *floors(extras)], check=True)
     return [str(venv / "bin/python")]

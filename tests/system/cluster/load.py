@@ -104,7 +104,7 @@ class Load:
                         tally.acknowledged["ledger"] += 1
                     else:
                         writer.step()
-                except (NotSent, CutOff):
+                except NotSent, CutOff:
                     pass
                 except Exception as error:
                     if not (isinstance(error, Unexpected) and UNAVAILABLE in str(error)):

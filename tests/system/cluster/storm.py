@@ -10,7 +10,6 @@ import hashlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import cycle
-from typing import TypeVar
 
 from bleepstore.storage.erasure.disks.fragment import content_bytes
 from tests.support.cluster import Cluster, RunningNode
@@ -37,10 +36,8 @@ ENVIRON = {
 }
 BLOBS_CHECKED = 60  # during each fault
 
-C = TypeVar("C", bound=Cluster)
 
-
-def prepared(cluster: C, module: str = hurried.__name__) -> C:
+def prepared[C: Cluster](cluster: C, module: str = hurried.__name__) -> C:
     """Set a cluster up for a storm, before it starts. `module` may be a mutant of hurried.py."""
     for node in cluster.nodes:
         node.module, node.environ = module, {**ENVIRON, **node.environ}

@@ -156,7 +156,7 @@ def documents_follow_references() -> None:
         trusting.setFeature(feature_external_ges, True)
         try:
             trusting.parse(io.BytesIO(document))
-        except (sax.SAXException, OSError):
+        except sax.SAXException, OSError:
             pass
         return parse(document, *rest)
 
@@ -223,7 +223,7 @@ def objects_are_written_by_their_key() -> None:
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(b"a copy")
-        except (OSError, ValueError):
+        except OSError, ValueError:
             pass
         return put(store, new, *rest)
 

@@ -19,7 +19,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import pytest
 
@@ -40,8 +40,6 @@ _LOAD_NUMBER, _JUMP_IF_EQUAL, _RETURN, _ALLOW, _NOTIFY = 0x20, 0x15, 0x06, 0x7FF
 _NOTIFICATION = struct.Struct("QIIiIQ6Q")
 _AT_FDCWD = -100
 _VARYING = re.compile(r"(?<=\.pem\.)\w+|(?<=restore-trial-)\w+|(?<=/)[0-9a-f]{1,2}(?=/|$)|[0-9a-f]{6,}|\d+")
-
-T = TypeVar("T")
 
 
 class Call(NamedTuple):
@@ -81,7 +79,7 @@ class Gate:
         self._thread = threading.Thread(target=self._serve, daemon=True)
         self._thread.start()
 
-    def submit(self, function: Callable[[], T]) -> Future[T]:
+    def submit[T](self, function: Callable[[], T]) -> Future[T]:
         """Call a function in a thread whose child processes pass through the gate."""
         return self._filtered.submit(self._pool.submit, function).result()
 

@@ -73,7 +73,7 @@ class Load:
                 try:
                     self.write(s3)
                     rest_s *= SLOWDOWN
-                except (ClientError, BotoCoreError):
+                except ClientError, BotoCoreError:
                     is_over.wait(10 * REST_S)
 
         with ThreadPoolExecutor(WRITERS) as pool:

@@ -86,7 +86,7 @@ class Lone:
                 connection.request("GET" if body is None else "POST", target, content, headers)
                 response = connection.getresponse()
                 return response.status, response.read()
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 return 0, b""
 
     def write(self) -> None:

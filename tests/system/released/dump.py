@@ -76,7 +76,7 @@ def _version(s3: Any, bucket: str, listed: Any) -> Dump:
     got = _ask(s3.get_object, **where, ChecksumMode="ENABLED")
     try:
         content = got["Body"].read()
-    except (KeyError, ResponseStreamingError):
+    except KeyError, ResponseStreamingError:
         return about  # rejected or truncated, so it differs from any dump that has the bytes
     return about | {
         "sha256": hashlib.sha256(content).hexdigest(),

@@ -35,8 +35,6 @@ WITHOUT_IDENTITIES = [name for name, schema in SCHEMAS.items() if schema < 8]
 # The keys are prefixes of store names.
 DATABASES: dict[str, type[Database]] = {"postgres": Postgres, "redis": Redis, "rqlite": Rqlite}
 DATABASE_DUMP = "database.dump"
-# Python before 3.11.4 has no extraction filter, and Python 3.12 and later warn if none is given.
-SAFELY: dict[str, Any] = {"filter": "data"} if hasattr(tarfile, "data_filter") else {}
 
 
 @dataclass
@@ -65,7 +63,7 @@ def database_of(name: str) -> type[Database] | None:
 def unpack(name: str, folder: Path) -> StoreServer:
     """Unpack a released store, and return its server without starting it."""
     with tarfile.open(HERE / f"{name}{SUFFIX}") as archive:
-        archive.extractall(folder, **SAFELY)
+        archive.extractall(folder)
     # The store's open upload is as old as the store, so keep it from expiring.
     return StoreServer(folder / "data", environ={"BLEEPSTORE_STORAGE_UPLOAD_EXPIRY_DAYS": "3650"})
 

@@ -116,7 +116,7 @@ class Client(threading.Thread):
         try:
             self._wire.send(ask.data)
             answer = self._wire.answer(ask.method)
-        except (OSError, Truncated):
+        except OSError, Truncated:
             self._hang_up()
             with self._book.lock:
                 self._book.broken[ask.method, ask.path] += 1

@@ -30,5 +30,5 @@ def read_long_headers() -> None:
             for read in (read_attributes, lambda given: acl_from_headers(given, "alice", "bob", Users())):
                 try:
                     read(asked)
-                except (InvalidArgument, MetadataTooLarge):
+                except InvalidArgument, MetadataTooLarge:
                     pass

@@ -47,7 +47,7 @@ def to_identity_policy(text: str) -> str:
     try:
         document = json.loads(text)
         statements = document["Statement"]
-    except (ValueError, RecursionError, KeyError, TypeError):
+    except ValueError, RecursionError, KeyError, TypeError:
         return text  # policy validation reports the error later
     for each in as_list(statements):
         if isinstance(each, dict) and each.get("Principal") in _EVERYBODY:

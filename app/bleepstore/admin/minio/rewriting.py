@@ -73,7 +73,7 @@ def _comes_from(document: str, sent: str) -> bool:
     try:
         stored, given = json.loads(document), json.loads(sent)
         return stored == restricted(given) or is_translation(stored, given)
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
         return False  # a client's description has imitated the stored form
 
 

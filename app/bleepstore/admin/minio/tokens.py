@@ -38,7 +38,7 @@ def reads_metrics(
     try:
         header, claims = (json.loads(_decoded(part)) for part in parts)
         given = _decoded(signature)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     if not _is_current(header, claims, time.time()):
         return False

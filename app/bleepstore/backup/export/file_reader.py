@@ -141,7 +141,7 @@ class CheckedFile:
         try:
             end = json.loads(last)
             expected = end["lines"] if end["kind"] == "end" else None
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             expected = None
         if expected is None:
             raise ImportRefused(f"{self.path} is not complete: its last line does not say that it is the end.")
@@ -253,7 +253,7 @@ def _require_format(path: str, line: bytes) -> None:
     try:
         first = json.loads(line.decode("utf-8-sig"))
         is_ours = first["kind"] == "metadata"
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         is_ours = False
     if not is_ours:
         raise ImportRefused(f"{path} was not written by `bleepstore export`.")

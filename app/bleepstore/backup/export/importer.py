@@ -458,7 +458,7 @@ class Importer:
     def _upload(self, upload: Upload, parts: Sequence[Part]) -> None:
         try:
             import_multipart.fill_upload(self._metadata, upload, parts)
-        except (NoSuchUpload, BlobCondemned):  # replacing the bucket aborted this upload
+        except NoSuchUpload, BlobCondemned:  # replacing the bucket aborted this upload
             self.report.aborted += 1
         else:
             self.report.uploads += 1

@@ -83,7 +83,8 @@ class Hello:
         example = cls("", "", "")
         try:
             values = {each.name: found[each.name] for each in fields(cls) if each.name in found}
-            hello = cls(**values | {"founders": tuple(values.get("founders", ()))})
+            values["founders"] = tuple(values.get("founders", ()))
+            hello = cls(**values)
             is_valid = (
                 all(type(getattr(hello, name)) is type(getattr(example, name)) for name in values)
                 and all(type(each) is int for each in hello.seen.values())

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.cluster.greetings import hello
 from bleepstore.cluster.node.state import Refusal, Waiting
@@ -19,10 +19,8 @@ ANSWER_WAIT_S: Final = 90.0  # Kubernetes caches an answer from DNS for 30 secon
 START_WAIT_S: Final = 600.0  # counted from the last time that the node reported a new status or reason
 REASONS_MAX: Final = 1_000
 
-T = TypeVar("T")
 
-
-def patiently(attempt: Callable[[], T], report: Callable[[str], object]) -> T:
+def patiently[T](attempt: Callable[[], T], report: Callable[[str], object]) -> T:
     """Repeat `attempt` while it raises Waiting or PeerUnavailable. Raises: Refusal after ANSWER_WAIT_S."""
     errors, pauses_s = (Waiting, PeerUnavailable), every(POLL_S, for_s=ANSWER_WAIT_S)
     try:

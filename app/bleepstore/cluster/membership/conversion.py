@@ -221,7 +221,7 @@ class Conversion:
         try:
             text = state.read(os.path.join(self._root, MARK_NAME))
             return "" if text is None else marker.load(marker.OwnershipMarker, text).cluster
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return ""  # the store's recovery explains a damaged marker
 
     def _retire(self, pool_id: str) -> None:

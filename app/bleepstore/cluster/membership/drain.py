@@ -113,6 +113,6 @@ def _missing_advice(status: PoolStatus, disk: DiskStatus) -> str:
         return advice
     try:
         draining(status.layout, node, reduces_redundancy=False)
-    except (Refusal, PoolRefused):
+    except Refusal, PoolRefused:
         return f"{advice} If {node} is lost, start an empty node with its id, and {replace_advice(node)}."
     return f"{advice} If {node} is gone for good, run `bleepstore cluster leave {node}`."

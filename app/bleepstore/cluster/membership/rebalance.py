@@ -82,7 +82,7 @@ def reason_for(nodes: Nodes, status: PoolStatus) -> str:
     """Return why a rebalance is due, or "" if none is due or possible now."""
     try:
         found = propose(nodes, status)
-    except (Refusal, PoolRefused):
+    except Refusal, PoolRefused:
         return ""
     if found.before.nodes != found.after.nodes:
         return "the zones have changed"

@@ -103,7 +103,7 @@ def load(directory: str) -> NodeState | None:
         state, example = NodeState(**values), new("")
         if any(type(value) is not type(getattr(example, name)) for name, value in values.items()):
             raise TypeError
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         raise Refusal(f"{path} is damaged. Rename it and start the node, which then says how to rejoin") from None
     return state
 

@@ -273,7 +273,7 @@ def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -
     faults += voter_reports.problems(config.cluster.data_dir) if nodes.has_raft else []
     try:
         blobs = pool_status(pool, metadata if nodes.has_quorum else None)
-    except (ServiceUnavailable, SlowDown):
+    except ServiceUnavailable, SlowDown:
         blobs = pool_status(pool, None)
     warnings: list[str] = []
     if metadata is not None and blobs.survey is not None:

@@ -132,7 +132,7 @@ class Scan:
         try:
             with self._connect(pattern) as connection:
                 return check(connection, position)
-        except (apsw.CorruptError, apsw.NotADBError, apsw.IOError, apsw.SQLError, UnicodeDecodeError):
+        except apsw.CorruptError, apsw.NotADBError, apsw.IOError, apsw.SQLError, UnicodeDecodeError:
             return {PAGES}, None
 
     def _still_matters(self, finding: str) -> bool:
@@ -171,7 +171,7 @@ def _is_intact(row: rows.Row) -> bool:
     try:
         version = rows.version("", "", row[:-1], row[-1])
         return not version.content.is_inline or is_intact(version.content.inline, version)
-    except (S3Error, ValueError, TypeError, LookupError):
+    except S3Error, ValueError, TypeError, LookupError:
         return False
 
 

@@ -108,7 +108,7 @@ class VoterDisk:
                 self.refusal = Refusal(f"{path} was written by a newer version of BleepStore: run that version")
                 return None
             return Roster(**found | {"seats": tuple(Seat(**each) for each in found["seats"])})
-        except (ValueError, TypeError, KeyError, AttributeError):
+        except ValueError, TypeError, KeyError, AttributeError:
             return None  # the other disks have copies
 
     def _write(self) -> None:

@@ -55,7 +55,7 @@ class RqliteApi:
         try:
             commit, applied, pending = (store["raft"][key] for key in ("commit_index", "applied_index", "fsm_pending"))
             return Position(commit, applied, pending, store["fsm_index"], store["sqlite3"]["db_size"])
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             raise OSError("rqlite has not opened its database yet") from None
 
     def query(self, statements: Sequence[Sequence[str]]) -> list[list[Any]]:

@@ -38,7 +38,7 @@ def read(store: str) -> Record | None:
     try:
         fields = json.loads(read_bytes(path, RECORD_MAX_BYTES))
         record = Record(**{name: fields[name] for name in Record._fields if name in fields})
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except PermissionError as error:
         closed = nearest_existing(path)

@@ -21,7 +21,7 @@ def store_of(directory: str, *, takes_over: bool = False) -> str:
         os.lstat(os.path.join(own, TAKE_OVER_RECORD))
     except PermissionError:  # an empty store must not appear beside one that this user cannot read
         return own if os.path.isdir(own) else directory
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return own if takes_over and is_to_be_taken_over(directory) else directory
     return own
 

@@ -44,9 +44,9 @@ def _read(path: str, text: str, build: Callable[[Any], object]) -> object:
         try:
             # The C parser is ten times as fast, which matters with thousands of users.
             return read_with(getattr(yaml, "CSafeLoader", yaml.SafeLoader))
-        except (yaml.YAMLError, ValueError):
+        except yaml.YAMLError, ValueError:
             return read_with(yaml.SafeLoader)  # the C parser rejects the surrogate pairs in which JSON writes emoji
-    except (ValueError, OverflowError):  # PyYAML's scanner does not check the range of "\UFFFFFFFF"
+    except ValueError, OverflowError:  # PyYAML's scanner does not check the range of "\UFFFFFFFF"
         raise ConfigError(f"{path}: is not valid YAML: an escape sequence or a directive is out of range") from None
     except RecursionError:
         raise ConfigError(f"{path}: is nested too deeply") from None
@@ -129,7 +129,7 @@ def _load(path: str, text: str, base: Any) -> object:
         def construct_object(self, node: Any, deep: bool = False) -> object:
             try:
                 return super().construct_object(node, deep)
-            except (AttributeError, LookupError, OverflowError, TypeError, ValueError):  # such as the date 2026-13-45
+            except AttributeError, LookupError, OverflowError, TypeError, ValueError:  # such as the date 2026-13-45
                 raise _syntax_error(f"found an invalid {node.tag.rpartition(':')[2]}", node) from None
 
         def flatten_mapping(self, node: Any) -> None:

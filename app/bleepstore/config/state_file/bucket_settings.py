@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from lxml import etree
 
 from bleepstore.config.state_file.schema import Entry, Invalid, Location, Schema, resolved, root
 from bleepstore.util.xml_reader import parse
 
-Element: TypeAlias = etree._Element
+type Element = etree._Element
 # Sends a GET with this query to a bucket. Returns the headers and the body, or None if there is no such setting.
 Get = Callable[[Sequence[tuple[str, str]]], tuple[dict[str, str], bytes] | None]
 
@@ -142,7 +142,8 @@ def _is_for_owner(grant: Element, acl: Element) -> bool:
 
 def _schema_of(name: str) -> Schema:
     options = root()["definitions"]["bucket"]["properties"][name]["anyOf"]
-    return next(each.get("items", each) for each in options if each.keys() & {"$ref", "items"})
+    schema: Schema = next(each.get("items", each) for each in options if each.keys() & {"$ref", "items"})
+    return schema
 
 
 def _value(element: Element, schema: Schema) -> Any:

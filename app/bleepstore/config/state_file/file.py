@@ -97,7 +97,7 @@ def _seeds_in(folder: Path) -> Iterator[tuple[str, Path]]:
                 raise ValueError(f"{path} is larger than {SEED_MAX_BYTES >> 20} MiB; copy it with an S3 client")
             try:
                 check_key(key.encode().decode())
-            except (S3Error, UnicodeError):
+            except S3Error, UnicodeError:
                 raise ValueError(f"{key!r} is not a key, which has up to 1,024 bytes of UTF-8") from None
             yield key, path
 

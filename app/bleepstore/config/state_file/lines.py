@@ -47,7 +47,7 @@ def _in_toml(text: str, at: Location) -> int:
         for depth, part in enumerate(at):
             try:
                 found = found[part]
-            except (LookupError, TypeError):
+            except LookupError, TypeError:
                 return depth
         return len(at)
 

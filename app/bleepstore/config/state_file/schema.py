@@ -138,7 +138,7 @@ def _mapping(value: Any, schema: Schema, at: Location, edit_text: Callable[[str]
     if others is None:  # a policy, which the server checks
         try:
             return json.loads(_joined(json.dumps(value, default=str, ensure_ascii=False)))
-        except (TypeError, RecursionError):
+        except TypeError, RecursionError:
             raise ValueError("expected a policy") from None
     result = {}
     for key, each in value.items():
@@ -188,5 +188,5 @@ def _moment(value: object) -> str:
     try:
         moment = datetime.fromisoformat(str(value))
         return f"{moment.astimezone(UTC) if moment.tzinfo else moment:%Y-%m-%dT%H:%M:%S}.000Z"
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise ValueError("expected a time such as 2030-12-31T23:59:59Z") from None

@@ -121,7 +121,7 @@ _COMMON: Final[dict[str, Kind[object]]] = {
 }
 _TLS: Final = _COMMON | {"cert_file": FilePath(), "key_file": FilePath()}
 _LOGIN: Final = _TLS | {"username": Text(), "password": _SECRET}
-_AWS: Final = _COMMON | {
+_AWS: Final[dict[str, Kind[object]]] = _COMMON | {
     "batch_max": Integer(1, 10),
     "region": _matching(r"[a-z0-9]+(-[a-z0-9]+)*", "a region such as eu-west-1"),
     "access_key_id": Text(),

@@ -56,7 +56,7 @@ def resume() -> Visitor | None:
         return None
     try:
         credential = store().identities().any_credential(access_key, now_s, token)
-    except (InvalidToken, ExpiredToken, SessionEnded):
+    except InvalidToken, ExpiredToken, SessionEnded:
         return None
     if credential is None or stamp != _stamp(credential, token):
         return None

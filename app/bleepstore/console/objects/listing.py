@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from bleepstore.console import gateway
 from bleepstore.core import iterate, lookup
@@ -15,9 +15,7 @@ from bleepstore.s3.request import S3Request
 PAGE_ROWS: Final = 100  # in a table
 SCAN_ROWS: Final = 1_000
 
-T = TypeVar("T")
 Query = ListQuery | VersionQuery
-Q = TypeVar("Q", bound=Query)
 
 
 class Row(NamedTuple):
@@ -30,7 +28,7 @@ class Rows(NamedTuple):
     following: str | None  # the next page begins after this position
 
 
-def run(query: Q, read: Callable[[Store, Bucket, Q], T]) -> T:
+def run[Q: Query, T](query: Q, read: Callable[[Store, Bucket, Q], T]) -> T:
     """Return the result of `read`, if the visitor may make this query. Raises: Failure."""
     operation, action = (
         ("ListObjectsV2", "s3:ListBucket")

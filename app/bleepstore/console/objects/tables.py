@@ -105,7 +105,7 @@ def _cells(line: bytes) -> dict[tuple[str, int], str]:
             seen[name] += 1
             cells[name, seen[name]] = text if isinstance(text, str) else json.dumps(value, ensure_ascii=False)
         return cells
-    except (RecursionError, ValueError):  # the latter for an integer with thousands of digits
+    except RecursionError, ValueError:  # the latter for an integer with thousands of digits
         raise Failure(_TOO_COMPLEX) from None
 
 

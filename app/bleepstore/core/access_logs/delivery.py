@@ -189,7 +189,7 @@ def grouped(files: Sequence[SpoolFile]) -> list[Group]:
 def _configuration(source: Source) -> Configuration | None:
     try:
         return access_logs.load(source.configuration)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return None  # written by a newer release
 
 

@@ -306,7 +306,7 @@ def _recover(directory: str, path: str) -> str:
         fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         new = sealed_path(directory, os.fstat(fd).st_mtime_ns // 1_000_000, LEFT)
         os.rename(path, new)
-    except (BlockingIOError, FileNotFoundError):
+    except BlockingIOError, FileNotFoundError:
         return ""
     else:
         return new

@@ -45,7 +45,7 @@ def ensure(store: Store, specs: Iterable[DefaultBucket], owner_id: str) -> None:
             policy = bucket_policy.canned(spec.access, name) if spec.access else None
             try:
                 create_bucket(store, BucketSpec(name, owner_id, policy=policy, has_object_lock=spec.is_locked))
-            except (BucketAlreadyOwnedByYou, BucketAlreadyExists):
+            except BucketAlreadyOwnedByYou, BucketAlreadyExists:
                 pass  # another process has just created it
         if spec.is_versioned and not spec.is_locked and versioning is Versioning.UNVERSIONED:
             with suppress(InvalidBucketState):  # it follows an origin, and gets versioning at a later start

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import Bucket
 
-T = TypeVar("T")
 
-
-def reader(name: str, load: Callable[[str], T], label: str) -> Callable[[Bucket], T | None]:
+def reader[T](name: str, load: Callable[[str], T], label: str) -> Callable[[Bucket], T | None]:
     """Return a function that parses a bucket's document, or returns None if it has none. It raises InternalError."""
 
     def read(bucket: Bucket) -> T | None:

@@ -19,7 +19,7 @@ def without_leftovers(old: str | None, new: bytes) -> bytes | None:
     try:
         document = json.loads(new)
         before, after = _grants(json.loads(old or "")), _grants(document)
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
         return new  # there is no old policy, or the validation reports what is wrong with the new one
     leftovers = {(resource, COUNTERPARTS.get(action)) for resource, action in before - after} & before & after
     if not leftovers:

@@ -323,7 +323,7 @@ def loaded(text: str | None) -> State | None:
         steady_ms, date_ms, machines, spans = json.loads(text or "null")
         known = tuple(Machine(Reading(*reading), at_ms) for reading, at_ms in machines)
         return State(steady_ms, date_ms, known, tuple(Span(*span) for span in spans)) if known and spans else None
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return None
 
 
@@ -336,7 +336,7 @@ def _loaded_former(text: str | None) -> State | None:
     try:
         steady_ms, reading, spans = json.loads(text or "null")
         return loaded(json.dumps([steady_ms, Reading(*reading).wall_ms, [[reading, steady_ms]], spans]))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return None
 
 

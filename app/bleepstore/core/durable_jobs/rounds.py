@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 from bleepstore import runtime
 from bleepstore.core.hooks import Confirmation
@@ -28,10 +28,7 @@ class Record(Protocol):
     def round(self) -> int: ...
 
 
-R = TypeVar("R", bound=Record)
-
-
-class Round(ABC, Generic[R]):
+class Round[R: Record](ABC):
     """Every method raises Superseded once the round must stop."""
 
     def __init__(self, store: Store, begin: Callable[[R], R]) -> None:

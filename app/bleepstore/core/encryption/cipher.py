@@ -78,7 +78,7 @@ class Cipher:
                         raise DamagedData("A blob is shorter than its row says.")
                     try:
                         self._aead.decrypt_into(number.to_bytes(12, "big"), sealed, None, into)
-                    except (InvalidTag, ValueError):
+                    except InvalidTag, ValueError:
                         raise DamagedData(_DAMAGED) from None
                 number += 1
         return room.getvalue()
@@ -300,7 +300,7 @@ class DecryptingReader:
             return None if self._left else b""
         try:
             return self._decrypt(self._cached_frames, max_bytes or min(AT_ONCE_BYTES, BUDGET.chunk_bytes()))
-        except (OSError, DamagedData):  # a partly cached frame looks truncated, so only a blocking read can tell
+        except OSError, DamagedData:  # a partly cached frame looks truncated, so only a blocking read can tell
             self._cached_frames = None
             return None
 

@@ -7,7 +7,7 @@ import time
 from collections import OrderedDict
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.domain.encryption import (
@@ -42,8 +42,6 @@ THREAD_WAIT_MAX_S: Final = 10.0  # how long a call waits for a thread when all o
 _NO_KEYS: Final = (
     "This server has no master keys, so it cannot encrypt or decrypt objects. The operator can set encryption.keys."
 )
-
-T = TypeVar("T")
 
 
 class _CachedKey(NamedTuple):
@@ -139,7 +137,7 @@ class Keys:
             KeyId=wrapped.key_id,
         )
 
-    def _call(self, provider: MasterKeys, function: Callable[[], T]) -> T:
+    def _call[T](self, provider: MasterKeys, function: Callable[[], T]) -> T:
         """Call a method of a master key provider, in a thread if the provider is a remote service."""
         if not provider.is_remote:
             return function()

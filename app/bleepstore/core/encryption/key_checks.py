@@ -172,5 +172,5 @@ def all_versions(metadata: MetadataStore) -> Iterator[Version]:
 def _load(text: str | None) -> dict[str, str]:
     try:
         return dict(json.loads(text or "{}"))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise InternalError(f"The system property {properties.KEY_CHECKS.name} in the metadata is damaged.") from None

@@ -81,7 +81,7 @@ class DeleteGuard:
             try:
                 if self.rejection(name) is not None:
                     names.add(name)
-            except (S3Error, OSError):
+            except S3Error, OSError:
                 names.add(name)
         return names
 

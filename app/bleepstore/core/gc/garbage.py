@@ -13,7 +13,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core.clock.moment import Moment
@@ -40,8 +40,6 @@ DELETE_WITHIN_S = 60.0  # a delete must start within this time after the `Delete
 DISK_THREADS = 4  # that delete at a time; the rest of the pool stays free for requests
 REMOTE_THREADS = 16
 
-
-Row = TypeVar("Row", Garbage, Upload)
 
 _log = logging.getLogger("bleepstore.sweep")
 
@@ -257,7 +255,9 @@ def backlog(store: Store) -> Backlog:
     return Backlog(store.metadata.count_garbage(before_ms, BACKLOG_MAX), (before_ms - oldest[0].created_ms) / 1_000)
 
 
-def rows_older_than(read: Callable[[int, int], Sequence[Row]], now: Moment, age_s: float, limit: int) -> Sequence[Row]:
+def rows_older_than[Row: (Garbage, Upload)](
+    read: Callable[[int, int], Sequence[Row]], now: Moment, age_s: float, limit: int
+) -> Sequence[Row]:
     """Return up to `limit` rows that are at least `age_s` seconds old, oldest first.
 
     The rows are fetched by calling `read(before_ms, limit)`.

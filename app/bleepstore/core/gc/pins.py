@@ -66,7 +66,7 @@ def _change(metadata: MetadataStore, backup: str, now_ms: int, until_ms: int) ->
 def _valid(text: str, now_ms: int) -> dict[str, int]:
     try:
         return {name: until for name, until in json.loads(text).items() if now_ms < int(until) <= now_ms + PIN_TTL_MS}
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         return {}
 
 

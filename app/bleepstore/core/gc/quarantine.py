@@ -242,5 +242,5 @@ def _loaded(text: str | None) -> Quarantine:
         }
         fields.setdefault("remnants_ms", 0)  # earlier releases do not write this field
         return Quarantine(*(fields[name] for name in Quarantine._fields))
-    except (ValueError, TypeError, KeyError, AttributeError):
+    except ValueError, TypeError, KeyError, AttributeError:
         return Quarantine()

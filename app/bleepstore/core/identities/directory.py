@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property
 from sys import getsizeof
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import IdentityPolicies
@@ -56,7 +56,6 @@ READS_MAX: Final = 5  # attempts to read an identity whose records keep changing
 _NOT_DECRYPTED: Final = "set this key's secret again, or start once with the lost value in auth.former_identity_key"
 _TAG: Final = "aws:principaltag/"
 
-T = TypeVar("T")
 
 _log = logging.getLogger("bleepstore.identities")
 
@@ -192,7 +191,7 @@ class Identities(Records):
         except WrongKey:
             return ""
 
-    def _read_consistently(self, read: Callable[[], T]) -> T:
+    def _read_consistently[T](self, read: Callable[[], T]) -> T:
         """Return the result of the callback `read`, calling it again if any identity changed while it ran.
 
         The callback reads several records, one at a time. Without the retry, it could see a combination that never

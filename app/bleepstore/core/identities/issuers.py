@@ -228,6 +228,6 @@ def _tls(configured: OpenId | None) -> ssl.SSLContext | None:
             context = tls_context(path)
     except OSError as error:
         raise Unreachable(f"auth.openid_ca_file: {configured.ca_file}: {error}") from None
-    # From Python 3.13 on, the default flags reject the certificates of older Kubernetes clusters.
+    # Python's default flags reject the certificates of older Kubernetes clusters.
     context.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST
     return context

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from heapq import merge
 from operator import attrgetter
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities.sealing_key import IdentityKey
@@ -33,8 +33,6 @@ from bleepstore.runtime import paced
 
 PAGE: Final = 1_000
 
-R = TypeVar("R", bound=IdentityRecord)
-
 
 class Records:
     """Most users are stored in the metadata. The root user and those in `fixed` come from the configuration."""
@@ -55,19 +53,19 @@ class Records:
         self.fixed = fixed
         self.openid = openid
 
-    def find(self, of: type[R], name: str) -> R | None:
+    def find[R: IdentityRecord](self, of: type[R], name: str) -> R | None:
         """Return the stored identity record of type `of` (such as `User` or `Role`) with this name, or None."""
         text = self.metadata.identity(of.kind, name)
         return None if text is None else of.load(text)
 
-    def need(self, of: type[R], name: str) -> R:
+    def need[R: IdentityRecord](self, of: type[R], name: str) -> R:
         """Return the stored identity record of type `of` (such as `User`) with this name. Raises: NoSuchEntity."""
         found = self.find(of, name)
         if found is None:
             raise NoSuchEntity(f"The {of.kind} with name {name} cannot be found.")
         return found
 
-    def all(self, of: type[R], after: str = "", containing: str = "") -> Iterator[R]:
+    def all[R: IdentityRecord](self, of: type[R], after: str = "", containing: str = "") -> Iterator[R]:
         """Yield the stored records of one kind in name order, starting after the name `after`.
 
         The parameter `containing` is a quick filter: a record whose stored text lacks that substring is skipped without

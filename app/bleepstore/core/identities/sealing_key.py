@@ -330,7 +330,7 @@ def _load(note: str | None) -> list[_Entry]:
             )
             for each in (found, *found.get("retired", ()))
         ]  # fmt: skip
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         raise InternalError(f"The system property {properties.IDENTITY_KEY.name} in the metadata is damaged.") from None
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.core.identities.bindings import bind_old_policies
 from bleepstore.core.identities.directory import Identities
@@ -45,9 +45,6 @@ _NAME = re.compile(r"[\w+=,.@-]+", re.ASCII)
 _POLICY_NAME = re.compile(r"(?!key/)[\w+=,.@:/-]+(?<!/)", re.ASCII)
 _PATH = re.compile(r"/|/[!-~]{1,510}/")
 
-T = TypeVar("T")
-R = TypeVar("R", bound=IdentityRecord)
-
 
 class IdentityTransaction:
     """Tracks the IAM records that one change reads and writes.
@@ -60,7 +57,7 @@ class IdentityTransaction:
         self._seen: dict[tuple[type[IdentityRecord], str], str | None] = {}
         self._current: dict[tuple[type[IdentityRecord], str], IdentityRecord | None] = {}
 
-    def find(self, of: type[R], name: str) -> R | None:
+    def find[R: IdentityRecord](self, of: type[R], name: str) -> R | None:
         """Return the record of type `of` with this name, or None.
 
         The result reflects this transaction's own changes.
@@ -72,7 +69,7 @@ class IdentityTransaction:
         found: R | None = self._current[record_key]  # type: ignore[assignment]  # a record has the kind of its place
         return found
 
-    def need(self, of: type[R], name: str) -> R:
+    def need[R: IdentityRecord](self, of: type[R], name: str) -> R:
         """Return a record that the caller intends to change.
 
         Raises: NoSuchEntity if there is no such record. UnmodifiableEntity if the name is that of the root user or of
@@ -136,7 +133,9 @@ class IdentityTransaction:
         ]
 
 
-def change(identities: Identities, by: Actor, action: str, target: str, edit: Callable[[IdentityTransaction], T]) -> T:
+def change[T](
+    identities: Identities, by: Actor, action: str, target: str, edit: Callable[[IdentityTransaction], T]
+) -> T:
     """Run the callback `edit` in a transaction, and return its result. After a conflict, `edit` is called again.
 
     A log message is written whether the change is committed or rejected. It names the caller (`by`), the operation in
@@ -153,7 +152,7 @@ def change(identities: Identities, by: Actor, action: str, target: str, edit: Ca
     return result
 
 
-def _commit(identities: Identities, edit: Callable[[IdentityTransaction], T]) -> T:
+def _commit[T](identities: Identities, edit: Callable[[IdentityTransaction], T]) -> T:
     for _ in range(ATTEMPTS_MAX):
         txn = IdentityTransaction(identities)
         result = edit(txn)

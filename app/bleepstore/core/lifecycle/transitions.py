@@ -167,6 +167,6 @@ def _change(store: Store, version: Version, attributes: Attributes, subject: str
     try:
         operation = update_op_id(store, version, subject)
         store.metadata.update_version(version.bucket, version.key, version.version_id, change, operation)
-    except (NoSuchBucket, NoSuchKey, NoSuchVersion, MethodNotAllowed):
+    except NoSuchBucket, NoSuchKey, NoSuchVersion, MethodNotAllowed:
         return False
     return True

@@ -142,7 +142,7 @@ class LifecycleRunner(Background):
             return
         try:
             yield from self._rules_of(bucket, rules, cursors)
-        except (NoSuchBucket, bucket_work.RulesChanged):
+        except NoSuchBucket, bucket_work.RulesChanged:
             return  # the next round uses the bucket's new state
 
     def _rules_of(self, bucket: Bucket, rules: Configuration, cursors: ScanCursors) -> Iterator[None]:

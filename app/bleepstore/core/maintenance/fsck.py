@@ -192,7 +192,7 @@ class _Run:
         """
         try:
             now = self._store.metadata.look_up(row.bucket, row.key, row.version_id).version
-        except (NoSuchBucket, NoSuchVersion):
+        except NoSuchBucket, NoSuchVersion:
             return False
         if now is None:
             return False

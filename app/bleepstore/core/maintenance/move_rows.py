@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Collection, Iterable, Iterator
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from bleepstore.core import iterate
 from bleepstore.core.integrity.expected import ExpectedContent, expected_of
@@ -14,9 +14,6 @@ from bleepstore.domain.types import BlobRef, Part, PartRun, Version
 from bleepstore.metadata.base import MetadataStore
 
 CACHE_ENTRIES_MAX = 50_000  # the size of two caches: copied blobs, which several rows can share, and visited uploads
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 class Exchange(Protocol):
@@ -131,7 +128,7 @@ class Rows:
         )  # fmt: skip
 
 
-def cache_put(kept: OrderedDict[K, V], key: K, value: V) -> None:
+def cache_put[K, V](kept: OrderedDict[K, V], key: K, value: V) -> None:
     """Add an entry to a cache, and evict the oldest entry if the cache exceeds CACHE_ENTRIES_MAX."""
     kept[key] = value
     if len(kept) > CACHE_ENTRIES_MAX:

@@ -220,7 +220,7 @@ def complete_upload(
         )
         try:
             published = store.metadata.publish(new, condition, operation)
-        except (ConditionalRequestConflict, NoSuchUpload):
+        except ConditionalRequestConflict, NoSuchUpload:
             # After the part rows were read, another request added parts or completed the upload. Read them again.
             continue
         return Stored(published, new.etag, new.size_bytes, new.checksum)

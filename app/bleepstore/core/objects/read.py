@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from bleepstore import runtime
 from bleepstore.core.bodies import close, close_iterator
@@ -32,7 +32,6 @@ PARTS_PAGE = 25  # part rows read ahead, which each running download keeps in me
 READER_BYTES = 128 << 10  # the memory of a reader besides its chunks, such as a frame or a connection to a service
 LOADED_MAX_BYTES = 16 << 10  # copying so much of a file costs less than sending it apart from the headers
 
-T = TypeVar("T")
 _OpenPart = Callable[[Part, int, int], OpenBody]  # takes the start and the length of a range
 
 
@@ -160,7 +159,7 @@ class Chunks:
         """
         return self._next(self._piece)
 
-    def _next(self, read: Callable[[], T]) -> T:
+    def _next[T](self, read: Callable[[], T]) -> T:
         while True:
             try:
                 piece = read()

@@ -132,7 +132,7 @@ class PrefixRenamer:
                 return
             try:
                 rename_objects(self._store, self._bucket, batch, self._owner_id, self._condition)
-            except (ConditionalRequestConflict, NoSuchKey, PreconditionFailed):
+            except ConditionalRequestConflict, NoSuchKey, PreconditionFailed:
                 # An object has changed since its row was read. Read the rows again.
                 batch = [pair for pair in map(self._reloaded, batch) if pair is not None]
                 continue

@@ -91,7 +91,7 @@ def complete_upload(
         )
         try:
             published = replicas.publish(store, bucket, new, condition, is_migrated=origin.is_migrated)
-        except (ConditionalRequestConflict, NoSuchUpload):  # another request has added parts, or completed the upload
+        except ConditionalRequestConflict, NoSuchUpload:  # another request has added parts, or completed the upload
             upload = find_upload(store, upload.bucket, upload.key, upload.upload_id)
             continue
         with suppress(NoSuchUpload):  # the upload is still open only if another one has stored the same replica

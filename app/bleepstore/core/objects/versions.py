@@ -9,7 +9,7 @@ from dataclasses import replace
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets.crud import check_grants, refuse_acl_if_enforced
 from bleepstore.core.feed.describe import update_op_id
-from bleepstore.core.hooks import L, OriginAccess
+from bleepstore.core.hooks import OriginAccess
 from bleepstore.core.store import Store
 from bleepstore.domain import acl as acls
 from bleepstore.domain.acl import Acl
@@ -91,7 +91,9 @@ def put_acl(store: Store, bucket: Bucket, version: Version, new: Acl) -> None:
     _change(store, version, VersionChange(acl=new), "acl")
 
 
-def _as_served(store: Store, bucket: Bucket, query: ListQuery | VersionQuery, read: Callable[[], Page[L]]) -> Page[L]:
+def _as_served[L: Listed](
+    store: Store, bucket: Bucket, query: ListQuery | VersionQuery, read: Callable[[], Page[L]]
+) -> Page[L]:
     return (
         read() if rules_of(bucket).attachment is None else store.features[OriginAccess].page(store, bucket, query, read)
     )

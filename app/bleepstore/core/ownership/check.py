@@ -305,7 +305,7 @@ def blob_exists(storage: ObjectStorage, blob: BlobRef) -> bool:
     """
     try:
         body = storage.read(blob)
-    except (BlobMissing, PlaceGone):
+    except BlobMissing, PlaceGone:
         return False
     bodies.close(body)
     return True

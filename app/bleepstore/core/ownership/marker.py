@@ -20,11 +20,9 @@ apart even if their databases are copies of each other.
 from __future__ import annotations
 
 import json
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 FORMAT: Final = 1
-
-T = TypeVar("T", "OwnershipMarker", "ServerRun", "OwnershipRecord")
 
 
 class UnreadableMark(ValueError):
@@ -105,7 +103,7 @@ def dump(document: OwnershipMarker | ServerRun | OwnershipRecord) -> str:
     return json.dumps(document._asdict(), indent=1, ensure_ascii=False)
 
 
-def load(kind: type[T], text: str | bytes) -> T:
+def load[T: (OwnershipMarker, ServerRun, OwnershipRecord)](kind: type[T], text: str | bytes) -> T:
     """Parse a JSON document, ignoring fields added by later releases. Raises: ValueError, TypeError."""
     found: dict[str, Any] = json.loads(text)
     if not isinstance(found, dict):

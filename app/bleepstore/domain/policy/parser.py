@@ -113,7 +113,7 @@ def check_syntax(text: str) -> None:
     except json.JSONDecodeError as error:
         at = json.JSONDecodeError(error.msg, text, error.pos + len(text) - len(text.lstrip()))
         raise Malformed(f"Policies must be valid JSON: line {at.lineno}, column {at.colno}: {at.msg}") from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         pass  # the syntax is valid, but a number is too long or the nesting too deep; `Reader` rejects it
 
 

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from bleepstore.util.frozen import frozen_dataclass
-
-T_co = TypeVar("T_co", covariant=True)
 
 
 @frozen_dataclass
@@ -114,7 +112,7 @@ class ListedVersion(Listed, Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Page(Generic[T_co]):
+class Page[T]:
     """One page of a listing. Entries and common prefixes are each sorted, and together do not exceed the query's limit.
 
     `is_truncated` is true only if more results exist. `last` is the page's last key or common prefix: pass it as
@@ -122,7 +120,7 @@ class Page(Generic[T_co]):
     ids and the page does not end with a common prefix.
     """
 
-    entries: tuple[T_co, ...]
+    entries: tuple[T, ...]
     common_prefixes: tuple[str, ...] = ()
     is_truncated: bool = False
     last: str = ""

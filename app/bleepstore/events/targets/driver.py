@@ -6,7 +6,7 @@ import time
 from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 from bleepstore.events.targets.base import Message, Refused, Target, TargetError, Unreachable
 
@@ -23,11 +23,7 @@ class _Closable(Protocol):
     def close(self) -> object: ...
 
 
-C = TypeVar("C", bound=_Closable)
-T = TypeVar("T")
-
-
-class Driver(Target, Generic[C]):
+class Driver[C: _Closable](Target):
     """A target with one connection, of type C. `batch_max` is the number of messages that may be unconfirmed at a time.
 
     The abstract methods raise TargetError, OSError, or an exception that `_translate` converts. ConnectionError means
@@ -95,7 +91,7 @@ class Driver(Target, Generic[C]):
         """Convert an exception of the client library into a TargetError or an OSError. Return others unchanged."""
         return error
 
-    def _attempt(self, call: Callable[[C, Sequence[Message]], T], batch: Sequence[Message]) -> T:
+    def _attempt[T](self, call: Callable[[C, Sequence[Message]], T], batch: Sequence[Message]) -> T:
         was_connected = self._connection is not None
         try:
             if self._connection is None:

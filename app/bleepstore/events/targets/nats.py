@@ -7,7 +7,7 @@ import json
 import math
 from collections.abc import Coroutine, Sequence
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
 from nats import errors
@@ -25,8 +25,6 @@ CORE_BATCH_MAX: Final = 500
 _TOO_LARGE: Final = 10_054  # JetStream's error code for a message above the stream's limit
 _NO_STREAM: Final = "no JetStream stream stores the subject"
 
-T = TypeVar("T")
-
 
 class _Link:
     """A client and its asyncio event loop, which runs only during a call."""
@@ -36,7 +34,7 @@ class _Link:
         self.error: Exception | None = None  # NATS reports errors apart from the command that caused them
         self._loop = asyncio.new_event_loop()
 
-    def run(self, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
         """Return the result of `work`. Raises: TimeoutError, or the first error that the client has reported."""
         task = self._loop.create_task(asyncio.wait_for(work, timeout_s))
         # nats-py does not always wake its callers, or call back, when the server has closed the connection.

@@ -118,7 +118,7 @@ def _rows(reader: _ObjectReader, parser: RowParser, after: Cursor, empty_rows: I
         raise JobFailed(INVALID, f"{reader.label} is not valid text. Save it as UTF-8.") from None
     except ValueError as error:
         raise JobFailed(INVALID, f"Line {number} of {reader.label}: {error}.") from None
-    except (gzip.BadGzipFile, EOFError, zlib.error):
+    except gzip.BadGzipFile, EOFError, zlib.error:
         raise JobFailed(INVALID, f"{reader.label} is not a complete gzip file.") from None
 
 
@@ -138,7 +138,7 @@ def _inventory(reader: _ObjectReader, target: Target | None) -> tuple[list[str],
         if broken_bucket_rule(bucket) or len(fields) > COLUMNS_MAX:
             raise ValueError
         files = [_data_file(bucket, each) for each in runtime.paced(document["files"])]
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError, S3Error):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError, S3Error:
         raise JobFailed(INVALID, f"{reader.label} is not the manifest.json of an inventory.") from None
     if "Bucket" not in fields or "Key" not in fields:
         raise JobFailed(INVALID, f"The fileSchema of {reader.label} lacks Bucket or Key.")

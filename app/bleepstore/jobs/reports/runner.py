@@ -123,7 +123,7 @@ class ReportRunner(Background):
         try:
             run = Run(self._store, bucket, kind, configuration)
             yield from _WRITERS[kind](run)
-        except (Withdrawn, NoSuchBucket):
+        except Withdrawn, NoSuchBucket:
             after = before  # if the configuration was replaced, the report is still due
         except Exception as error:
             is_expected = isinstance(error, S3Error)

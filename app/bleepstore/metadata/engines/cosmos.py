@@ -30,7 +30,7 @@ from contextlib import contextmanager, suppress
 from functools import cached_property
 from importlib import resources
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from azure.core.exceptions import AzureError
 from azure.cosmos import ContainerProxy, CosmosClient, PartitionKey
@@ -72,8 +72,6 @@ REJECTIONS: Final = (THROWN, 401, 403, 404, TOO_LARGE, TOO_MANY, RETRY_WITH)
 _SCAN: Final = "SELECT TOP {limit} c.k, c.v, c.t FROM c WHERE c.k >= @start AND c.k < @end ORDER BY c.k"
 # Index only the keys, which scans need. Indexing the values too would double the cost.
 _INDEXES: Final = {"indexingMode": "consistent", "includedPaths": [{"path": "/k/?"}], "excludedPaths": [{"path": "/*"}]}
-
-T = TypeVar("T")
 
 
 class _Attempts:
@@ -251,14 +249,14 @@ class CosmosKeyspace(Keyspace):
             return retry(lambda: self._call(scope, commit_token, True, [], []), AzureError, pauses_s)
         raise OutcomeUnknown from error
 
-    def _read(self, call: Callable[[ContainerProxy], T]) -> T:
+    def _read[T](self, call: Callable[[ContainerProxy], T]) -> T:
         """Run a read, retrying while it is throttled. Raises: SlowDown, MetadataUnavailable."""
         try:
             return self._retry_throttled(call)
         except AzureError as error:
             raise (SlowDown() if _is_throttled(error) else _unavailable(error)) from error
 
-    def _retry_throttled(self, call: Callable[[ContainerProxy], T]) -> T:
+    def _retry_throttled[T](self, call: Callable[[ContainerProxy], T]) -> T:
         """Run `call`, retrying while the service throttles it. Raises: AzureError.
 
         The SDK's own retries are not enough: it retries only twice, and does not recognise throttling inside a stored

@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 import boto3
 from botocore.config import Config as ClientConfig
@@ -72,8 +72,6 @@ _BUSY: Final = {
 }
 _USABLE: Final = ("ACTIVE", "UPDATING")  # table statuses
 _NOT_SENT: Final = (ConnectTimeoutError, EndpointConnectionError, NoCredentialsError)
-
-T = TypeVar("T")
 
 
 class _Cancelled(Conflict):
@@ -343,7 +341,7 @@ def _rejection(error: ClientError) -> Exception:
     return SlowDown() if _codes(error) & _BUSY else _unavailable(error)
 
 
-def _read(call: Callable[[], T]) -> T:
+def _read[T](call: Callable[[], T]) -> T:
     """Run a read and translate its errors. Raises: SlowDown, MetadataUnavailable."""
     try:
         return call()

@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from threading import Lock
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import psycopg
 from psycopg.abc import PQGen
@@ -26,7 +26,6 @@ LIFETIME_S: Final = 3_600.0
 READERS_SHARE: Final = 5  # one in this many connections, and at least one, is reserved for reads
 NO_STANDBY: Final = "commits wait for a synchronous standby that does not respond. See synchronous_standby_names."
 
-T = TypeVar("T")
 
 # Session settings. Commits are durable when acknowledged, and see what was committed while they waited for a lock. All
 # statements use the index, because other plans chosen for a small table become slow once it has grown. Each statement is
@@ -56,7 +55,7 @@ class _Bounded(psycopg.Connection[Any]):
 
     reply_max_s: float = REPLY_MAX_S
 
-    def wait(self, gen: PQGen[T], interval: float = 0.1, timeout: float | None = None) -> T:
+    def wait[T](self, gen: PQGen[T], interval: float = 0.1, timeout: float | None = None) -> T:
         try:
             return super().wait(gen, interval, self.reply_max_s if timeout is None else timeout)
         except psycopg.OperationalError as error:

@@ -20,7 +20,7 @@ import secrets
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 import redis
 from redis.backoff import NoBackoff
@@ -57,7 +57,6 @@ _REJECTIONS: Final = (
     "NOREPLICAS ",
 )
 
-T = TypeVar("T")
 
 # KEYS: key set, value hash, commit counter, commit token. ARGV: the commit token's lifetime, the number of checks,
 # (key, version number)…, (key, change)…
@@ -286,7 +285,7 @@ class RedisKeyspace(Keyspace):
 
         return self._retried(attempt)
 
-    def _retried(self, call: Callable[[], T]) -> T:
+    def _retried[T](self, call: Callable[[], T]) -> T:
         """Run a read, retrying once if the connection was lost or reached a replica. Raises: MetadataUnavailable."""
         try:
             try:
@@ -331,7 +330,7 @@ def _client(url: str, timeout_s: float) -> redis.Redis:
         return redis.Redis.from_url(
             url, socket_timeout=timeout_s, socket_connect_timeout=timeout_s, retry=Retry(NoBackoff(), 0)
         )
-    except (ValueError, TypeError):  # these errors' messages may quote the password
+    except ValueError, TypeError:  # these errors' messages may quote the password
         raise ConfigError(
             "metadata.redis.url: expected a URL such as redis://host:6379/0, with valid options after the ?. "
             "For a password, put :password@ before the host, and percent-encode special characters: / is %2F"

@@ -6,7 +6,7 @@ import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, Literal, TypeVar, overload
+from typing import Final, Literal, overload
 
 from bleepstore import runtime
 from bleepstore.domain.errors import S3Error
@@ -27,8 +27,6 @@ from bleepstore.domain.types import (
 )
 
 LOOK_UPS_MAX: Final = 32  # keys per call of `look_up_many`; their inline bytes are at most 4 MiB
-
-T = TypeVar("T")
 
 
 class ObjectMethods(ABC):
@@ -203,7 +201,7 @@ class ObjectMethods(ABC):
         """
 
 
-def _outcomes(writes: Sequence[Callable[[], T]], concurrent_max: int) -> list[T | S3Error]:
+def _outcomes[T](writes: Sequence[Callable[[], T]], concurrent_max: int) -> list[T | S3Error]:
     """Run writes concurrently, and return the result or the S3 error of each."""
 
     def outcome(write: Callable[[], T]) -> T | S3Error:

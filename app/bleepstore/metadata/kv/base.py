@@ -11,7 +11,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from random import random
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bleepstore import runtime
 from bleepstore.domain.errors import NoSuchBucket, ServiceUnavailable, SlowDown
@@ -42,8 +42,6 @@ SEQUENCE_BLOCK_MIN, SEQUENCE_BLOCK = 8, 256
 SEQUENCES_S = 0.5
 SCAN_PAGE = 1_000
 KNOWN_IDS_MAX = 10_000
-
-T = TypeVar("T")
 
 
 class _Block(NamedTuple):
@@ -87,7 +85,7 @@ class KeyValueBase:
 
     # -- retries -------------------------------------------------------------------------------------------------
 
-    def _retried(self, attempt: Callable[[], T]) -> T:
+    def _retried[T](self, attempt: Callable[[], T]) -> T:
         """Call `attempt` until it does not raise Conflict, and return its result.
 
         Raises: SlowDown after ATTEMPTS_MAX attempts.

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from threading import Lock
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.batching import Batcher
@@ -17,27 +17,25 @@ from bleepstore.metadata.kv.overlay import Ungrouped
 QUEUES_MAX: Final = 8  # each queue has a thread
 WAIT_MAX_S: Final = 1.0  # how long a call waits behind a slow batch before it gives up on batching
 
-T = TypeVar("T")
-R = TypeVar("R")
 
-Perform = Callable[[str, list[T]], Sequence[R | Exception]]
+type Perform[T, R] = Callable[[str, list[T]], Sequence[R | Exception]]
 
 
 @dataclass(slots=True)
-class _Call(Generic[T]):
+class _Call[T]:
     bucket: str
     item: T
     is_taken: bool = False
 
 
-class _Queue(Generic[T, R]):
+class _Queue[T, R]:
     batcher: Batcher[_Call[T], R]
     bucket: str | None = None
     calls = 0  # the calls that are waiting for a result
     began_s = math.inf  # when the running batch began, if there is one
 
 
-class BucketQueues(Generic[T, R]):
+class BucketQueues[T, R]:
     """Passes batches of items to `perform(bucket, items)`, which works as described in `Batcher`.
 
     A bucket has a queue and its thread to itself for as long as it has calls. Afterwards, another bucket can take over

@@ -58,7 +58,7 @@ class Buckets(Feed):
                 self._append(tx, feed, [[op_id, "create_bucket", new.name, "", "", self._clock_ms()]])
             tx.commit()
         # Unlike OutcomeUnknown, these errors prove that the name was not written.
-        except (Conflict, BucketAlreadyExists, BucketAlreadyOwnedByYou):
+        except Conflict, BucketAlreadyExists, BucketAlreadyOwnedByYou:
             self._abandon(bucket.id)
             raise
         return bucket

@@ -281,7 +281,7 @@ def _decoded(value: bytes, bucket: str) -> Version:
     """Decode a key's newest version. Raises: Ungrouped if the row is damaged, so that only its own callers fail."""
     try:
         return load_version(value, bucket, is_current=True)
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         raise Ungrouped from None
 
 

@@ -6,7 +6,7 @@ A listing reads keys in order and groups them by delimiter. It skips each common
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from bleepstore.domain.names import creation_of_upload, has_version_time
 from bleepstore.domain.types import (
@@ -29,7 +29,6 @@ from bleepstore.metadata.kv.rows import UploadRow, load, load_listed, load_uploa
 CHUNK_FIRST = 8
 CHUNK_MAX = 1_000
 
-T = TypeVar("T")
 Query = ListQuery | VersionQuery | UploadQuery
 
 
@@ -135,7 +134,7 @@ class PageReader:
         self._prefix = tag + layout.text(query.prefix)
         self._end = layout.prefix_end(self._prefix)
 
-    def page(self, start: bytes, load_row: Callable[[bytes, bytes], tuple[T, str | None] | None]) -> Page[T]:
+    def page[T](self, start: bytes, load_row: Callable[[bytes, bytes], tuple[T, str | None] | None]) -> Page[T]:
         """Return the page that starts at the row key `start`.
 
         The callback `load_row` converts a row's key and value to a pair (listing entry, id), or returns None to skip

@@ -52,7 +52,7 @@ class KeyValueStore(
         self._keyspace.open()
         try:
             self.put_note(STORE_NOTE, secrets.token_hex(STORE_ID_BYTES), None)
-        except (ServiceUnavailable, SlowDown):
+        except ServiceUnavailable, SlowDown:
             if not self.is_remote:
                 raise
             # A worker may start while the database is unavailable or busy. The store id already exists, because startup

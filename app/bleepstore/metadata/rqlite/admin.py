@@ -95,7 +95,7 @@ class RqliteAdmin:
                 non_voters=tuple(each["id"] for each in members if each["suffrage"].lower() != "voter"),
                 version=str(found.get("build", {}).get("version", "")),
             )
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             raise MetadataUnavailable(f"rqlite at {self._url} has not opened its database yet.") from None
 
     def usage(self) -> DiskUsage:
@@ -103,7 +103,7 @@ class RqliteAdmin:
         try:
             store = found["store"]
             return DiskUsage(store["dir"], store["dir_size"], store["sqlite3"]["db_size"])
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             raise MetadataUnavailable(f"rqlite at {self._url} has not opened its database yet.") from None
 
     def remove(self, raft_id: str) -> None:
@@ -148,9 +148,7 @@ class RqliteAdmin:
             raise MetadataUnavailable(f"rqlite at {self._url}: {errors[0]}")
         return found
 
-    def _request(
-        self, method: str, path: str, body: bytes | BinaryIO, timeout_s: float
-    ) -> Generator[bytes, None, None]:
+    def _request(self, method: str, path: str, body: bytes | BinaryIO, timeout_s: float) -> Generator[bytes]:
         """Yield the pieces of a successful response."""
         settings = self._settings
         try:

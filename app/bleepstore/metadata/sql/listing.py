@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import compress, islice, repeat
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from bleepstore.domain.names import KEY_MAX_BYTES, creation_of_upload, has_version_time
 from bleepstore.domain.types import ListedVersion, ListQuery, Page, Upload, UploadQuery, Version, VersionQuery
@@ -15,8 +15,6 @@ from bleepstore.metadata.sql.mutation import Params, Read
 from bleepstore.metadata.sql.rows import UPLOAD_COLUMNS, VERSION_COLUMNS
 from bleepstore.metadata.sql.version_ids import NEXT_NEWER
 
-T = TypeVar("T")
-V = TypeVar("V", bound=ListedVersion)
 Row = Sequence[Any]
 Columns = list[list[Any]]  # of a page; the first has the keys
 
@@ -156,7 +154,7 @@ def list_uploads(read: Read, bucket_id: int, query: UploadQuery) -> Page[Upload]
     return _page(found[0], query.limit, partial(_uploads, query.bucket), lambda row: row.upload_id)
 
 
-def _current(
+def _current[T](
     read: Read, bucket_id: int, query: ListQuery, flat: str, walk: str, make: Callable[[Columns], Iterable[T]]
 ) -> Page[T]:
     """Read one page of a listing of current objects.
@@ -208,7 +206,7 @@ def _checksums(encoded: list[int | str | None]) -> tuple[Iterable[str | None], I
     return [kinds[each][0] for each in encoded], [kinds[each][1] for each in encoded]
 
 
-def _versions(
+def _versions[V: ListedVersion](
     read: Read, bucket_id: int, query: VersionQuery, flat: str, walk: str, make: Callable[[Columns], Iterable[V]]
 ) -> Page[V]:
     if query.limit < 1:
@@ -293,7 +291,7 @@ def _is_inside(query: VersionQuery | UploadQuery) -> bool:
     return query.after.startswith(query.prefix) and not _is_common_prefix(query)
 
 
-def _page(
+def _page[T](
     found: Sequence[Any], limit: int, make: Callable[[Columns], Iterable[T]], id_of: Callable[[T], str]
 ) -> Page[T]:
     """Build a page from the result of a listing statement, which is one JSON array for each column.

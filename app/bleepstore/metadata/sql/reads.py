@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata.sql.mutation import Params
-
-R = TypeVar("R")
 
 
 class Reads(Protocol):
@@ -37,7 +35,7 @@ class Reads(Protocol):
         the calling thread instead of a thread pool.
         """
 
-    def scan(self, function: Callable[..., R], *args: Any) -> R:
+    def scan[R](self, function: Callable[..., R], *args: Any) -> R:
         """Call `function(read, *args)` for work that may read many rows, and return its result.
 
         The function runs its statements through the callback `read(sql, params)`, which returns all rows of a

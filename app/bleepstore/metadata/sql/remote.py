@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from itertools import groupby
 from threading import Lock
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from bleepstore import runtime
 from bleepstore.domain.errors import S3Error
@@ -46,7 +46,6 @@ from bleepstore.metadata.threads import THREADS_MAX, WAIT_MAX_S
 BATCHED: Final = ("bucket", "look_up", "publish", "put_part", "remove")
 _FORGOTTEN_MAX: Final = 20  # each request deletes up to this many expired operations, and as many change log rows
 
-R = TypeVar("R")
 
 SCHEMA: Final = (*operations.CREATE, "INSERT INTO notes (name, body) VALUES ('identities', '0')")
 
@@ -82,7 +81,7 @@ class RemoteReader:
         self.scan_rows = self.listed_rows = read
         self.batcher: Batcher[Wanted, Lookup] = Batcher("metadata-reader", look_up, lingers=True, cooperates=cooperates)
 
-    def scan(self, function: Callable[..., R], *args: Any) -> R:
+    def scan[R](self, function: Callable[..., R], *args: Any) -> R:
         return function(self.rows, *args)
 
     def bucket(self, name: str) -> Bucket:

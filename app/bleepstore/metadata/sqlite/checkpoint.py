@@ -153,7 +153,7 @@ class WalKeeper:
             steps_s.append(self._clock_s() - began_s)
         except apsw.BusyError:
             was_busy = True  # blocked by readers, another checkpoint or another program: retry next time
-        except (apsw.Error, ServiceUnavailable, OSError):
+        except apsw.Error, ServiceUnavailable, OSError:
             self._failures += 1
         self._checkpointed_bytes = self._used_bytes
         return steps_s, was_busy

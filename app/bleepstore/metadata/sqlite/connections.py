@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from itertools import repeat
-from typing import Final, TypeVar
+from typing import Final
 
 import apsw
 
@@ -29,8 +29,6 @@ STATEMENTS_MAX: Final = 256  # prepared statements cached per connection: enough
 OPEN_WAIT_MS: Final = 5_000
 BUSY_TRIES_MAX: Final = 200
 BUSY_NAP_S: Final = 0.01
-
-T = TypeVar("T")
 
 
 class SchemaMismatch(ServiceUnavailable):
@@ -122,7 +120,7 @@ def check_schema(path: str, version: int) -> None:
         )
 
 
-def retry_while_busy(read: Callable[[], T]) -> T:
+def retry_while_busy[T](read: Callable[[], T]) -> T:
     """Call `read`, and retry for up to two seconds while another process recovers the WAL."""
     return retry(read, apsw.BusyError, repeat(BUSY_NAP_S, BUSY_TRIES_MAX - 1))
 

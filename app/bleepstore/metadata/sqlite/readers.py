@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from itertools import chain, islice, repeat
 from time import perf_counter
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import apsw
 
@@ -26,8 +26,6 @@ from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, POINT_CACHE_
 from bleepstore.metadata.sqlite.short_scans import ShortScans
 from bleepstore.util.sized_cache import SizedCache
 from bleepstore.util.sqlite_files import file_size, is_marked_damaged, mark_damaged, unmark_damaged
-
-R = TypeVar("R")
 
 _CURRENT: Final = newest_of("bucket.id", "?2")
 _NAMED: Final = f"""
@@ -118,7 +116,7 @@ class Reader:
             stamp = cache.stamp(bucket, key)
             try:
                 found = self._point_at_once(_look_up, (self, bucket, key, None, inline))
-            except (apsw.Error, S3Error, ValueError):  # `look_up` waits if the database is busy, or raises the error
+            except apsw.Error, S3Error, ValueError:  # `look_up` waits if the database is busy, or raises the error
                 return None
             cache.keep(bucket, key, found, stamp, inline=inline)
         return found
@@ -148,7 +146,7 @@ class Reader:
     def keep(self, bucket: Bucket) -> None:
         self._buckets.put((bucket.id, bucket.generation), bucket, rows.bucket_bytes(bucket))
 
-    def _point(self, function: Callable[..., R], *args: Any) -> R:
+    def _point[R](self, function: Callable[..., R], *args: Any) -> R:
         try:
             return self._point_at_once(function, args)
         except apsw.BusyError:
@@ -159,14 +157,14 @@ class Reader:
         result: R = runtime.offload(self._wait, function, args)
         return result
 
-    def _point_at_once(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
+    def _point_at_once[R](self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
         connection = self.points.borrow()
         try:
             return function(connection, *args)
         finally:
             self.points.give_back(connection)
 
-    def _wait(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
+    def _wait[R](self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
         with self._long() as connection:
             return retry_while_busy(lambda: function(connection, *args))
 
@@ -187,7 +185,8 @@ class Reader:
         The caller should convert the rows to objects in its own thread. Converting them in the pool would make the
         pool's thread compete with the event loop for the GIL.
         """
-        return self.scan(lambda read: read(sql, params))
+        rows: Sequence[Any] = self.scan(lambda read: read(sql, params))
+        return rows
 
     def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
         """Run the SQL query of a listing and return its raw rows.
@@ -201,7 +200,7 @@ class Reader:
             raise _failure(self._path, error) from error
         return self.scan_rows(sql, params) if found is None else found
 
-    def scan(self, function: Callable[..., R], *args: Any) -> R:
+    def scan[R](self, function: Callable[..., R], *args: Any) -> R:
         """Call `function(read, *args)` in a thread of the scan pool, and return its result.
 
         The function runs its statements through the callback `read(sql, params)`, which returns all rows of a
@@ -237,7 +236,7 @@ class Reader:
                 return [_failure(self._path, error).message]
         return []
 
-    def _scan(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
+    def _scan[R](self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
         with self._long() as connection:
 
             def read(sql: str, params: Params) -> Sequence[Any]:

@@ -98,7 +98,7 @@ def _was_written_elsewhere(path: str, state: StateFile) -> bool:
         # SQLite's standard VFS, "unix", does not verify checksums.
         with closing(open_without_log(path, vfs="unix")) as connection:
             return content_of(connection) != Content(**recorded)
-    except (apsw.Error, TypeError):
+    except apsw.Error, TypeError:
         return False  # opening the database will report what is wrong
 
 

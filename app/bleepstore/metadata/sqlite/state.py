@@ -41,7 +41,7 @@ class StateFile:
     def read(self, record: StateRecord) -> dict[str, Any] | None:
         try:
             found = json.loads(os.pread(self.fd, RECORD_BYTES, record * RECORD_BYTES))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         return found if isinstance(found, dict) else None
 

@@ -67,7 +67,7 @@ def from_record(path: str, config: Config, given: Mapping[str, Given], *, uses_d
             values = dict(json.loads(file.read(RECORD_MAX_BYTES)))
     except OSError as error:
         raise ConfigError(f"cannot read {path}: {error.strerror}") from None
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise ConfigError(f"{path} is damaged. Restart the server, which writes it again") from None
     node = {
         name: Given(values[name], f"the record {path}", FLAG)

@@ -41,7 +41,7 @@ def find(call: Call, name: str) -> Alias | None:
     path = max((each for each in _files(call) if each.name == name), key=os.path.getmtime, default=None)
     try:
         return Alias(*map(str, json.loads(read_bytes(str(path), FILE_MAX_BYTES)))) if path else None
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         warn(f"warning: {path} is damaged. Set the alias again")
         return None
 

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from getpass import getpass
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe.terminal import printable_lines
@@ -25,8 +25,6 @@ _LONG_NAMES: Final = {
 _WITH_VALUE: Final = ("api", "config-dir", "count", "error-count", "group", "interval", "path", "region", "user")
 _VARIABLES: Final = {"config-dir": "MC_CONFIG_DIR", "insecure": "MC_INSECURE", "json": "MC_JSON"}
 _TRUE: Final = ("1", "t", "true")
-
-T = TypeVar("T")
 
 
 class Failed(Exception):
@@ -84,7 +82,7 @@ class Call:
         else:
             warn(f"<ERROR> {text}")
 
-    def for_each(self, targets: Iterable[T], action: Callable[[T], None]) -> int:
+    def for_each[T](self, targets: Iterable[T], action: Callable[[T], None]) -> int:
         """Run the action on every target, even after one has failed, and return the exit code."""
         code = OK
         for target in targets:

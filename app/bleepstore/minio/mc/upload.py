@@ -82,7 +82,7 @@ def _put(call: Call, target: Target, path: str, key: str) -> None:
     call.say(f"`{path}` -> `{name}`", source=path, target=name, size=size_bytes)
 
 
-def _chunks(file: BinaryIO, size_bytes: int) -> Generator[bytes, None, None]:
+def _chunks(file: BinaryIO, size_bytes: int) -> Generator[bytes]:
     file.seek(0)
     while size_bytes:
         chunk = file.read(min(size_bytes, CHUNK_BYTES))

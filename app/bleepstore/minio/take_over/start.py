@@ -85,7 +85,7 @@ def _require_unchanged(config: Config, record: Record) -> None:
     with holding_ports(config):
         try:
             digest = fingerprint(Drives([volume])).digest
-        except (ConfigError, Obstacle):  # an operator may have removed some of MinIO's files
+        except ConfigError, Obstacle:  # an operator may have removed some of MinIO's files
             digest = f"{activity_ns:x}"[::-1]
     if digest != record.digest and (token := CHANGES + digest[:TOKEN_DIGITS]) not in config.server.minio_skip:
         raise ConfigError(

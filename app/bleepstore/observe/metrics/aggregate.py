@@ -6,7 +6,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate
 from operator import itemgetter
-from typing import TypeVar
 
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
 from prometheus_client.utils import floatToGoString
@@ -14,7 +13,6 @@ from prometheus_client.utils import floatToGoString
 from bleepstore.observe.metrics.families import FAMILIES, PREFIX, Family
 
 Labels = tuple[str, ...]
-T = TypeVar("T")
 
 
 class Tally:
@@ -56,7 +54,7 @@ class Tally:
                 yield _numbers(family, self._numbers[family.name].items())
 
 
-def _with_always(family: Family, samples: Iterable[tuple[Labels, T]], zero: T) -> list[tuple[Labels, T]]:
+def _with_always[T](family: Family, samples: Iterable[tuple[Labels, T]], zero: T) -> list[tuple[Labels, T]]:
     always = family.always if family.labels else ((),)
     return sorted((dict.fromkeys(always, zero) | dict(samples)).items(), key=itemgetter(0))
 

@@ -68,7 +68,7 @@ class Source(ABC):
         self.settings = settings
 
     @abstractmethod
-    def pages(self) -> Generator[Sequence[Entry], None, None]:
+    def pages(self) -> Generator[Sequence[Entry]]:
         """Yield all objects in any order, up to a few thousand at a time. An incomplete listing raises (I16)."""
 
     @abstractmethod

@@ -79,7 +79,7 @@ class RemoteSource(Source):
         self._threads = runtime.Threads(runtime.REMOTE_THREADS, THREAD_WAIT_MAX_S)
         self._calls = _OriginCalls(origin.name, self._trouble)
 
-    def pages(self) -> Generator[Sequence[Entry], None, None]:
+    def pages(self) -> Generator[Sequence[Entry]]:
         cursor = ""
         seen: set[int] = set()
         while hash(cursor) not in seen and len(seen) < SCAN_PAGES_MAX:

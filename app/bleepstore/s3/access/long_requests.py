@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator
-from typing import TypeVar
 
 from bleepstore.auth.signer_cache import TOKEN
 from bleepstore.core.identities.stamps import stamp_of
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.principals import Principal
 from bleepstore.s3.request import S3Request
-
-T = TypeVar("T")
 
 
 class Caller:
@@ -34,7 +31,7 @@ class Caller:
         if self._is_checked and self._may_have_changed(self._request.store.metadata.identities_generation()):
             self._at(self._began_s)
 
-    def checking(self, items: Iterable[T]) -> Iterator[T]:
+    def checking[T](self, items: Iterable[T]) -> Iterator[T]:
         for item in items:
             self.check()
             yield item

@@ -11,7 +11,7 @@ import logging
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from functools import cached_property, partial
-from typing import Any, TypeVar
+from typing import Any
 
 import flask
 from werkzeug.exceptions import HTTPException
@@ -24,8 +24,6 @@ from bleepstore.s3.flask_app.errors import plain_error_response, s3_error_of
 from bleepstore.s3.flask_app.exchange import EXCHANGE, Backing, Exchange, Front, current_exchange
 from bleepstore.s3.flask_app.request import Request
 from bleepstore.s3.wsgi_adapter import Environ
-
-Hook = TypeVar("Hook", bound=Callable[[], Any])
 
 
 class S3Flask(flask.Flask):
@@ -49,7 +47,7 @@ class S3Flask(flask.Flask):
         if self._has_exporter:
             flask_exporter.include_in(backing.services.metrics)
 
-    def after_auth(self, function: Hook) -> Hook:
+    def after_auth[Hook: Callable[[], Any]](self, function: Hook) -> Hook:
         """Register a function that runs once an S3 request is authorised, and before it has any effect.
 
         It finds the caller in `request.caller`, and can end the request as a `before_request` function can.

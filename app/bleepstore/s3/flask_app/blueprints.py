@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 import flask
 from werkzeug.routing import BaseConverter, MapAdapter, Rule
@@ -11,8 +11,6 @@ from werkzeug.routing import BaseConverter, MapAdapter, Rule
 from bleepstore.s3.flask_app.exchange import serve_operation
 from bleepstore.s3.flask_app.operations import OTHER_ENDPOINTS
 from bleepstore.s3.views import BLUEPRINTS
-
-Hook = TypeVar("Hook", bound=Callable[[], Any])
 
 # The attributes in which an application keeps its hooks, by the name of their blueprint.
 HOOK_TABLES = (
@@ -33,7 +31,7 @@ class ResourceBlueprint(flask.Blueprint):
         for table in (*HOOK_TABLES, *_OTHER_TABLES):
             setattr(self, table, {None: getattr(app, table)[self.name]})
 
-    def after_auth(self, function: Hook) -> Hook:
+    def after_auth[Hook: Callable[[], Any]](self, function: Hook) -> Hook:
         """Like the application's `after_auth`, for the requests of this blueprint."""
         self._check_setup_finished("after_auth")
         self.after_auth_funcs[None].append(function)

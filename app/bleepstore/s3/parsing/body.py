@@ -362,7 +362,7 @@ def _content_md5(headers: Headers) -> bytes | None:
         return None
     try:
         digest = binascii.a2b_base64(text, strict_mode=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise InvalidDigest from None
     if len(digest) != 16:
         raise InvalidDigest

@@ -32,7 +32,7 @@ def modified_ms(headers: Headers) -> int:
     """Return the original's modification time. Raises: InvalidArgument."""
     try:
         return (datetime.fromisoformat(headers.get(TIME) or "") - _EPOCH) // timedelta(milliseconds=1)
-    except (ValueError, TypeError, OverflowError):  # TypeError: the time has no zone
+    except ValueError, TypeError, OverflowError:  # TypeError: the time has no zone
         raise invalid(headers, TIME, "a time such as 2026-02-22T12:00:00.123Z") from None
 
 

@@ -113,7 +113,7 @@ class _Execution:
             for batch, session in zip(batches, cycle(sessions)):
                 if len(running) == len(sessions):
                     yield running.popleft().result()
-                running.append(pool.submit(list, batch(session, scan)))
+                running.append(pool.submit(list[Any], batch(session, scan)))
             while running:
                 yield running.popleft().result()
 

@@ -107,7 +107,7 @@ class _Parser:
                 at = end
         except json.JSONDecodeError:
             pass  # the rest of the record may not have been read yet
-        except (BadRecord, RecursionError):
+        except BadRecord, RecursionError:
             if not records:  # otherwise the next call raises it, unless these records complete the result
                 raise
         self._at = at

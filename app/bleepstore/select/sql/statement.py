@@ -257,7 +257,7 @@ def _parse(tokens: list[Token], text: str) -> Node:
             raise UnsupportedSqlStructure(TOO_COMPLEX) from None
         place = " at line {line}, column {col}, near {highlight}".format(**error.errors[0]) if error.errors else ""
         raise ParseUnexpectedToken(f"The SQL expression has a syntax error{place}.") from None
-    except (AttributeError, LookupError, TypeError, ValueError):  # sqlglot stumbles over some mistakes, such as {:}
+    except AttributeError, LookupError, TypeError, ValueError:  # sqlglot stumbles over some mistakes, such as {:}
         raise ParseUnexpectedToken("The SQL expression has a syntax error.") from None
     if len(trees) != 1:
         raise UnsupportedSqlStructure(_SHAPE)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import io
 from collections.abc import Callable
 from copy import copy
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from bleepstore.domain.errors import IncompleteBody, RequestTimeout, S3Error
 from bleepstore.server.http.chunks import BodySource, ChunkedDecoder
@@ -21,7 +21,6 @@ from bleepstore.server.http.transport import Transport
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
 
-T = TypeVar("T")
 
 LOW_WATER_BYTES = 1 << 18  # the hub waits for this many bytes, or the rest of the body, before a thread reads
 FAST_BYTES = 1 << 16  # after reading this many more bytes, a thread that finds no input may wait BRIEF_WAIT_MS once
@@ -145,7 +144,7 @@ class BodyReader:
         self._transport.set_low_water(min(rest, LOW_WATER_BYTES) or 1)
         return self._transport.poll_input(BRIEF_WAIT_MS)
 
-    def _translating_errors(self, read: Callable[..., T], *args: object) -> T:
+    def _translating_errors[T](self, read: Callable[..., T], *args: object) -> T:
         """Call `read`, and convert network errors to S3 errors. After one error, every later call raises it again.
 
         The reader stores a copy of the error, because the original's traceback refers to the reader and to the buffer

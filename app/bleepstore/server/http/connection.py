@@ -395,7 +395,7 @@ class Connection:
         )
         try:
             return sender.send_own(response, body, rendered, keeps_alive=keeps)
-        except (Disconnected, TooSlow):
+        except Disconnected, TooSlow:
             raise
         except Exception as error:
             return self._send_failure(error, head, is_begun=sender.is_begun, is_counted=True)

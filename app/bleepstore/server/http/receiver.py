@@ -231,6 +231,6 @@ class Receiver:
         """Return whether the socket has unread bytes in the kernel's receive buffer."""
         try:
             result = fcntl.ioctl(self._sock.fileno(), termios.FIONREAD, b"\0\0\0\0")
-        except (OSError, ValueError):  # ValueError: the socket was closed in the meantime
+        except OSError, ValueError:  # ValueError: the socket was closed in the meantime
             return False
         return bool(struct.unpack("i", result)[0])

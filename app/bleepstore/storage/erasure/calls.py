@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
 from logging import getLogger
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
 from bleepstore.domain.errors import SlowDown
@@ -37,7 +37,6 @@ NEEDED_HUNG_S: Final = 4.0  # how long a disk may be silent if the caller fails 
 WAIT_MAX_S: Final = 30.0  # the limit if all disks are silent, or if a disk completes other calls but not this one
 PROBE_WAIT_MAX_S: Final = 0.5
 
-R = TypeVar("R")
 
 _log = getLogger("bleepstore.storage")
 
@@ -49,7 +48,7 @@ class DiskCalls:
         self.pool = pool
         self._threads: dict[tuple[int, str], _DiskThreads] = {}
 
-    def each(self, members: Iterable[Member], work: Callable[[Disk], R]) -> dict[Member, R | Exception]:
+    def each[R](self, members: Iterable[Member], work: Callable[[Disk], R]) -> dict[Member, R | Exception]:
         """Call `work` with each of the disks in parallel, and return the results.
 
         A disk that is down or hangs has a DiskUnavailable as its result.
@@ -76,7 +75,7 @@ class DiskCalls:
                 batch.start(member, partial(self._probe, member), even_if_down=True)
         batch.results_within(PROBE_WAIT_MAX_S)
 
-    def attempt(self, member: Member, work: Callable[[Disk], R]) -> R | Exception:
+    def attempt[R](self, member: Member, work: Callable[[Disk], R]) -> R | Exception:
         """Call `work` in the current thread, and return its result or its exception."""
         try:
             return work(self.pool.disk(member))
@@ -96,7 +95,7 @@ class DiskCalls:
         return self._threads.get(key) or self._threads.setdefault(key, _DiskThreads())
 
 
-class Batch(Generic[R]):
+class Batch[R]:
     """Calls that run in parallel, at most one for each disk. Only one thread at a time may use a batch."""
 
     def __init__(self, calls: DiskCalls) -> None:
@@ -194,7 +193,7 @@ def has_answered(result: object) -> bool:
     return not isinstance(result, Exception) or isinstance(result, FragmentMissing | FragmentDamaged)
 
 
-def successes(results: Mapping[Member, R | Exception]) -> dict[Member, R]:
+def successes[R](results: Mapping[Member, R | Exception]) -> dict[Member, R]:
     return {member: result for member, result in results.items() if not isinstance(result, Exception)}
 
 

@@ -19,7 +19,7 @@ import functools
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import asdict, dataclass, replace
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.config.sections.cluster import DATA_MAX, PARITY_MAX
 from bleepstore.domain.types import BlobRef
@@ -33,8 +33,6 @@ SETS: Final = 256
 DISKS_MAX: Final = 256  # a set stores each index in one byte
 NODES_MAX: Final = 64
 _INTEGER_MAX: Final = (1 << 63) - 1
-
-T = TypeVar("T")
 
 
 class UnreadableLayout(ValueError):
@@ -211,7 +209,7 @@ def set_of(ref: BlobRef) -> int:
     return int(ref[:2], 16)
 
 
-def in_turns(items: Iterable[T], group: Callable[[T], str]) -> list[T]:
+def in_turns[T](items: Iterable[T], group: Callable[[T], str]) -> list[T]:
     """Return the first item of each group, then the second of each, and so on. Otherwise the order is kept."""
     seen, turns = Counter[str](), {}
     for item in items:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Callable, Collection
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
@@ -20,8 +20,6 @@ from bleepstore.storage.erasure.placement import survives_loss, survives_zone_lo
 ATTEMPTS_MAX: Final = 3  # each attempt to begin a blob leaves out the disks that failed in the earlier ones
 PENDING_COPIES_MIN: Final = 2
 SET_CHOICES_MAX: Final = 32  # random sets that are tried for one whose disks all work
-
-T = TypeVar("T")
 
 
 class Plan(NamedTuple):
@@ -150,7 +148,7 @@ class ErasureWriter(RoomWriter):
         if buffer is not None:
             self._buffers.give_back(buffer)
 
-    def _begin(self, step: Callable[[FanOut], T]) -> T:
+    def _begin[T](self, step: Callable[[FanOut], T]) -> T:
         """Choose the disks and call `step` for them. If too many of them fail, choose again."""
         for _ in range(ATTEMPTS_MAX):
             ref, plan = self._choose()
@@ -164,7 +162,7 @@ class ErasureWriter(RoomWriter):
             fan_out = self._fan_out = FanOut(self._calls, ref, *plan, self._size_hint, is_enough)
             try:
                 return step(fan_out)
-            except (SlowDown, ServiceUnavailable):
+            except SlowDown, ServiceUnavailable:
                 self._fan_out = None
                 self._failures |= fan_out.failures
                 fan_out.discard()
@@ -195,7 +193,7 @@ class ErasureWriter(RoomWriter):
                 self._require_current(fan_out)
             if is_outdated or fan_out.code != self._layout.target or len(versions) < fan_out.code.width:
                 self._add_pending(ref, versions)
-        except (SlowDown, ServiceUnavailable):
+        except SlowDown, ServiceUnavailable:
             self._calls.each(fan_out.targets, lambda disk: disk.delete(ref, fan_out.code.stored))
             raise
         return ref

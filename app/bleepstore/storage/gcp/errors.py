@@ -71,6 +71,6 @@ def _error_object(response: Any) -> dict[str, Any]:
     """Return the "error" object of a JSON response, or an empty dict if there is none."""
     try:
         details = response.json()["error"]
-    except (AttributeError, LookupError, TypeError, ValueError):
+    except AttributeError, LookupError, TypeError, ValueError:
         return {}
     return details if isinstance(details, dict) else {}

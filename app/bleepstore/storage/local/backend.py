@@ -140,7 +140,7 @@ class LocalStorage(ObjectStorage):
             try:
                 with open(self._location.mark, "rb") as file:
                     return file.read(MARK_MAX_BYTES)
-            except (FileNotFoundError, NotADirectoryError):
+            except FileNotFoundError, NotADirectoryError:
                 return None
 
     def write_mark(self, mark: bytes) -> None:

@@ -37,7 +37,7 @@ def exists(path: str) -> bool:
     """Return whether a path exists. Unlike `os.path.exists`, raise OSError if that cannot be determined."""
     try:
         os.stat(path)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     return True
 
@@ -46,7 +46,7 @@ def names(directory: str) -> list[str]:
     """Return the names in a directory, or an empty list if the path is missing or is not a directory."""
     try:
         return os.listdir(directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
 
 
@@ -54,7 +54,7 @@ def files(directory: str) -> Iterator[tuple[str, int, int]]:
     """Lazily yield (name, size in bytes, modification time in ms) for each regular file in a directory."""
     try:
         entries = os.scandir(directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return
     with entries:
         for entry in entries:

@@ -124,7 +124,7 @@ def _take_lock(directory: str) -> int | None:
     """
     try:
         fd = file_modes.open_file(os.path.join(directory, LOCK), os.O_RDWR)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     try:
         fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)

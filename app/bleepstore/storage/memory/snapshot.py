@@ -152,7 +152,7 @@ class Snapshot:
     def _identity(self) -> tuple[int, int] | None:
         try:
             status = os.stat(self._directory)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return None
         return status.st_dev, status.st_ino
 

@@ -261,7 +261,7 @@ class _Connection:
                 self.socket = secured = tls.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
             try:
                 secured.do_handshake()
-            except (ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError):
+            except ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError:
                 raise
             except ssl.SSLError as error:
                 message = f"the TLS handshake failed ({error.reason}), probably because {handshake.WRONG_SECRET}"

@@ -9,13 +9,11 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError, describe
 
 RETRY_DELAY_S: Final = 5.0  # delay before retrying a source after a failure that the operator must fix
-
-T = TypeVar("T")
 
 
 class Source:
@@ -30,7 +28,7 @@ class Source:
         self._trouble: Trouble | None = None
         self._ask_from_s = 0.0  # calls that began before this time reuse the last failure
 
-    def obtain(self, ask: Callable[[], T], spare: T | None = None) -> T:
+    def obtain[T](self, ask: Callable[[], T], spare: T | None = None) -> T:
         """Call the function `ask` to obtain credentials, and return them.
 
         `spare` is an optional fallback, such as earlier credentials that are still valid. If it is given, it is

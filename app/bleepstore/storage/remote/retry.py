@@ -15,11 +15,9 @@ import random
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import NoReturn, Protocol, TypeVar
+from typing import NoReturn, Protocol
 
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable, SlowDown
-
-T = TypeVar("T")
 
 ATTEMPTS_MAX = 4
 FIRST_PAUSE_S = 0.1
@@ -145,7 +143,7 @@ class Calls:
         self.sleep = sleep
         self.monotonic = monotonic
 
-    def run(
+    def run[T](
         self,
         op: str,
         request: Callable[..., T],
@@ -164,7 +162,7 @@ class Calls:
             except Exception as error:
                 attempts.after(error)
 
-    def once(self, op: str, request: Callable[..., T], *args: object) -> T:
+    def once[T](self, op: str, request: Callable[..., T], *args: object) -> T:
         """Call `request(*args)` once, without retries, and record the outcome. Its exceptions are raised unchanged."""
         began_s = self.monotonic()
         outcome = "ok"

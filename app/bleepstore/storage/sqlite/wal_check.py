@@ -95,7 +95,7 @@ class WalGuard:
             with open(self._state, "rb") as file:
                 history, number = file.read(_STATE_MAX_BYTES).decode("ascii").split()
                 return history, int(number)
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return None
 
     def _write_state(self, position: Position | None) -> None:

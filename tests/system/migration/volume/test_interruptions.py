@@ -34,7 +34,7 @@ def written_bytes(server):
             with open(f"/proc/{pid}/io") as io, open(f"/proc/{pid}/task/{pid}/children") as children:
                 total += int(io.read().split("wchar:")[1].split()[0])
                 waiting += map(int, children.read().split())
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue
     return total
 

@@ -99,10 +99,10 @@ def read_all(server: RunningServer, prefix: str) -> None:
 @functools.cache
 def _python_for_others() -> str:
     """Return a Python interpreter of the same version as this one that any user can run."""
-    for path in (sys.executable, f"/usr/bin/python{sys.version_info.major}.{sys.version_info.minor}"):
+    for path in (sys.executable, os.path.realpath(sys.executable)):
         try:
             subprocess.run([path, "-c", ""], user=USER, check=True)
-        except (OSError, subprocess.CalledProcessError):
+        except OSError, subprocess.CalledProcessError:
             continue
         return path
     pytest.skip(

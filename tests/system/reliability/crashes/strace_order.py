@@ -74,7 +74,7 @@ def attach(strace: str, output: Path, pid: int) -> subprocess.Popen[bytes]:
 def is_attached(watching: subprocess.Popen[bytes], pids: Sequence[int]) -> bool:
     try:
         tasks = [task.read_text() for pid in pids for task in Path(f"/proc/{pid}/task").glob("*/status")]
-    except (FileNotFoundError, ProcessLookupError):  # a thread has just ended
+    except FileNotFoundError, ProcessLookupError:  # a thread has just ended
         return False
     return all(f"TracerPid:\t{watching.pid}\n" in status for status in tasks)
 

@@ -69,7 +69,7 @@ class LargeWriter(threading.Thread):
                 target, number = f"/{LARGE_BUCKET}/{number}", number + 1
                 try:
                     reply = caller.call("PUT", target, body)
-                except (NotSent, CutOff):
+                except NotSent, CutOff:
                     self.cut_off += 1
                     self.is_over.wait(RETRY_S)
                     continue

@@ -70,7 +70,7 @@ class Storm:
             while not self._is_over.is_set():
                 try:
                     self._change(caller, f"key-{dice.randrange(KEYS)}", dice)
-                except (NotSent, CutOff):
+                except NotSent, CutOff:
                     let_pass(5 * POLL_S)
 
     def _change(self, caller: Caller, key: str, dice: random.Random) -> None:

@@ -41,7 +41,7 @@ def test_the_replica_equals_the_source_after_kills_and_an_outage(
                 else:
                     body = dice.randbytes(300_000 if choice > 0.98 else dice.randrange(2_000))
                     acknowledged.append(s3.put_object(**at, Body=body)["VersionId"])
-            except (BotoCoreError, ClientError):
+            except BotoCoreError, ClientError:
                 let_pass(POLL_S)  # the server is down, or the key has no object
 
     def wait_for_changes(count: int) -> None:

@@ -19,7 +19,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
-from typing import TypeAlias
 
 PAGE_BYTES = 4_096
 SECTOR_BYTES = 512
@@ -104,7 +103,7 @@ class Folder:
         return names
 
 
-Node: TypeAlias = File | Folder
+type Node = File | Folder
 
 
 class Disk:

@@ -38,7 +38,7 @@ def test_each_commit_happens_once_while_the_database_is_killed(server: Database)
             try:
                 count()
             # A conflict means that the commit whose reply was lost was not applied.
-            except (MetadataUnavailable, Conflict):
+            except MetadataUnavailable, Conflict:
                 let_pass(0.001)
 
     thread = threading.Thread(target=count_on, daemon=True)

@@ -60,7 +60,7 @@ def test_each_commit_is_applied_exactly_once_despite_lost_replies(behind: tuple[
             entry = keyspace.get(S, b"n")
             assert int(entry.value if entry else 0) == done
             keyspace.commit(S, Batch({b"n": entry.token if entry else None}, {b"n": b"%d" % (done + 1)}))
-        except (Conflict, MetadataUnavailable):
+        except Conflict, MetadataUnavailable:
             continue  # the commit was not applied
         done += 1
     assert fault.met > COMMITS

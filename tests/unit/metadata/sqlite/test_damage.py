@@ -35,7 +35,7 @@ def is_noticed(store: SqliteStore, bodies: dict[str, bytes]) -> bool:
     failures = 0
     try:
         store.open()
-    except (apsw.Error, S3Error):
+    except apsw.Error, S3Error:
         return True
     for key, body in bodies.items():
         try:

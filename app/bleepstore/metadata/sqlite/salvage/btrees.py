@@ -102,7 +102,7 @@ class TreeReader:
             page = unverified if unverified[0] == _LEAF_TABLE else b""
         try:
             return self._parse(tree, page, HEADER_BYTES if number == 1 else 0)
-        except (ValueError, IndexError, struct.error):
+        except ValueError, IndexError, struct.error:
             return None
 
     def _parse(self, tree: Tree, page: bytes, start: int) -> _Node:

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from io import FileIO
-from typing import IO, Final, NamedTuple, TypeVar
+from typing import IO, Final, NamedTuple
 
 from bleepstore.config import ConfigError
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY, why_incomplete_volume
@@ -30,7 +30,6 @@ _XL_JSON: Final = "xl.json"  # what MinIO wrote instead of xl.meta until 2020
 _FORMAT_FIELDS: Final = {"version", "format", "id", "xl", "this", "sets", "distributionAlgo"}
 _ABSENT: Final = (errno.ENOENT, errno.ENOTDIR, errno.ENAMETOOLONG)
 
-T = TypeVar("T")
 Visit = Callable[[os.DirEntry[str]], None]
 Complain = Callable[[str, Obstacle], None]  # gets a path, and why it cannot be read
 
@@ -174,7 +173,7 @@ class Drives:
         return sorted(elected, key=lambda each: each.version.modified_ns, reverse=True)
 
 
-def read_file(path: str, read: Callable[[IO[bytes]], T]) -> T:
+def read_file[T](path: str, read: Callable[[IO[bytes]], T]) -> T:
     """Apply `read` to a regular file. Raises: Obstacle."""
     try:
         fd = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)

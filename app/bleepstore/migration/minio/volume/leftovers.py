@@ -124,7 +124,7 @@ def _files(folder: str, known: Collection[str] = (), depth: int = 0) -> Iterator
                     yield f"{entry.path}/"
                 else:
                     yield from _files(entry.path, (), depth + 1)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return
     except OSError:
         yield f"{folder}/"

@@ -103,7 +103,7 @@ class Root:
             for key in keys:
                 try:  # `suppress` would cost as much as the call
                     sizes[key] = os.lstat(key.encode(), dir_fd=fd).st_size
-                except (OSError, ValueError):
+                except OSError, ValueError:
                     pass
         finally:
             os.close(fd)

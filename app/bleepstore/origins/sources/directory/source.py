@@ -9,7 +9,7 @@ from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from threading import Event
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore import runtime
 from bleepstore.config import Config
@@ -27,8 +27,6 @@ from bleepstore.origins.sources.directory.walk import FORBIDDEN, entry_of, walk
 from bleepstore.runtime.back_off import retry
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.base import CHUNK_MAX_BYTES
-
-T = TypeVar("T")
 
 READ_THREADS: Final = 16
 PAGE_ENTRIES: Final = 2_000
@@ -51,7 +49,7 @@ class DirectorySource(Source):
         self._measurers = runtime.Threads(SIZE_THREADS, runtime.QUEUE_WAIT_MAX_S)
         self._overdue: Event | None = None  # set when the last timed-out `sizes_of` finally returns
 
-    def pages(self) -> Generator[Sequence[Entry], None, None]:
+    def pages(self) -> Generator[Sequence[Entry]]:
         steps = walk(self._root, exclusions(self.settings.exclude))
         try:
             while page := self._lister.offload(self._next_page, steps):
@@ -125,10 +123,10 @@ class DirectorySource(Source):
             if length <= AT_ONCE_BYTES:
                 return read_short(fd, token, start, length)
             return FileReader(fd, token, start, length, is_local=True)
-        except (ObjectChanged, OSError):
+        except ObjectChanged, OSError:
             return None  # the blocking read finds the cause
 
-    def _in_thread(self, key: str, function: Callable[[str], T]) -> T | None:
+    def _in_thread[T](self, key: str, function: Callable[[str], T]) -> T | None:
         """Return the function's result, or None if there is no such file. Raises: Unreadable, OriginUnavailable."""
         call = partial(self._readers.offload, function, key)
         try:

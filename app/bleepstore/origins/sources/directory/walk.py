@@ -35,7 +35,7 @@ def entry_of(key: str, status: os.stat_result) -> Entry:
     return Entry(key, obstacle="it is a symbolic link" if stat.S_ISLNK(status.st_mode) else "it is not a regular file")
 
 
-def walk(root: Root, excluded: Exclusions) -> Generator[Entry | None, None, None]:
+def walk(root: Root, excluded: Exclusions) -> Generator[Entry | None]:
     """Yield the entries, and None for each folder, so that every step is short. Raises: OSError, OriginUnavailable."""
     fd = root.open(checks_again=True)
     try:

@@ -11,9 +11,8 @@ from bleepstore.core import lookup
 from bleepstore.core.objects import versions
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import is_version_id
-from bleepstore.domain.types import ListQuery, Page, VersionQuery
+from bleepstore.domain.types import Listed, ListQuery, Page, VersionQuery
 from bleepstore.s3 import listed_metadata, xml
-from bleepstore.s3.listed_metadata import Entry
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import decode_token, encode_token, encodes_urls, limit_parameter
@@ -128,7 +127,7 @@ def _has_extras(request: S3Request) -> bool:
     return _asks_for_restores(request) or _asks_for_metadata(request)
 
 
-def _with_extras(request: S3Request, page: Page[Entry]) -> tuple[Page[Entry], list[str]]:
+def _with_extras[Entry: Listed](request: S3Request, page: Page[Entry]) -> tuple[Page[Entry], list[str]]:
     """Return the page, which may be shortened, and the optional elements of each entry if any were requested."""
     page, extras = listed_metadata.describe(request, page) if _asks_for_metadata(request) else (page, [])
     if _asks_for_restores(request):

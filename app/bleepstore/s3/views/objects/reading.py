@@ -64,7 +64,7 @@ def _download(request: S3Request, version: Version, *, may_be_stale: bool) -> S3
     assert found is not None
     try:
         response, start = _select(request, version)
-    except (NotModified, PreconditionFailed, InvalidRange):
+    except NotModified, PreconditionFailed, InvalidRange:
         if may_be_stale:  # no request is rejected because of an origin's former size or ETag
             lookup.require_fresh(request.store, found.bucket, version)
         raise

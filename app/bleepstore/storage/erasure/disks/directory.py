@@ -68,7 +68,7 @@ def read_small(path: str) -> bytes | None:
     """Return the first DOCUMENT_MAX_BYTES of a file, or None if it does not exist. Raises: OSError."""
     try:
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     try:
         return os.read(fd, DOCUMENT_MAX_BYTES)

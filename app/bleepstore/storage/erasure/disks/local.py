@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
@@ -42,8 +42,6 @@ from bleepstore.storage.erasure.layout import SETS, Layout, NewerLayout, Unreada
 from bleepstore.storage.local import files
 from bleepstore.storage.local.temp_dir import remove_dead
 from bleepstore.util.syscalls import open_cached, stamp_cached
-
-R = TypeVar("R")
 
 HUNG_S: Final = 10.0  # a disk on which a call has taken this long counts as hung
 SETTLED_S: Final = 2.0  # longer than a step of any file system's timestamps
@@ -280,13 +278,13 @@ class LocalDisk(Disk):
 
     # -- files ---------------------------------------------------------------------------------------------------
 
-    def _if_cached(self, ref: BlobRef, code: Code, read: Callable[[int], R]) -> R | None:
+    def _if_cached[R](self, ref: BlobRef, code: Code, read: Callable[[int], R]) -> R | None:
         fd = open_cached(self._files.fragment_path(ref, code))
         if fd is None:
             return None
         try:
             return read(fd)
-        except (OSError, FragmentDamaged, DiskUnavailable):
+        except OSError, FragmentDamaged, DiskUnavailable:
             return None
         finally:
             os.close(fd)

@@ -62,7 +62,7 @@ class DiskFiles(LocalDirectories):
                     return False
                 self._durable.clear()
                 self._verified = found
-        except (FileNotFoundError, NotADirectoryError, PoolRefused):
+        except FileNotFoundError, NotADirectoryError, PoolRefused:
             return False
         return True
 
@@ -98,7 +98,7 @@ class DiskFiles(LocalDirectories):
         self._calls[token] = self._monotonic()
         try:
             yield
-        except (OSError, ServiceUnavailable):
+        except OSError, ServiceUnavailable:
             with self.errors(is_write=is_write):  # entered only now, because that costs as much as a system call
                 raise
         finally:
