@@ -6,7 +6,6 @@ Exit codes: 0 for success, 1 if the command failed or found problems, 2 for a us
 from __future__ import annotations
 
 import argparse
-import gc
 import os
 import sys
 from collections.abc import Sequence
@@ -18,13 +17,12 @@ from bleepstore.config import ConfigError
 from bleepstore.domain.errors import S3Error
 from bleepstore.minio.launch import CommandLaunch, Launch
 from bleepstore.observe.terminal import notify
+from bleepstore.util import lean_modules
 from bleepstore.util.file_modes import with_user_advice
 from bleepstore.util.lazy_import import import_later
 
-# argparse imports shutil, which loads these two libraries only to learn that they exist.
-DEFERRED_SHUTIL_IMPORTS = ("bz2", "lzma")
-# The garbage collector's threshold. A start creates little garbage, and the default would examine each object thrice.
-YOUNG_OBJECTS_AT_START = 10_000
+# shutil and hmac load the first four libraries only to learn that they exist. Only tags and annotations need the last.
+DEFERRED_IMPORTS = ("bz2", "lzma", "compression.zstd", "_hmac", "unicodedata")
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -40,11 +38,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _main(arguments: list[str]) -> int:
     if arguments[:1] in (["serve"], ["server"]):
-        for name in DEFERRED_SHUTIL_IMPORTS:
+        for name in DEFERRED_IMPORTS:
             import_later(name)
         # argparse looks for translations of its messages, which loads `locale` and its tables of 0.5 MB.
         vars(argparse).update(_=str)
-    gc.set_threshold(YOUNG_OBJECTS_AT_START)
+        lean_modules.enable()
     if arguments[:1] == ["gateway"]:
         from bleepstore.minio.gateway import advice
 
