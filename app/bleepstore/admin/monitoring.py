@@ -65,6 +65,7 @@ def get_status() -> dict[str, Any]:
         "integrity": from_metadata(_integrity),
         "failing_origins": sum(each.is_failing for each in origins.attached()) if has_metadata else None,
         "tier_problems": from_metadata(_tier_problems) if config.storage.backend == "tiered" else None,
+        "read_only": from_metadata(lambda: call().store.mode.refusal(Effect.CHANGE) or None),
         "is_restore_unconfirmed": from_metadata(lambda: bool(call().store.mode.refusal(Effect.SEND))),
         "backup": from_metadata(_backup) if config.makes_backups else None,
         "safety_copies": from_metadata(_safety_copies, OSError) if config.makes_safety_copies else None,

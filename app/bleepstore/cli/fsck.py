@@ -18,7 +18,7 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.core.encryption.key_checks import count_missing
 from bleepstore.core.maintenance.fsck import Finding, FsckReport, fsck
 from bleepstore.core.maintenance.lost_and_found import AdoptionReport, adopt_orphans
-from bleepstore.core.mode import SALVAGED, Effect
+from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.sqlite.damaged_log import require_intact
@@ -136,8 +136,7 @@ def _renew_checksums(config: Config) -> bool:
 
 def _adopt(config: Config, store: Store) -> _Adoption:
     """Turn orphans (blobs that have no metadata) into objects. Raises: S3Error."""
-    if store.mode.why(SALVAGED):
-        store.mode.admit(Effect.CHANGE)
+    store.mode.admit(Effect.CHANGE)
     # Only the main backend can be a pool of disks.
     missing = _missing_disks(config, store) if config.storage.uses_pool and store.ownership.why_suspended(MAIN) else []
     return _Adoption(adopt_orphans(store, root(config).id, Progress(), resumes_deletes=not missing), missing)

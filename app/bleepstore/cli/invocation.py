@@ -69,7 +69,7 @@ class Commands:
         return self._words is None or name in self._words
 
     def group(self, name: str, text: str, description: str | None = None) -> Commands:
-        parser = self.add_parser(name, text, description=description)
+        parser = self.add_parser(name, text, description=description or text)
         return Commands(parser, f"{self._path} {name}", self._words)
 
     def _settings_parser(self, explained: Collection[str]) -> ArgumentParser:

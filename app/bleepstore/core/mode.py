@@ -25,8 +25,8 @@ class Effect(enum.IntFlag):
     WRITE = READ | CHANGE  # a caller's change
 
 
-class ContentsUnknown(ServiceUnavailable):
-    """The store looks empty, but its cold tier may hold its contents."""
+class Restricted(ServiceUnavailable):
+    """A state of the store refuses the work. Unlike an outage, it does not end by itself within seconds."""
 
 
 class Retired(Exception):
@@ -40,7 +40,7 @@ class State(NamedTuple):
     refuses: Effect
     reason: str
     remedy: str = ""
-    error: type[S3Error] = ServiceUnavailable
+    error: type[S3Error] = Restricted
 
     @property
     def message(self) -> str:
@@ -52,14 +52,12 @@ UNREAD: Final = State(
     Effect.READ,
     "This store is new, and has not yet read its cold tier, which may hold an earlier store.",
     "It serves nothing until the service answers. See `bleepstore tier status`.",
-    ContentsUnknown,
 )
 AWAITS_REBUILD: Final = State(
     "awaiting a rebuild",
     Effect.READ,
     "This store is empty and read-only, because its cold tier holds another store.",
     "It waits for `bleepstore tier rebuild`. See `bleepstore tier status`.",
-    ContentsUnknown,
 )
 READ_ONLY: Final = State("read-only", Effect.CHANGE, "This server is read-only, because server.read_only is set.")
 SALVAGED: Final = State(

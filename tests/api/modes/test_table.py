@@ -26,6 +26,7 @@ from tests import ROOT
 from tests.api.admin.api import operations
 from tests.api.modes import forced_states
 from tests.api.s3 import raw
+from tests.support.commands import administered, command
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 
@@ -124,7 +125,7 @@ def test_a_state_refuses_exactly_the_routes_that_the_manual_says(site: SimpleNam
         place = getattr(site, route.place)
         reply = raw.request(place, route.method, route.target, headers=route.headers)
         says_so = route.method == "HEAD" or any(each.reason[:40].encode() in reply.body for each in states)
-        is_mc = route.place == "minio" and len(states) > 1
+        is_mc = route.place == "minio" and state is not mode.RESTORED
         is_refused = says_so and reply.status == (409 if is_mc else 400 if state is mode.RESTORED else 503)
         if is_refused != bool(route.kinds & refused_by(state)):
             wrong.append(f"{route.method} {route.target}: {reply.status} {reply.body[:200]!r}")
@@ -137,3 +138,10 @@ def test_the_table_covers_every_api() -> None:
     names = {route.name for route in routes()}
     assert {"PutObject", "CreateJob", "TagResource", "CreateUser", "MinioAddUser", "ApplyState"} <= names
     assert names >= QUERIES_BY_POST
+
+
+@pytest.mark.full
+def test_commands_show_and_obey_a_read_only_store(start_server) -> None:
+    server = start_server(environ=administered(BLEEPSTORE_SERVER_READ_ONLY="true"))
+    assert mode.READ_ONLY.reason in command(server, "admin", "status")[0]
+    assert mode.READ_ONLY.reason in command(server, "fsck", "--adopt", status=1)[1]

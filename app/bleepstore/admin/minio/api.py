@@ -19,7 +19,7 @@ from typing import Final
 
 from bleepstore.admin.minio.call import Call, MinioError, NoSuchOperation, absent
 from bleepstore.admin.minio.operations import OPERATIONS, advice, name_of
-from bleepstore.core.mode import ContentsUnknown, Effect
+from bleepstore.core.mode import Effect, Restricted
 from bleepstore.domain.errors import AccessDenied, MethodNotAllowed, S3Error
 from bleepstore.domain.identity_errors import MalformedPolicyDocument, NoSuchEntity
 from bleepstore.domain.names import HOST_ID, shown
@@ -40,6 +40,8 @@ def route(incoming: Incoming) -> Routed:
 
 def rejection(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:
     """Render an error in the JSON format that MinIO's clients expect."""
+    if isinstance(error, Restricted):  # mc would retry a 503 for minutes, without showing the message
+        error = MinioError("XMinioAdminConflict", 409, error.message)
     document = {
         "Code": error.code,
         "Message": error.message,
@@ -69,11 +71,7 @@ def _dispatch(request: S3Request) -> S3Response:
     call.permissions.require(*operation.actions)
     if request.method != operation.method:
         raise MethodNotAllowed(headers=(("Allow", operation.method),))
-    try:
-        request.store.mode.admit(operation.effect, tolerates_outage=True)  # the view reports an outage, with 503
-    except ContentsUnknown as error:
-        # mc would retry a 503 for minutes, without showing the message.
-        raise MinioError("XMinioAdminConflict", 409, error.message) from None
+    request.store.mode.admit(operation.effect, tolerates_outage=True)  # the view reports an outage, with 503
     try:
         if operation.effect & Effect.CHANGE:
             return call_writing(request, lambda _: operation.view(call))

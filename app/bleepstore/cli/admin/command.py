@@ -122,6 +122,8 @@ def _status(client: AdminClient, options: Options) -> None:
         general["damaged"] = f"{integrity['damaged']}{advice}"
     if damaged := [name for name, part in found["parts"].items() if DAMAGED in (part.get("detail") or "")]:
         general["database"] = f"damaged ({', '.join(damaged)}; see docs/operate/integrity.md)"
+    if reason := found.get("read_only"):
+        general["read-only"] = reason
     if found.get("is_restore_unconfirmed"):
         general["restore"] = "unconfirmed (replication, events and backups wait for `bleepstore confirm-restore`)"
     if backup := found.get("backup"):
