@@ -7,8 +7,10 @@ SHELL := /bin/sh
 
 VENV := .venv
 BIN := $(VENV)/bin
+INTERPRETER := $(VENV)/.python3.14
+IS_NEW_ENOUGH := -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null
 FIND_PYTHON := for name in python$$(cat .python-version) python3 python3.15; do \
-	if "$$name" -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null; then echo "$$name"; exit; fi; done
+	if "$$name" $(IS_NEW_ENOUGH); then echo "$$name"; exit; fi; done
 PYTHON ?= $(shell $(FIND_PYTHON))
 UV ?= $(shell uv --version >/dev/null 2>&1 && echo uv)
 
@@ -183,43 +185,47 @@ clean: ## Remove the environment, caches and build output, but keep ./data
 
 # -- The environment ---------------------------------------------------------------------------------------------------
 
-$(VENV)/bin/python:
+# An environment whose Python is too old is replaced.
+$(INTERPRETER):
 	@if [ -z "$(PYTHON)" ]; then echo "Python 3.14 or newer is needed: make $(MAKECMDGOALS) PYTHON=/path/to/python3" >&2; exit 1; fi
-	@if [ -n "$(UV)" ]; then $(UV) venv --quiet --allow-existing --seed --python "$(PYTHON)" $(VENV); else "$(PYTHON)" -m venv $(VENV); fi
+	@if [ -f $(VENV)/pyvenv.cfg ] && ! $(BIN)/python $(IS_NEW_ENOUGH); then rm -rf $(VENV); fi
+	@if [ -x $(BIN)/python ]; then :; \
+	elif [ -n "$(UV)" ]; then $(UV) venv --quiet --allow-existing --seed --python "$(PYTHON)" $(VENV); else "$(PYTHON)" -m venv $(VENV); fi
+	@touch $@
 
-$(VENV)/.run: requirements/base.lock | $(VENV)/bin/python
+$(VENV)/.run: requirements/base.lock $(INTERPRETER)
 	@echo "Installing what the server needs …"
 	$(call install,requirements/base.lock)
 	@touch $@
 
-$(VENV)/.standard: requirements/run.lock | $(VENV)/bin/python
+$(VENV)/.standard: requirements/run.lock $(INTERPRETER)
 	@echo "Installing the server and its usual extras. With MINIMAL=1, make leaves the extras out …"
 	$(call install,requirements/run.lock)
 	@touch $(VENV)/.run $@
 
 # The bleepstore command, as an editable install of this checkout. Add extras with `.venv/bin/pip install -e '.[gcp]'`.
-$(BIN)/bleepstore: pyproject.toml app/bleepstore/version.py | $(VENV)/$(if $(MINIMAL),.run,.standard)
+$(BIN)/bleepstore: pyproject.toml app/bleepstore/version.py $(INTERPRETER) | $(VENV)/$(if $(MINIMAL),.run,.standard)
 	@if [ -n "$(UV)" ]; then $(UV) pip install --quiet --python $(BIN)/python --no-deps --editable .; \
 	else $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --editable .; fi
 	@touch $@
 
 # All lock files agree on versions, so each set of packages also marks the sets that it includes as installed.
-$(VENV)/.test: requirements/test.lock | $(VENV)/bin/python
+$(VENV)/.test: requirements/test.lock $(INTERPRETER)
 	@echo "Installing what make test needs …"
 	$(call install,requirements/test.lock)
 	@touch $(VENV)/.run $@
 
-$(VENV)/.docs: requirements/docs.lock | $(VENV)/bin/python
+$(VENV)/.docs: requirements/docs.lock $(INTERPRETER)
 	@echo "Installing what make docs needs …"
 	$(call install,requirements/docs.lock)
 	@touch $(VENV)/.run $@
 
-$(VENV)/.dist: requirements/dist.lock | $(VENV)/bin/python
+$(VENV)/.dist: requirements/dist.lock $(INTERPRETER)
 	@echo "Installing what make dist needs …"
 	$(call install,requirements/dist.lock)
 	@touch $(VENV)/.run $(VENV)/.docs $@
 
-$(VENV)/.dev: requirements/dev.lock | $(VENV)/bin/python
+$(VENV)/.dev: requirements/dev.lock $(INTERPRETER)
 	@echo "Installing what development needs …"
 	$(call install,requirements/dev.lock)
 	@touch $(VENV)/.run $(VENV)/.standard $(VENV)/.test $(VENV)/.docs $(VENV)/.dist $@

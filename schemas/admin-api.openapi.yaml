@@ -5,7 +5,7 @@ openapi: 3.1.0
 info:
   title: BleepStore Administration API
   summary: Users, groups, policies, access keys, buckets, and the state of the server.
-  version: 0.31.0
+  version: 0.32.0
   license: {name: MIT, identifier: MIT}
   description: |
     The server offers this API only at the address in `server.admin_bind`.
@@ -1473,6 +1473,7 @@ components:
         background: {type: [object, 'null'], description: "The state of each background task (sweep, lifecycle). Null if metrics are disabled.", additionalProperties: {$ref: '#/components/schemas/Task'}}
         failing_origins: {type: [integer, 'null'], minimum: 0, description: 'Attached buckets with a scan error, a copy error or unreadable objects.'}
         tier_problems: {type: [array, 'null'], items: {type: string}, description: 'The kinds of problems that `bleepstore tier status` reports. Null without the tiered backend, or if the metadata cannot be read.'}
+        read_only: {type: [string, 'null'], description: 'Why the store refuses changes. Null if it accepts them, or if the metadata cannot be read.'}
         is_restore_unconfirmed: {type: [boolean, 'null'], description: 'Whether replication, events and scheduled backups wait for `bleepstore confirm-restore`. Null if the metadata cannot be read.'}
         backup:
           type: [object, 'null']

@@ -22,7 +22,7 @@ install() {
     bun) npm_packages $APPLICATIONS/bun .tools/bun ;;
     clickhouse) python_packages clickhouse chdb-core==26.12.0 ;;
     ext4) debian mkfs.ext4 e2fsprogs ;;
-    fake-gcs-server) go_program fake-gcs-server '' go install github.com/fsouza/fake-gcs-server@v1.55.1 ;;
+    fake-gcs-server) go_program fake-gcs-server '' go install github.com/fsouza/fake-gcs-server@v1.56.1 ;;
     garage) conda garage garage=2.2.0 ;;
     grpcurl) conda grpcurl grpcurl=1.9.3 ;;
     hadoop | java-sdk | minio-java) debian javac default-jdk-headless; java_libraries "$1" "$APPLICATIONS/$1" ;;
@@ -41,7 +41,7 @@ install() {
     pgbackrest) pgbackrest_with_postgres ;;
     postgres) postgres postgres 17.10 ;;
     prometheus) unpacked prometheus usr/bin/prometheus ;; # with promtool
-    pythons) conda python3.14 python=3.14 python-gil; conda python3.15 python=3.15 python-gil ;;
+    pythons) conda python3.14 'python=3.14.*=*_cp314' pip; conda python3.15 'python=3.15.*=*_cp315' pip ;;
     rabbitmq) conda rabbitmq rabbitmq-server=4.2.5 ;;
     rclone) conda rclone rclone=1.73.3 ;;
     redis) redis ;;
@@ -159,7 +159,7 @@ java_libraries() {
   if is_current "$1" "$source"; then return; fi
   debian mvn maven
   mvn --quiet --batch-mode --file "$2/pom.xml" -DoutputDirectory="$PWD/.tools/$1/libs" \
-    org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+    org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
   installed "$1" "$source"
 }
 

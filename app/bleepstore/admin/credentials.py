@@ -13,8 +13,9 @@ from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.core.identities import users
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.mode import Effect
-from bleepstore.domain.identities import ROOT, AccessKey, User
+from bleepstore.domain.identities import AccessKey, User
 from bleepstore.domain.identity_errors import UnmodifiableEntity, ValidationError
+from bleepstore.domain.principals import ROOT
 
 bp = flask.Blueprint("credentials", __name__, url_prefix="/credentials")
 

@@ -17,18 +17,10 @@ from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.core.identities.condition_keys import POLICY_KEY, arn_of_policy, keys_of
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.errors import AccessDenied
-from bleepstore.domain.identities import (
-    ARN_PREFIX,
-    ROOT,
-    Actor,
-    Group,
-    IdentityRecord,
-    ManagedPolicy,
-    PolicyTarget,
-    User,
-)
+from bleepstore.domain.identities import ARN_PREFIX, Actor, Group, IdentityRecord, ManagedPolicy, PolicyTarget, User
 from bleepstore.domain.identity_errors import SessionMayNotCallIam
 from bleepstore.domain.names import shown
+from bleepstore.domain.principals import ROOT
 from bleepstore.s3.access import policy_context
 from bleepstore.s3.request import S3Request
 

@@ -15,8 +15,9 @@ from bleepstore.admin.permissions import ATTACHES, find_identity
 from bleepstore.core.identities import attachments, minio_users, users
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.mode import Effect
-from bleepstore.domain.identities import ROOT, Group, User
+from bleepstore.domain.identities import Group, User
 from bleepstore.domain.identity_errors import NoSuchEntity
+from bleepstore.domain.principals import ROOT
 
 bp = flask.Blueprint("users", __name__, url_prefix="/users")
 

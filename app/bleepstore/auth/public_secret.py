@@ -14,9 +14,8 @@ from bleepstore.config import Config
 from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY
 from bleepstore.config.values.addresses import domains_in
 from bleepstore.domain.errors import AccessDenied
-from bleepstore.domain.identities import ROOT, SESSION_KEY_PREFIX
 from bleepstore.domain.names import shown
-from bleepstore.domain.principals import Principal
+from bleepstore.domain.principals import ROOT, SESSION_KEY_PREFIX, Principal
 
 _FORWARDING: Final = frozenset(
     {

@@ -11,7 +11,6 @@ from typing import Final
 from bleepstore.config import Config
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
-from bleepstore.domain.identities import AccessKey
 from bleepstore.metadata import properties
 from bleepstore.util import durable_files
 
@@ -53,6 +52,8 @@ def read_spare(path: str) -> bytes:
 
 def _first_lost_key(store: Store) -> str:
     """Return the name of an access key whose secret is unreadable since the identity key was reset, or ""."""
+    from bleepstore.domain.identities import AccessKey
+
     identities = store.identities()
     keys = () if all(identities.key.open_retired()) else identities.all(AccessKey)
     return next((key.name for key in keys if not identities.key.can_unseal(key.sealed, key.name)), "")

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from bleepstore.config import Config
 from bleepstore.observe import logging
-from bleepstore.observe.audit import audit_log
 from bleepstore.observe.logging import FinishedRequest, RequestLog
 from bleepstore.observe.metrics.registry import Metrics
 
@@ -19,6 +18,8 @@ def request_recorder(config: Config, traces: Traces | None, metrics: Metrics | N
     count_broken = (lambda _: None) if metrics is None else metrics.response_broken
     record = logging.request_log(config.server.log_level, config.server.log_format, count_broken=count_broken)
     if config.observability.audit_file:
+        from bleepstore.observe.audit import audit_log
+
         record = _both(record, audit_log(config.observability.audit_file))
     return record if traces is None else _both(record, traces.record)
 

@@ -36,7 +36,6 @@ from bleepstore.domain.openid import OpenId
 from bleepstore.domain.principals import Principal
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.observe.identity_log import identity_log
 from bleepstore.observe.metrics.registry import Metrics, NoMetrics
 from bleepstore.storage.base import MAIN, ObjectStorage
 from bleepstore.storage.guard import GuardedBackend
@@ -193,6 +192,7 @@ def _identities(
     def identities() -> Identities:
         from bleepstore.core.identities.directory import Identities
         from bleepstore.core.identities.sealing_key import IdentityKey
+        from bleepstore.observe.identity_log import identity_log
 
         auth = config.auth
         text, spare = auth.identity_key or auth.secret_key, b""

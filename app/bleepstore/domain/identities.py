@@ -14,10 +14,9 @@ from dataclasses import dataclass, field, fields, replace
 from typing import Any, ClassVar, NamedTuple, Self
 
 from bleepstore.domain.names import ACCOUNT_ID
-from bleepstore.domain.principals import Origin, PolicyLimits, Principal
+from bleepstore.domain.principals import ROOT, Origin, PolicyLimits, Principal
 from bleepstore.domain.types import Tags
 
-ROOT = "root"  # the account's root user, who owns the access key in the server's configuration
 ALL_OPENID = "openid:all"  # stands for all users of identity providers in a revocation; no user can have this name
 ALL_OPENID_ID = "openid"  # the name of their `UserSessions` record
 ARN_PREFIX = f"arn:aws:iam::{ACCOUNT_ID}:"
@@ -279,7 +278,6 @@ class Provider(IdentityRecord):
 
 
 _ID_PREFIXES = {Kind.USER: "AIDA", Kind.GROUP: "AGPA", Kind.ROLE: "AROA", Kind.POLICY: "ANPA", Kind.KEY: "AKIA"}
-SESSION_KEY_PREFIX = "ASIA"
 
 
 def new_id(kind: Kind) -> str:

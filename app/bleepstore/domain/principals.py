@@ -8,6 +8,9 @@ from typing import Any, NamedTuple, Protocol
 
 from bleepstore.util.frozen import frozen_dataclass
 
+ROOT = "root"  # the account's root user, who owns the access key in the server's configuration
+SESSION_KEY_PREFIX = "ASIA"  # of the access key of temporary credentials
+
 # Restrictions on a credential. Each is a set of policies, given as JSON or as names of managed policies. An action is
 # permitted only if every set allows it.
 PolicyLimits = tuple[tuple[str, ...], ...]

@@ -11,11 +11,10 @@ from bleepstore.auth.authz.fingerprints import fingerprint
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.core.encryption import selection as encryption
 from bleepstore.domain.errors import AccessDenied
-from bleepstore.domain.identities import ROOT
 from bleepstore.domain.policy import private
 from bleepstore.domain.policy.model import PatternSet
 from bleepstore.domain.policy.parser import ARN_PREFIX
-from bleepstore.domain.principals import Principal
+from bleepstore.domain.principals import ROOT, Principal
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.s3.access import stored_headers
 from bleepstore.s3.access.authorize import PolicyContext, authorise

@@ -12,12 +12,12 @@ from itertools import chain, count
 from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import Identities, tag_values
-from bleepstore.domain.identities import ARN_PREFIX, ROOT, Group, Role, User
+from bleepstore.domain.identities import ARN_PREFIX, Group, Role, User
 from bleepstore.domain.identity_errors import InvalidInput, NoSuchEntity
 from bleepstore.domain.names import shown
 from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.policy.model import Policy, Verdict
-from bleepstore.domain.principals import Principal
+from bleepstore.domain.principals import ROOT, Principal
 from bleepstore.domain.xml_text import element
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call

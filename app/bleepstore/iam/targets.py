@@ -14,9 +14,10 @@ from bleepstore.core.identities.condition_keys import BOUNDARY_KEY, keys_of
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.policies import policy_by_arn
 from bleepstore.domain.errors import AccessDenied
-from bleepstore.domain.identities import ARN_PREFIX, ROOT, Group, IdentityRecord, ManagedPolicy, Provider, Role, User
+from bleepstore.domain.identities import ARN_PREFIX, Group, IdentityRecord, ManagedPolicy, Provider, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity, UnmodifiableEntity, ValidationError
 from bleepstore.domain.names import ACCOUNT_ID, shown
+from bleepstore.domain.principals import ROOT
 from bleepstore.domain.types import Tags
 from bleepstore.iam.call import NO_KEYS, Call, Keys
 

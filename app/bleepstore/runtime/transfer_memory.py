@@ -45,7 +45,7 @@ class Budget:
         """Call this before the fork. A reload keeps the table, so the transfers of old workers still count."""
         self.limit_bytes, self._on_refusal = limit_bytes, on_refusal
         if self._file is None:
-            file = syscalls.anonymous_file("transfers")
+            file = syscalls.anonymous_file("transfers", is_small=True)
             file.truncate(8 * SLOTS_MAX)
             self._file, self._slots = file, memoryview(mmap.mmap(file.fileno(), 8 * SLOTS_MAX)).cast("q")
             self._forget_slot()

@@ -31,7 +31,6 @@ from bleepstore.core.import_state import require_finished
 from bleepstore.core.ownership.check import PlaceForeign
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
-from bleepstore.domain.identities import replacement_warning
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.observe.terminal import notify
 from bleepstore.runtime.data_lock import DataLock, DataLocked
@@ -227,6 +226,7 @@ def recover(config: Config, server_id: str, master_pid: int) -> int:
 
 def _warn_of_replaced_policies(store: Store) -> None:
     from bleepstore.core.identities.policies import replaced_built_ins
+    from bleepstore.domain.identities import replacement_warning
 
     for name in replaced_built_ins(store.identities()):
         notify(replacement_warning(name))

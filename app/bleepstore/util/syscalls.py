@@ -165,12 +165,15 @@ def advise_sequential(fd: int) -> None:
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_SEQUENTIAL)
 
 
-def anonymous_file(label: str) -> IO[bytes]:
-    """Return an empty file without a name, in memory if possible. The caller closes it."""
+def anonymous_file(label: str, *, is_small: bool = False) -> IO[bytes]:
+    """Return an empty file without a name, in memory if possible. The caller closes it.
+
+    A file that `is_small` fits into /dev/shm, and so is not worth the memory of ctypes.
+    """
     if hasattr(os, "memfd_create"):
         with suppress(OSError):
             return open(os.memfd_create(label), "w+b")
-    elif (call := _libc("memfd_create")) and (fd := call(label.encode(), _MFD_CLOEXEC)) >= 0:
+    elif not is_small and (call := _libc("memfd_create")) and (fd := call(label.encode(), _MFD_CLOEXEC)) >= 0:
         return open(fd, "w+b")
     from tempfile import TemporaryFile
 

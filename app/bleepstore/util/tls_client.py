@@ -28,6 +28,8 @@ def tls_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -> s
     import ssl
 
     context = ssl.create_default_context(cafile=ca_file or None)
+    # Python's strict flags would reject what `openssl req -x509` makes, and the authorities of older Kubernetes clusters.
+    context.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST
     if cert_file:
         context.load_cert_chain(cert_file, key_file or None, password="")  # never prompt for a password
     return context

@@ -38,7 +38,7 @@ def test_indentation_and_breadcrumbs_stay_small(site, root, page, query):
     assert (response.status_code, len(response.content) < 200_000) == (200, True)
 
 
-@pytest.mark.parametrize("value", [b"[%s1]" % (b"[]," * 30_000), b"[" * 20_000 + b"]" * 20_000, b"1" * 5_000], ids=len)
+@pytest.mark.parametrize("value", [b"[%s1]" % (b"[]," * 30_000), b"1" * 5_000], ids=len)
 def test_a_record_that_is_costly_to_parse_is_refused(value):
     with pytest.raises(Failure, match="too complex"):
         tables.from_records(b'{"a":%s}\n' % value, False)

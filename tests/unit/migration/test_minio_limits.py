@@ -135,7 +135,7 @@ def export(text, compression=zipfile.ZIP_DEFLATED):
 
 EXPORTS = {
     "512 MiB of memory": lambda: export(b"[" + b"[]," * 3_000_000 + b"[]]"),
-    "recursion": lambda: export(b"[" * 100_000),
+    "Stack overflow": lambda: export(b"[" * 1_000_000),
     "a compression": lambda: export(b"{}", zipfile.ZIP_BZIP2),
     "decompressing": lambda: export(b"{}").replace(b"policies.json\xab", b"policies.json\xff"),
 }

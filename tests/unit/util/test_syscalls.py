@@ -79,3 +79,16 @@ def test_sqlite_would_flush_the_drive_on_macos(monkeypatch, tmp_path):
         storage.open()
         settings = {(Path(each.filename).name, each.pragma("fullfsync")) for each in opened if each}
     assert settings == {("metadata.db", 1), ("blobs.db", 1)}
+
+
+def test_a_python_without_rwf_nowait_reads_from_the_page_cache_through_the_c_library(monkeypatch, tmp_path):
+    monkeypatch.delattr(os, "RWF_NOWAIT", raising=False)
+    read_cached = runpy.run_path(syscalls.__file__)["read_cached"]
+    (path := tmp_path / "file").write_bytes(b"0123456789")
+    first, second = bytearray(3), bytearray(9)
+    with path.open("rb") as file:
+        assert read_cached(file.fileno(), (first, bytearray(), memoryview(second)[2:]), 1) == 9
+    assert (first, second) == (b"123", b"\0\0" + b"456789\0")
+    with pytest.raises(OSError, match=os.strerror(errno.EBADF)) as caught:
+        read_cached(-1, (first,), 0)
+    first.extend(caught.typename.encode())  # the traceback does not pin the buffer

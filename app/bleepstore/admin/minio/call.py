@@ -14,7 +14,8 @@ from bleepstore.auth import minio_messages
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.errors import InvalidAccessKeyId, S3Error
-from bleepstore.domain.identities import ROOT, Actor
+from bleepstore.domain.identities import Actor
+from bleepstore.domain.principals import ROOT
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.util.text_files import decoded

@@ -24,8 +24,9 @@ from bleepstore.admin.minio.call import (
 from bleepstore.admin.minio.policies import to_identity_policy
 from bleepstore.core.identities import users
 from bleepstore.domain.dates import iso_date
-from bleepstore.domain.identities import ROOT, AccessKey, User
+from bleepstore.domain.identities import AccessKey, User
 from bleepstore.domain.identity_errors import NoSuchEntity
+from bleepstore.domain.principals import ROOT
 from bleepstore.s3.request import S3Response
 
 # The expiry date reported for a key that never expires; `mc` fails without a date.

@@ -24,7 +24,7 @@ from bleepstore.core.encryption.selection import configuration as own_encryption
 from bleepstore.core.identities import bindings
 from bleepstore.domain.config.names import RECOVERED
 from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
-from bleepstore.domain.identities import ROOT
+from bleepstore.domain.principals import ROOT
 from bleepstore.domain.types import Bucket
 from bleepstore.runtime import offload_scan, paced
 from bleepstore.s3.internal_client import Refused

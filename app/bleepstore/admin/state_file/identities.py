@@ -18,8 +18,9 @@ from bleepstore.config.state_file.schema import Entry
 from bleepstore.core.buckets import quotas
 from bleepstore.core.identities import attachments, bindings, groups, minio_users, policies, roles, users
 from bleepstore.core.identities.transaction import IdentityTransaction, change, check_name
-from bleepstore.domain.identities import ROOT, Group, IdentityRecord, ManagedPolicy, PolicyTarget, Role, User
+from bleepstore.domain.identities import Group, IdentityRecord, ManagedPolicy, PolicyTarget, Role, User
 from bleepstore.domain.policy.identity import ADMIN_POLICY_MAX_CHARS
+from bleepstore.domain.principals import ROOT
 
 
 def text_of(policy: Entry | str | None) -> str:

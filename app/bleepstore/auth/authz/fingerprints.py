@@ -6,8 +6,7 @@ import hashlib
 import json
 from typing import Final
 
-from bleepstore.domain.identities import ROOT
-from bleepstore.domain.principals import Principal
+from bleepstore.domain.principals import ROOT, Principal
 
 DIGEST_CHARS: Final = 32
 _OF_SESSIONS: Final = ("aws:federatedprovider", "jwt:sub", "aws:sourceidentity", "aws:principaltag/")

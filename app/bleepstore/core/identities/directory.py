@@ -25,7 +25,6 @@ from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identities import (
     ARN_PREFIX,
-    ROOT,
     SESSION_ARN_PREFIX,
     AccessKey,
     Group,
@@ -39,7 +38,7 @@ from bleepstore.domain.names import ACCOUNT_ID
 from bleepstore.domain.openid import OpenId
 from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.policy.model import Policy
-from bleepstore.domain.principals import Origin, PolicyLimits, Principal
+from bleepstore.domain.principals import ROOT, Origin, PolicyLimits, Principal
 from bleepstore.domain.types import Tags
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata import properties

@@ -190,6 +190,8 @@ def _read_json(
                     raise Unreachable(f"the response takes longer than {FETCH_MAX_S:.0f} seconds")
         found = json.loads(text)
     except urllib.error.URLError as error:
+        if isinstance(error, urllib.error.HTTPError):
+            error.close()
         raise Unreachable(f"{url[:200]}: {error}") from None
     except (OSError, http.client.HTTPException, ValueError, RecursionError) as error:
         raise Unreachable(f"{type(error).__name__}: {error}") from None
@@ -225,9 +227,6 @@ def _tls(configured: OpenId | None) -> ssl.SSLContext | None:
         return None
     try:
         with plain_path(configured.ca_file) as path:
-            context = tls_context(path)
+            return tls_context(path)
     except OSError as error:
         raise Unreachable(f"auth.openid_ca_file: {configured.ca_file}: {error}") from None
-    # Python's default flags reject the certificates of older Kubernetes clusters.
-    context.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST
-    return context

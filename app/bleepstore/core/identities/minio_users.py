@@ -15,8 +15,9 @@ from bleepstore.core.identities import attachments, groups, inheritance, users
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.stamps import new_epoch
 from bleepstore.core.identities.transaction import IdentityTransaction, change
-from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Kind, ManagedPolicy, PolicyTarget, User, new_id
+from bleepstore.domain.identities import AccessKey, Actor, Group, Kind, ManagedPolicy, PolicyTarget, User, new_id
 from bleepstore.domain.identity_errors import EntityAlreadyExists, LimitExceeded
+from bleepstore.domain.principals import ROOT
 from bleepstore.runtime import paced
 
 # These batch sizes keep a commit within IDENTITY_EDITS_MAX. They do not count the user or group itself.

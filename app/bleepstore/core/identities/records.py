@@ -12,7 +12,6 @@ from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.core.iterate import identities_of
 from bleepstore.domain.identities import (
     ALL_OPENID_ID,
-    ROOT,
     IdentityRecord,
     ManagedPolicy,
     PolicyVersion,
@@ -27,7 +26,7 @@ from bleepstore.domain.openid import OpenId
 from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.policy.bindings import ACCOUNT, ROLE
 from bleepstore.domain.policy.model import Policy
-from bleepstore.domain.principals import Origin, Principal
+from bleepstore.domain.principals import ROOT, Origin, Principal
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.runtime import paced
 

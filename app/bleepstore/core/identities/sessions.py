@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 from bleepstore.core.identities import memberships
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.errors import InvalidToken
-from bleepstore.domain.identities import SESSION_KEY_PREFIX, AccessKey, frozen, new_secret, random_id
+from bleepstore.domain.identities import AccessKey, frozen, new_secret, random_id
 from bleepstore.domain.identity_errors import PackedPolicyTooLarge
-from bleepstore.domain.principals import PolicyLimits
+from bleepstore.domain.principals import SESSION_KEY_PREFIX, PolicyLimits
 from bleepstore.domain.types import Tags
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata.base import MetadataStore

@@ -14,7 +14,6 @@ from bleepstore.core.identities.bindings import bind_old_policies
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identities import (
-    ROOT,
     AccessKey,
     Actor,
     Group,
@@ -34,6 +33,7 @@ from bleepstore.domain.identity_errors import (
     UnmodifiableEntity,
     ValidationError,
 )
+from bleepstore.domain.principals import ROOT
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 
 ATTEMPTS_MAX: Final = 20

@@ -14,7 +14,6 @@ from bleepstore.core.identities.transaction import IdentityTransaction, change
 from bleepstore.domain.identities import (
     ALL_OPENID,
     ALL_OPENID_ID,
-    ROOT,
     AccessKey,
     Actor,
     Group,
@@ -25,7 +24,7 @@ from bleepstore.domain.identities import (
     new_secret,
 )
 from bleepstore.domain.identity_errors import DeleteConflict, LimitExceeded, NoSuchEntity, ValidationError
-from bleepstore.domain.principals import PolicyLimits
+from bleepstore.domain.principals import ROOT, PolicyLimits
 from bleepstore.domain.types import Tags
 
 KEYS_MAX: Final = 40  # per user; AWS allows 2, and MinIO has no limit

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 
-from bleepstore.domain.identities import ROOT
 from bleepstore.domain.policy.condition_keys import CALLER
 from bleepstore.domain.policy.conditions import as_list
 from bleepstore.domain.policy.parser import ARN_PREFIX
+from bleepstore.domain.principals import ROOT
 
 
 def root_only(bucket: str, policy: str | None = None) -> str:

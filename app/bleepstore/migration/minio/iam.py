@@ -12,7 +12,7 @@ from bleepstore.config import ConfigError
 from bleepstore.config.state_file.schema import Entry, State
 from bleepstore.core.identities.records import BUILT_IN
 from bleepstore.domain.dates import iso_date, parse_date
-from bleepstore.domain.identities import ROOT
+from bleepstore.domain.principals import ROOT
 from bleepstore.migration.minio.policies import tidied, translated
 from bleepstore.migration.minio.volume.client import VolumeClient
 from bleepstore.migration.minio.volume.documents import parsed_bytes

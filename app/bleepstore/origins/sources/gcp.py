@@ -15,16 +15,16 @@ from bleepstore.domain.types import Checksum
 from bleepstore.origins.sources import remote
 from bleepstore.origins.sources.attributes import attributes_in
 from bleepstore.origins.sources.base import Description, Entry, ObjectChanged
-from bleepstore.storage.gcp import sdk
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Download
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.storage.gcp import errors, session
+    from bleepstore.storage.gcp import errors, sdk, session
     from bleepstore.storage.remote import http_pool
 else:
     errors = LazyModule("bleepstore.storage.gcp.errors")
+    sdk = LazyModule("bleepstore.storage.gcp.sdk")
     session = LazyModule("bleepstore.storage.gcp.session")
     http_pool = LazyModule("bleepstore.storage.remote.http_pool")
 

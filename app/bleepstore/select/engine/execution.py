@@ -6,7 +6,7 @@ import os
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import cycle
 from typing import Any, Final
 
@@ -113,7 +113,7 @@ class _Execution:
             for batch, session in zip(batches, cycle(sessions)):
                 if len(running) == len(sessions):
                     yield running.popleft().result()
-                running.append(pool.submit(list[Any], batch(session, scan)))
+                running.append(pool.submit(partial(list, batch(session, scan))))
             while running:
                 yield running.popleft().result()
 

@@ -173,7 +173,7 @@ def test_a_website_applies_its_rules_and_its_policy_to_the_stored_key(ours, s3):
 
 
 def test_the_console_leads_from_a_typed_address_to_the_stored_one(ours, bucket):
-    visitor = console.Site(ours).client()
+    visitor = console.ConsoleServer(ours).client()
     for page, parameter, typed, stored in (
         ("", "prefix", "/a/", "a/"),
         ("", "prefix", "/", ""),

@@ -31,8 +31,8 @@ NOT_FOR_ORDINARY_USE = {
     "bleepstore.jobs", "bleepstore.keys", "bleepstore.replication", "bleepstore.select", "bleepstore.tiering",
 }  # fmt: skip
 OF_THE_COMMAND_LINE = {"commands", "entry", "invocation", "serve", "settings"}
-# The checksum library is imported on demand, because only some clients need it.
-WITH_REQUESTS = {"isal"}
+# The checksum library is imported on demand, because only some clients need it. Gunicorn seeds `random` with the other.
+WITH_REQUESTS = {"isal", "_sha2"}
 NEEDS_FLASK = "/.bleepstore/docs/docs.css"
 CLIENTS = 8
 ASKED_EACH = 20

@@ -8,12 +8,12 @@
     <dependency>
       <groupId>software.amazon.awssdk</groupId>
       <artifactId>s3-transfer-manager</artifactId>
-      <version>2.59.7</version>
+      <version>2.61.10</version>
     </dependency>
     <dependency>
       <groupId>software.amazon.awssdk</groupId>
       <artifactId>aws-crt-client</artifactId>
-      <version>2.59.7</version>
+      <version>2.61.10</version>
     </dependency>
     <dependency>
       <groupId>junit</groupId>
