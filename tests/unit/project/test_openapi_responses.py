@@ -21,6 +21,7 @@ from bleepstore.auth.sigv4 import Authenticator
 from bleepstore.bootstrap.store_factory import build_store, credentials
 from bleepstore.config import Config, Metadata, Storage
 from bleepstore.config.model import Encryption
+from bleepstore.config.sections.notifications import Notifications
 from bleepstore.config.values.backends import Backend
 from bleepstore.config.values.keys import MasterKey
 from bleepstore.config.values.targets import TargetSettings
@@ -109,9 +110,10 @@ class World:
             metadata=Metadata(engine="memory"),
             storage=Storage(backend="memory", encrypted_at_rest=True, backends=(Backend("cold", "memory"),)),
             encryption=Encryption(keys=(MasterKey("first", bytes(32)),)),
+            notifications=Notifications(targets=(HOOK,)),
         )
         self.known = credentials(config)
-        self.store = store = replace(build_store(config), access_logs=Spool(self.folder), targets=[HOOK])
+        self.store = store = replace(build_store(config), access_logs=Spool(self.folder))
         store.metadata.open()
         store.storage.open()
 
