@@ -27,7 +27,7 @@ from loadtests.support.setups import BUCKET_PREFIX, Setup
 from tests import ROOT
 from tests.support.nowhere import NO_IDENTITY
 from tests.support.ports import STEP, free_port
-from tests.support.process_tree import tree
+from tests.support.process_tree import pidfd_open, tree
 
 COUNT = 4  # disks or nodes
 NODE_PORT = 9000
@@ -175,6 +175,6 @@ def _has_exited(pid: int) -> bool:
 def _kill(pid: int) -> None:
     """Kill a node with its rqlited, which has its own process group. An orderly stop would wait for the other nodes."""
     for each in tree(pid):
-        with contextlib.suppress(ProcessLookupError), open(os.pidfd_open(each), "rb") as exited:
+        with contextlib.suppress(ProcessLookupError), open(pidfd_open(each), "rb") as exited:
             os.kill(each, signal.SIGKILL)
             select.select([exited], [], [], peers.STOP_TIMEOUT_S)

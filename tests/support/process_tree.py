@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 import time
 from contextlib import suppress
@@ -36,6 +37,14 @@ def is_stopped(pid: int) -> bool:
             if states - set("TZX"):
                 return False
     return True
+
+
+def pidfd_open(pid: int) -> int:
+    """Return a descriptor that becomes readable when a process exits. conda-forge's Python lacks `os.pidfd_open`."""
+    fd: int = ctypes.CDLL(None, use_errno=True).syscall(434, pid, 0)  # the number on every architecture except alpha
+    if fd < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return fd
 
 
 def pss_bytes(pid: int) -> int:

@@ -31,7 +31,7 @@ from tests.support.damage import flip
 from tests.support.fault_proxy import ALWAYS, Fault
 from tests.support.jobs import client
 from tests.support.origins import Attached, with_origins, write_files
-from tests.support.process_tree import tree
+from tests.support.process_tree import pidfd_open, tree
 from tests.support.waiting import PATIENCE_S, wait_until
 from tests.system.reliability import aftermath
 from tests.system.reliability.crashes.storm import Plan, Storm
@@ -263,7 +263,7 @@ def test_the_shipper_is_restarted_and_ends_with_the_master(site):
     site.put("key", b"data")
     site.settle()
     assert shippers()[1] in tree(site.server.pid)
-    ended = os.pidfd_open(shippers()[1])
+    ended = pidfd_open(shippers()[1])
     site.server.process.kill()
     runtime.wait_for_socket(ended, PATIENCE_S, is_write=False)
     os.close(ended)

@@ -5,7 +5,7 @@ import warnings
 
 from bleepstore.grpc_api.v1 import object_store_pb2 as bleepstore_dot_grpc__api_dot_v1_dot_object__store__pb2
 
-GRPC_GENERATED_VERSION = '1.86.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 

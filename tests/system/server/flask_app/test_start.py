@@ -34,13 +34,12 @@ def test_middleware_around_one_of_two_applications_is_refused(embed):
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("package", ["bleepstore", "app"])
-def test_a_plugin_does_not_replace_the_programs_module_app(embed, tmp_path, package):
+def test_a_plugin_does_not_replace_the_programs_module_app(embed, tmp_path):
     (tmp_path / "mine-1.dist-info").mkdir()
     (tmp_path / "mine-1.dist-info/METADATA").write_text("Metadata-Version: 2.1\nName: mine\nVersion: 1\n")
     (tmp_path / "mine-1.dist-info/entry_points.txt").write_text("[bleepstore.storage]\nmine = mine:Mine\n")
     (tmp_path / "mine.py").write_text(
-        f"from {package}.storage.local import LocalStorage\nclass Mine(LocalStorage): ..."
+        "from bleepstore.storage.local.backend import LocalStorage\nclass Mine(LocalStorage): ..."
     )
     code = "import sys\napp.get('/_own')(lambda: sys.modules['app'].__file__)"
     server = embed(code, module="app", settings={"storage.backend": "mine"})

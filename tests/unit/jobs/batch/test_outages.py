@@ -37,7 +37,7 @@ def test_a_failing_runner_keeps_its_pause_until_a_job_changes(monkeypatch: pytes
     site = BatchWorld()
     site.create(site.job("j"))
     worker = site.runner(faulty(site.metadata, Outage(STEPS_MAX), ("publish",)))
-    monkeypatch.setattr(runtime, "spawn", lambda call: call() if call == worker._run else None)
+    monkeypatch.setattr(runtime, "spawn", lambda call, *args: call(*args) if worker._run in args else None)
     poll = Runner(worker.store, JobKind(BATCH, properties.JOBS_CHANGED, lambda _: [worker])).poll
     for _ in range(5):
         site.later(LOOK_EVERY_S * 2)
