@@ -237,7 +237,7 @@ def test_preview_lists_the_actions_of_a_rules_file_without_running_them(
     (tmp_path / "rules").write_text(text.replace("\n", "\r\n"), encoding=encoding)
     shown = preview(crowd.server, bucket, "--rules", str(tmp_path / "rules"))
     assert [line.split("  ", 1)[1].split() for line in shown.stdout.splitlines()] == [
-        ["expire", "'tmp/\\xfc\\n'", "(rule", "ü)"],
+        ["expire", "tmp/ü\\n", "(rule", "ü)"],
         ["abort", "upload", "tmp/parts", shown.stdout.split()[-3], "(rule", "ü)"],
     ]
     assert "0 due now, 2 later" in shown.stderr

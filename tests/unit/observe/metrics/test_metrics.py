@@ -191,7 +191,7 @@ def test_counting_imports_neither_flask_nor_gevent() -> None:
 @pytest.mark.ci
 def test_a_server_with_metrics_disabled_installs_no_counters(tmp_path: Path) -> None:
     code = (
-        "import sys\nfrom app import create_app\nfrom bleepstore.config import load_config\n"
+        "import sys\nfrom bleepstore import create_app\nfrom bleepstore.config import load_config\n"
         f"front = create_app(load_config({{'observability.metrics': 'false', 'data_dir': {str(tmp_path)!r}}}, {{}}))\n"
         "life = front.lifecycle\n"
         "print(front.front._count, life.counters, life.short_way._pipeline._counts, life.store.metadata.watch,\n"
