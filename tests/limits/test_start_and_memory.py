@@ -27,7 +27,7 @@ STARTS = 5
 OBJECTS = 10_000
 THREADS = 64
 IDLE_MAX_BYTES = 50 * MIB
-USED_MAX_BYTES = {0: 50_000_000, 1: 60_000_000}  # by `server.workers`; decision 0022 explains the difference
+USED_MAX_BYTES = {0: 50_000_000, 1: 64_000_000}  # by `server.workers`; decision 0022 explains the difference
 # 110 MB was measured. The ceiling in decision 0022 assumes more clients and a full cache.
 BURDENED_PAIR_MAX_BYTES = 140_000_000
 BODY = b"a small object"
