@@ -147,7 +147,7 @@ def mv_and_notify(site: MixedStore) -> None:
 
 def replicate(site: MixedStore) -> None:
     """Replicate the versioned bucket through a remote target, and read every kind of object from the replica."""
-    here, s3, on = replication.MixedStore(site.server), site.s3, replication.ON
+    here, s3, on = replication.Site(site.server), site.s3, replication.ON
     site.server.environ = {**replication.settings(), **site.server.environ}
     site.server.restart()
     replica = replication.versioned(s3, locks=True)

@@ -39,7 +39,7 @@ def proxy(start_server: StartServer, tmp_path: Path) -> Iterator[FaultProxy]:
 def gateway(start_server: StartServer, proxy: FaultProxy, tmp_path: Path) -> Iterator[RunningServer]:
     """Yield a gateway that is not started yet. It has one worker, so that all requests compete in the same process."""
     server = RunningServer(tmp_path / "gateway")
-    server.environ = aws_environment(proxy.url, server) | real_timeouts("storage.remote.probe")
+    server.environ = aws_environment(proxy.url, server) | real_timeouts("storage.probe")
     yield server
     server.kill9()
 
