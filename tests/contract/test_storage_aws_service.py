@@ -95,7 +95,7 @@ def test_only_abandoned_uploads_are_cleaned_up(server: RunningServer, tmp_path: 
     def an_hour_later(parsed: dict[str, Any], **_: object) -> None:
         parsed["ResponseMetadata"]["HTTPHeaders"]["date"] = formatdate(int(newest_s) + ABANDONED_S + 1, usegmt=True)
 
-    storage._client().meta.events.register("after-call.s3", an_hour_later)
+    storage.upstream.client.meta.events.register("after-call.s3", an_hour_later)
     assert storage.clean_up() == 1
     assert storage.clean_up() == 0
     assert read_all(storage.read(living.commit())) == LARGE * 3
