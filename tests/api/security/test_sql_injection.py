@@ -15,9 +15,9 @@ from tests.conftest import StartServer
 # These functions put constant SQL or the names of tables, columns or views into statements, which a parameter cannot
 # do. No request calls them.
 NAMING_THE_SCHEMA = [
+    "bleepstore/metadata/kv/backup/to_sqlite.py: _insert",
     "bleepstore/metadata/rqlite/store.py: drop_tier_triggers",
     "bleepstore/metadata/rqlite/store.py: _upgrade",
-    "bleepstore/metadata/kv/backup/to_sqlite.py: _insert",
     "bleepstore/metadata/sql/triggers.py: __init__",
     *(f"bleepstore/metadata/sqlite/commit_log.py: {name}" for name in ("register_blobs", "drop", "__init__")),
     *(f"bleepstore/metadata/sqlite/row_log.py: {name}" for name in ("triggers", "apply")),
