@@ -10,7 +10,6 @@ import pytest
 
 from bleepstore.domain.types import BlobRef, Content, GarbageKind, PartRun, Versioning
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX, BlobCondemned
-from bleepstore.metadata.features.blobs import GarbageMethods
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene, inline
 
@@ -169,8 +168,6 @@ class GarbageContract(Contract):
     # -- downloads -----------------------------------------------------------------------------------------------
 
     def test_postponed_garbage_gets_a_new_grace_period_and_other_garbage_does_not(self, scene: Scene) -> None:
-        if type(scene.store).postpone_garbage is GarbageMethods.postpone_garbage:
-            pytest.skip("The engine does not implement the optional method postpone_garbage.")
         bucket = scene.bucket()
         held, other, live = (scene.put_blob(bucket, key) for key in ("held", "other", "live"))
         manifest, parts = scene.multipart(bucket, "parts")
@@ -188,8 +185,6 @@ class GarbageContract(Contract):
         assert scene.sweep() == sorted([held, *parts])
 
     def test_a_download_keeps_a_blob_whose_copies_were_deleted_in_any_order_of_time(self, scene: Scene) -> None:
-        if type(scene.store).postpone_garbage is GarbageMethods.postpone_garbage:
-            pytest.skip("The engine does not implement the optional method postpone_garbage.")
         buckets, blob = [scene.bucket() for _ in range(4)], scene.blob()
         for bucket in buckets:
             scene.put(bucket, "copy", Content(blob=blob))

@@ -12,7 +12,7 @@ import pytest
 
 from bleepstore.domain.errors import ConditionalRequestConflict
 from bleepstore.domain.types import BlobRef, Content, ListQuery, Manifest, PartRun, UploadQuery, Version, Versioning
-from bleepstore.metadata.base import BlobCondemned, MetadataStore
+from bleepstore.metadata.base import BlobCondemned
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene, inline, race, task
 
@@ -289,8 +289,6 @@ class MoveContract(Contract):
 
     def shared_parts(self, scene: Scene, count: int) -> tuple[Version, Version, list[BlobRef]]:
         """Return a multipart object, its copy in another bucket, and their blobs."""
-        if type(scene.store).copy_parts is MetadataStore.copy_parts:
-            pytest.skip("the engine does not implement copy_parts")
         bucket, other = scene.bucket(), scene.bucket()
         manifest, blobs = scene.multipart(bucket, "k", count)
         assert not scene.store.shares_parts(bucket, manifest.upload_id)

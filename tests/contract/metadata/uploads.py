@@ -24,7 +24,6 @@ from bleepstore.domain.types import (
     UploadState,
     Versioning,
 )
-from bleepstore.metadata.base import MetadataStore
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import OTHER, OWNER, Scene, race, task
 
@@ -220,8 +219,6 @@ class UploadContract(Contract):
         assert list(scene.store.parts(upload_id, *ALL)) == []
 
     def test_the_initiator_of_an_aborted_upload_is_known_until_the_sweep(self, scene: Scene) -> None:
-        if type(scene.store).initiator_of_aborted is MetadataStore.initiator_of_aborted:
-            pytest.skip("the engine does not implement initiator_of_aborted")
         bucket, other, initiator_of = scene.bucket(), scene.bucket(), scene.store.initiator_of_aborted
         upload_id, (completed, _) = scene.upload(bucket, "k"), scene.multipart(bucket, "k")
         initiator_id = scene.store.upload(bucket, "k", upload_id).initiator_id
