@@ -96,7 +96,7 @@ def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
         names = st.builds("http://{}:4001".format, words) if setting.path == "metadata.raft.urls" else words
         texts = draw.draw(st.lists(names, max_size=4))
         return ",".join(texts), tuple(texts)
-    text = draw.draw(words)
+    text = draw.draw(words.map("s3://{}".format) if setting.path == "backup.repository" else words)
     if setting.path.endswith(("endpoint_url", "console_url", "public_url", "cosmos.endpoint")):
         text = f"https://{text}.example.com"
     return text, text
