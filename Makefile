@@ -1,5 +1,5 @@
 # Every target creates the environment that it needs in .venv, which is reused until a lock file changes. The only
-# external requirements are Python 3.14 or newer and its packages. uv is used if it is installed, because it is faster.
+# external requirements are the Python in .python-version or a newer one, and its packages. uv is used if it is installed.
 
 SHELL := /bin/sh
 .SHELLFLAGS := -eu -c
@@ -7,9 +7,10 @@ SHELL := /bin/sh
 
 VENV := .venv
 BIN := $(VENV)/bin
-INTERPRETER := $(VENV)/.python3.14
-IS_NEW_ENOUGH := -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null
-FIND_PYTHON := for name in python$$(cat .python-version) python3 python3.15; do \
+PYTHON_MIN := $(shell cat .python-version)
+INTERPRETER := $(VENV)/.python$(PYTHON_MIN)
+IS_NEW_ENOUGH := -c 'import sys; sys.exit(sys.version_info < tuple(map(int, "$(PYTHON_MIN)".split("."))))' 2>/dev/null
+FIND_PYTHON := for name in python$(PYTHON_MIN) python3 python3.15; do \
 	if "$$name" $(IS_NEW_ENOUGH); then echo "$$name"; exit; fi; done
 PYTHON ?= $(shell $(FIND_PYTHON))
 UV ?= $(shell uv --version >/dev/null 2>&1 && echo uv)
@@ -146,7 +147,7 @@ version: ## Copy the version in app/bleepstore/version.py into the chart, the sc
 		helm/bleepstore/Chart.yaml helm/bleepstore/README.md docs/start/install.md docs/start/kubernetes.md schemas/*.openapi.yaml
 
 UPGRADE ?= --upgrade
-COMPILE = uv pip compile --quiet --universal --python-version 3.14 --generate-hashes --no-emit-index-url \
+COMPILE = uv pip compile --quiet --universal --python-version $(PYTHON_MIN) --generate-hashes --no-emit-index-url \
 	--custom-compile-command "make lock" pyproject.toml
 
 .PHONY: lock
@@ -187,7 +188,7 @@ clean: ## Remove the environment, caches and build output, but keep ./data
 
 # An environment whose Python is too old is replaced.
 $(INTERPRETER):
-	@if [ -z "$(PYTHON)" ]; then echo "Python 3.14 or newer is needed: make $(MAKECMDGOALS) PYTHON=/path/to/python3" >&2; exit 1; fi
+	@if [ -z "$(PYTHON)" ]; then echo "Python $(PYTHON_MIN) or newer is needed: make $(MAKECMDGOALS) PYTHON=/path/to/python3" >&2; exit 1; fi
 	@if [ -f $(VENV)/pyvenv.cfg ] && ! $(BIN)/python $(IS_NEW_ENOUGH); then rm -rf $(VENV); fi
 	@if [ -x $(BIN)/python ]; then :; \
 	elif [ -n "$(UV)" ]; then $(UV) venv --quiet --allow-existing --seed --python "$(PYTHON)" $(VENV); else "$(PYTHON)" -m venv $(VENV); fi
