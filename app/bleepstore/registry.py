@@ -15,6 +15,7 @@ from bleepstore.config.checks.backends import config_of
 from bleepstore.config.kinds import ConfigError
 from bleepstore.storage.base import MAIN, ObjectStorage
 from bleepstore.storage.metrics import Measured
+from bleepstore.util import extras
 from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
@@ -164,8 +165,6 @@ def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> typ
 
 
 def _missing(setting: str, name: str, entry: Entry, error: ImportError) -> str:
-    from bleepstore.util import extras
-
     problem = f"{setting}: {name} cannot be loaded: {error}"
     return problem if entry.extra is None else f"{problem}. {extras.needs('It', entry.extra)}"
 

@@ -28,6 +28,7 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.observe.metrics.families import AUTH_SAMPLED_OF
 from bleepstore.observe.metrics.registry import Metrics, NoMetrics, for_config
 from bleepstore.observe.metrics.token import guard
+from bleepstore.s3 import views
 from bleepstore.s3.access.rate_limits import FailureLimit, LoginLimit, RequestLimits
 from bleepstore.s3.fast_path import FastPath
 from bleepstore.s3.parsing.proxies import TrustedProxies
@@ -36,11 +37,10 @@ from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.service_paths import METRICS_PATHS
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
 from bleepstore.s3.settings import Settings
-from bleepstore.s3.views import BLUEPRINTS
 from bleepstore.s3.wsgi_adapter import serve_s3
 from bleepstore.s3.wsgi_app import Application, WsgiApp
+from bleepstore.util import extras
 from bleepstore.util.callbacks import do_nothing
-from bleepstore.util.lazy_import import LazyModule
 from bleepstore.util.text_files import decoded
 
 if TYPE_CHECKING:
@@ -51,8 +51,6 @@ if TYPE_CHECKING:
     from bleepstore.observe.traces import Traces
     from bleepstore.s3.flask_app.application import S3Flask
     from bleepstore.s3.outcome import Recorder
-    from bleepstore.s3.routing.blueprint import S3Blueprint
-    from bleepstore.s3.routing.rule import Rule
 
 
 def create_app(config: Config) -> S3Flask:
@@ -173,8 +171,6 @@ def assemble_app(
 def _require_oidc(config: Config) -> None:
     """Check that the package for OpenID Connect is installed if a provider is configured. Raises: ConfigError."""
     if config.auth.openid_config_url and find_spec("joserfc") is None:
-        from bleepstore.util import extras
-
         raise ConfigError(extras.needs("auth.openid_config_url", "oidc"))
 
 
@@ -220,16 +216,14 @@ def _pipeline(
     if metrics is not None:
         authenticator.report_stages(metrics.auth_stage, AUTH_SAMPLED_OF)
 
-    def rules_of(*blueprints: S3Blueprint) -> list[Rule]:
-        rules = [rule for blueprint in blueprints for rule in blueprint.rules]
-        if config.queue.enabled and config.queue.consistency == "sync":
-            from bleepstore.bootstrap.event_queue import holding_responses
+    if config.queue.enabled and config.queue.consistency == "sync":
+        from bleepstore.bootstrap.event_queue import holding_router
 
-            return list(holding_responses(rules, config, store, metrics))
-        return rules
-
+        router = holding_router(config, store, metrics)
+    else:
+        router = Router(views.rules_for, views.replica_rules)
     return make_pipeline(
-        Router(rules_of(*BLUEPRINTS), lambda: rules_of(LazyModule("bleepstore.s3.views.objects.replicas").bp)),
+        router,
         authenticator if config.auth.enabled else DisabledAuthenticator(root(config)),
         store,
         settings,

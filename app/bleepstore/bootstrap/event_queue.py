@@ -12,13 +12,14 @@ from bleepstore.events.queue.confirmation import Confirmations
 from bleepstore.events.queue.envelope import OPERATIONS
 from bleepstore.observe.metrics.feed import QueueMetrics
 from bleepstore.observe.metrics.registry import Metrics
+from bleepstore.s3 import views
 from bleepstore.s3.request import S3Request, S3Response
-from bleepstore.s3.routing.router import View
+from bleepstore.s3.routing.router import Router, View
 from bleepstore.s3.routing.rule import Rule
 
 
-def holding_responses(rules: Iterable[Rule], config: Config, store: Store, metrics: Metrics | None) -> Iterator[Rule]:
-    """Yield the rules, after making each view that causes events wait for the broker's confirmation."""
+def holding_router(config: Config, store: Store, metrics: Metrics | None) -> Router:
+    """Return a router in which each view that causes events waits for the broker's confirmation."""
     counts = None if metrics is None else QueueMetrics(metrics.mmap_values)
     confirmations = Confirmations(store, config.queue.sync_timeout_ms / 1_000, counts)
 
@@ -26,5 +27,8 @@ def holding_responses(rules: Iterable[Rule], config: Config, store: Store, metri
         with confirmations.holding(request.request_id):
             return view(request)
 
-    for rule in rules:
-        yield replace(rule, view=partial(held, rule.view)) if rule.operation in OPERATIONS else rule
+    def holding(rules: Iterable[Rule]) -> Iterator[Rule]:
+        for rule in rules:
+            yield replace(rule, view=partial(held, rule.view)) if rule.operation in OPERATIONS else rule
+
+    return Router(lambda selector: holding(views.rules_for(selector)), lambda: holding(views.replica_rules()))

@@ -5,6 +5,9 @@ from __future__ import annotations
 import gc
 import os
 import sys
+import traceback
+from importlib.machinery import SourceFileLoader
+from importlib.util import module_from_spec, spec_from_file_location
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
 
@@ -22,10 +25,6 @@ CREATED: WeakSet[S3Flask] = WeakSet()
 
 def load_extension(path: str, application: S3Flask) -> None:
     """Run a Python file, and call its `init_app` with the application. Raises: ConfigError."""
-    import traceback
-    from importlib.machinery import SourceFileLoader
-    from importlib.util import module_from_spec, spec_from_file_location
-
     loader = SourceFileLoader(MODULE_NAME, path)
     spec = spec_from_file_location(MODULE_NAME, path, loader=loader)
     assert spec is not None

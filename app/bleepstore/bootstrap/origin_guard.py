@@ -12,6 +12,7 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths.description import origin_location
 from bleepstore.core.buckets import origin_rules
 from bleepstore.core.store import Store
+from bleepstore.replication.origin_check import prefix_at
 from bleepstore.util.mounts import contains
 
 
@@ -34,8 +35,6 @@ def origin_around(config: Config, store: Store | None, target: str, endpoint_url
 def _is_inside(location: str, target: str, endpoint_url: str) -> bool:
     if not target.startswith("s3://"):
         return os.path.isabs(location) and contains(location, target)
-    from bleepstore.replication.origin_check import prefix_at
-
     bucket, _, folder = target.removeprefix("s3://").partition("/")
     endpoints = (endpoint_url, os.environ.get("AWS_ENDPOINT_URL_S3"), os.environ.get("AWS_ENDPOINT_URL"))
     prefix = prefix_at(location, next(filter(None, endpoints), "https://s3.amazonaws.com"), bucket)

@@ -39,6 +39,7 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.observe.metrics.registry import Metrics, NoMetrics
 from bleepstore.storage.base import MAIN, ObjectStorage
 from bleepstore.storage.guard import GuardedBackend
+from bleepstore.util import extras
 
 if TYPE_CHECKING:
     from bleepstore.core.identities.directory import Identities
@@ -255,8 +256,6 @@ def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) 
 
             return AwsKms(encryption.kms_key_id, encryption.kms_region, endpoint_url)
     except ImportError:
-        from bleepstore.util import extras
-
         raise ConfigError(extras.needs(f"encryption.{setting}: {service}", service)) from None
     return None
 

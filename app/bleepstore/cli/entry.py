@@ -15,11 +15,13 @@ from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command,
 from bleepstore.cli.settings import overrides
 from bleepstore.config import ConfigError
 from bleepstore.domain.errors import S3Error
+from bleepstore.minio.gateway import advice
 from bleepstore.minio.launch import CommandLaunch, Launch
 from bleepstore.observe.terminal import notify
 from bleepstore.util import lean_modules
 from bleepstore.util.file_modes import with_user_advice
 from bleepstore.util.lazy_import import import_later
+from bleepstore.util.syscalls import skip_c_exit_handlers
 
 # shutil and hmac load the first four libraries only to learn that they exist. Only tags and annotations need the last.
 DEFERRED_IMPORTS = ("bz2", "lzma", "compression.zstd", "_hmac", "unicodedata")
@@ -31,8 +33,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return _main(with_command(sys.argv[1:] if arguments is None else list(arguments)))
     finally:
         if arguments is None and "_ssl" in sys.modules:
-            from bleepstore.util.syscalls import skip_c_exit_handlers
-
             skip_c_exit_handlers()
 
 
@@ -44,8 +44,6 @@ def _main(arguments: list[str]) -> int:
         vars(argparse).update(_=str)
         lean_modules.enable()
     if arguments[:1] == ["gateway"]:
-        from bleepstore.minio.gateway import advice
-
         notify(advice(arguments[1:]))
         return USAGE
     options = parse(arguments)

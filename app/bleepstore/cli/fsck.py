@@ -8,6 +8,8 @@ from contextlib import closing
 from dataclasses import asdict
 from typing import NamedTuple
 
+import apsw
+
 from bleepstore.bootstrap.command_store import opened
 from bleepstore.bootstrap.failures import print_error
 from bleepstore.bootstrap.store_factory import key_ring, root
@@ -116,8 +118,6 @@ def _fsck_json(report: FsckReport, adoption: _Adoption | None) -> dict[str, obje
 
 def _renew_checksums(config: Config) -> bool:
     """Rewrite the checksums of all database pages, and return whether that succeeded. Raises: ConfigError."""
-    import apsw
-
     path = config.metadata.sqlite.path
     if config.metadata.engine != "sqlite" or config.data_dir is None or not os.path.exists(path):
         raise ConfigError(

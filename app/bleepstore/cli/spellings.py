@@ -6,6 +6,8 @@ from argparse import ArgumentParser, ArgumentTypeError
 from contextlib import suppress
 from typing import Final
 
+from bleepstore.domain import past_times
+
 ENDPOINT_URL: Final = "--endpoint-url"
 DURATION: Final = "a number of seconds, or a duration such as 30m, 7d or 1d12h"
 
@@ -41,8 +43,6 @@ def seconds(text: str) -> float:
 
 def duration_s(text: str) -> int | None:
     """Return the length of a duration with units, as the age of a rewind is written, or None for any other text."""
-    from bleepstore.domain import past_times
-
     with suppress(ValueError):
         if isinstance(age_ms := past_times.parse(text), int):
             return age_ms // 1_000

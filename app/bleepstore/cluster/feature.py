@@ -7,6 +7,9 @@ from collections.abc import Sequence
 from bleepstore.cluster.greetings.master_keys import SharedKey
 from bleepstore.cluster.greetings.record_format import ACCOUNTS, RecordFormat
 from bleepstore.cluster.membership.converted_pool import ConvertedPool
+from bleepstore.cluster.membership.moving import record_address
+from bleepstore.cluster.recovery.flag import suspend_deletes
+from bleepstore.cluster.status.metrics import pool_gauges
 from bleepstore.cluster.status.reader import StatusReader
 from bleepstore.core.feature import Feature, Gauges, Parts, Start, Worker
 from bleepstore.core.hooks import InheritedBlobs, NodeUpgrades
@@ -31,13 +34,9 @@ class Cluster(Feature):
     def prepare(self, start: Start) -> None:
         config, store = self.config, start.store
         if config.manages_rqlite:
-            from bleepstore.cluster.recovery.flag import suspend_deletes
-
             suspend_deletes(config, store.ownership)
         if not config.is_cluster:
             return
-        from bleepstore.cluster.membership.moving import record_address
-
         record_address(config, store.metadata)
         if config.storage.backend == "tiered":
             from bleepstore.cluster.status import cold_tier
@@ -50,8 +49,6 @@ class Cluster(Feature):
     def gauges(self, store: Store) -> Gauges:
         if not self.config.storage.uses_pool:
             return {}
-        from bleepstore.cluster.status.metrics import pool_gauges
-
         return {"erasure": pool_gauges(self.config, store.metadata)}
 
     def obstacles(self, store: Store) -> Sequence[str]:

@@ -15,6 +15,7 @@ from dataclasses import field
 from datetime import date
 from typing import Any, Literal, Protocol
 
+from bleepstore.config.spelling import meant, related
 from bleepstore.util import logins
 from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.text_files import TypedNumber
@@ -139,8 +140,6 @@ def unknown(source: str, name: str, known: Iterable[str], paths: Mapping[str, st
 
     If the names are environment variables, `paths` maps them to the same names with dots between the sections.
     """
-    from bleepstore.config.spelling import related
-
     names = {(paths or {}).get(each, each): each for each in sorted(known)}
     if near := nearest(name, list(names)):
         hint = f"did you mean {names[near]}?"
@@ -161,8 +160,6 @@ def without_value(name: str) -> str:
 
 def nearest(name: str, known: Sequence[str]) -> str | None:
     """Return the known name that a mistyped one stands for, or None if that is not clear."""
-    from bleepstore.config.spelling import meant
-
     return meant(name, known)
 
 

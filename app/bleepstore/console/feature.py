@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING
 from bleepstore import runtime
 from bleepstore.core.feature import Feature, Worker
 from bleepstore.core.mode import Effect
+from bleepstore.observe.metrics import history
+from bleepstore.observe.metrics.requests import STREAMED, WHOLE
 
 if TYPE_CHECKING:
     from bleepstore.observe.metrics.registry import Metrics
@@ -20,12 +22,8 @@ class Console(Feature):
 
 
 def _record_history(metrics: Metrics) -> None:
-    """A worker loads the history's code only after its first S3 request."""
-    from bleepstore.observe.metrics.requests import STREAMED, WHOLE
-
+    """The history begins with the first S3 request, so that an idle server records nothing."""
     values = metrics.mmap_values()
     while not any(key[0] in (WHOLE, STREAMED) and key[1] for key, _ in values.read()):  # probes have no operation
         runtime.sleep(1)
-    from bleepstore.observe.metrics import history
-
     history.record_forever(values)

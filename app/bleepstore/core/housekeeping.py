@@ -12,8 +12,10 @@ from bleepstore.core.feature import Feature, Gauges, Worker
 from bleepstore.core.gc.garbage import backlog
 from bleepstore.core.gc.holds import renew_holds_forever
 from bleepstore.core.gc.quarantine import quarantines
+from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.schedule import TASK as SCRUB, Schedule
+from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.observe.metrics import store_collector as scraped
@@ -41,9 +43,6 @@ class Housekeeping(Feature):
         }
 
     def start(self, worker: Worker) -> None:
-        from bleepstore.core.gc.sweep import Sweeper  # the master imports these two while recovery runs
-        from bleepstore.core.lifecycle.worker import LifecycleRunner
-
         store, holder, settings = worker.store, worker.holder, self.config.storage
         worker.run("sweep", Effect.CHANGE, Sweeper(store, holder, watch=worker.watch("sweep")).run_forever)
         if self.config.runs_lifecycle:

@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
+from bleepstore.core.leases import upkeep_of
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
@@ -56,8 +57,6 @@ def history_lease(job_id: str) -> str:
 
 def watch_announcements(store: Store) -> None:
     """Notice what other processes have announced, for as long as this worker has tasks that wait for that."""
-    from bleepstore.core.leases import upkeep_of  # imported late: commands that only record a task do without it
-
     upkeep, seen = upkeep_of(store), -1
 
     def check() -> None:

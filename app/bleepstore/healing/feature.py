@@ -4,20 +4,15 @@ from __future__ import annotations
 
 import os
 
-from bleepstore.core.feature import Feature, Recorder, Worker
+from bleepstore.core.feature import Feature, Worker
 from bleepstore.core.mode import Effect
-from bleepstore.core.store import Store
+from bleepstore.healing import healer
 from bleepstore.observe.metrics.worker_files import live_workers
 from bleepstore.storage.erasure.pool import Pool
 
 
 class Healing(Feature):
-    def before_fork(self, store: Store, record: Recorder) -> None:
-        from bleepstore.healing import healer  # noqa: F401 - the workers share its memory, and commands do without
-
     def start(self, worker: Worker) -> None:
-        from bleepstore.healing import healer
-
         pool, holder = Pool.from_config(self.config), worker.holder
         # With metrics, a worker inherits the index of the one that it replaces, and so gets its leases at once.
         for each in live_workers():

@@ -12,24 +12,23 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from bleepstore.bootstrap import data_dir_flag
 from bleepstore.config import Config, ConfigError, load_with_sources
 from bleepstore.config.loading import Implied, is_in_origin
 from bleepstore.config.minio import data_dir as minio_data, options as minio
 from bleepstore.config.minio.taken_over import store_of
 from bleepstore.config.sources.readers import DATA_DIR, data_dir
+from bleepstore.minio import roles
 from bleepstore.observe.terminal import notify
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.bootstrap import data_dir_flag
-    from bleepstore.minio import bitnami, certs_dir, discovery, record, roles
+    from bleepstore.minio import bitnami, certs_dir, discovery, record
 else:
     bitnami = LazyModule("bleepstore.minio.bitnami")
     certs_dir = LazyModule("bleepstore.minio.certs_dir")
-    data_dir_flag = LazyModule("bleepstore.bootstrap.data_dir_flag")
     discovery = LazyModule("bleepstore.minio.discovery")
     record = LazyModule("bleepstore.minio.record")
-    roles = LazyModule("bleepstore.minio.roles")
 
 Loaded = tuple[Config, dict[str, str]]  # the configuration, and the source of each setting
 

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from prometheus_client.metrics_core import CounterMetricFamily
+
 from bleepstore import runtime
 from bleepstore.core import leases, replication_progress as progress
 from bleepstore.core.feed import descriptions, subscriptions
@@ -90,8 +92,6 @@ def resync(store: Store, bucket: Bucket, name: str = "") -> dict[str, Scan]:
 
 def collect(store: Store) -> list[Metric]:
     """Return the metrics of all destinations. They come from the metadata, so every worker reports the same."""
-    from prometheus_client.metrics_core import CounterMetricFamily
-
     labels = ("bucket", "destination")
     columns: dict[str, dict[tuple[str, ...], float]] = defaultdict(dict)
     for each in of_store(store):

@@ -22,7 +22,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.names import ERROR_HEADER, HOST_ID
 from bleepstore.domain.principals import Principal
-from bleepstore.s3 import xml
+from bleepstore.s3 import request_filters, xml
 from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.request import Headers, S3Response
 from bleepstore.s3.routing.routed import Api, Incoming
@@ -95,8 +95,6 @@ class ErrorResponder:
                 bucket, incoming.raw_target, incoming.headers, self._store, None, incoming.protocols
             )
         if documents.METRICS in bucket.documents and not outcome.has_bucket:
-            from bleepstore.s3 import request_filters
-
             outcome.filters = request_filters.matcher(bucket, None)
         return self._store.region or bucket.region
 

@@ -35,7 +35,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import READER_HEADER, bucket_of_host, check_key, new_request_id
 from bleepstore.domain.slashes import DOCUMENT as SLASHES
 from bleepstore.domain.types import Bucket, Lookup
-from bleepstore.s3 import slashes
+from bleepstore.s3 import assumed_bucket, minio_headers, request_filters, slashes
 from bleepstore.s3.access.authorize import authorise, look_up_target
 from bleepstore.s3.error_responses import ErrorResponder, with_admin_hint
 from bleepstore.s3.outcome import Outcome, Recorder, RequestTracker
@@ -56,15 +56,12 @@ from bleepstore.util.lazy_import import LazyModule
 if TYPE_CHECKING:
     from bleepstore.auth.interface import Authenticates
     from bleepstore.observe.metrics.requests import RequestCounts
-    from bleepstore.s3 import access_logs, assumed_bucket, minio_headers, request_filters
+    from bleepstore.s3 import access_logs
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
     from bleepstore.s3.web import cors_headers, preflight
 else:
     access_logs = LazyModule("bleepstore.s3.access_logs")
-    assumed_bucket = LazyModule("bleepstore.s3.assumed_bucket")
     cors_headers = LazyModule("bleepstore.s3.web.cors_headers")
-    minio_headers = LazyModule("bleepstore.s3.minio_headers")
-    request_filters = LazyModule("bleepstore.s3.request_filters")
     preflight = LazyModule("bleepstore.s3.web.preflight")
 
 _CONTROL = Api(
@@ -137,7 +134,7 @@ class Pipeline:
             rule = self.router.match(method, target, query, headers)
             if target.key is not None:
                 check_key(target.key)
-        except S3Error:
+        except S3Error, OSError:  # a view's module cannot be imported without a file descriptor; `handle` reports both
             return None
         return Routed(target, query, rule)
 

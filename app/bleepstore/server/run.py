@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from bleepstore.server.permission_errors import write_problem
 from bleepstore.util import syscalls
 from bleepstore.util.file_modes import with_user_advice
 from bleepstore.util.lazy_import import import_later
@@ -27,8 +28,6 @@ def serve(config: Config, reread: Reread | None = None) -> NoReturn:
 
     `reread` reloads the configuration on SIGHUP.
     """
-    from bleepstore.server.permission_errors import write_problem
-
     open_standard_streams()
     reason = _platform_problem(config) or write_problem(config)
     if reason is not None:

@@ -10,6 +10,8 @@ from functools import partial
 from logging import getLogger
 from typing import Final, NoReturn
 
+from gunicorn.systemd import sd_notify
+
 from bleepstore.cluster.machine.disk_voters import Machine
 from bleepstore.cluster.node import forker
 from bleepstore.cluster.node.forker import Supervision
@@ -85,8 +87,6 @@ def _master(config: Config, reread: Reread | None, run_master: RunMaster, superv
 def _notify_systemd() -> None:
     """Report that the server is ready. By default, systemd believes only the process that it has started."""
     if NOTIFY_SOCKET in os.environ:
-        from gunicorn.systemd import sd_notify
-
         sd_notify("READY=1", getLogger("bleepstore.cluster"))
 
 

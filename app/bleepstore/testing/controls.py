@@ -8,6 +8,7 @@ from bleepstore import runtime
 from bleepstore.auth.sigv4 import Authenticator
 from bleepstore.bootstrap.store_factory import ensure_default_buckets, root
 from bleepstore.config import Config
+from bleepstore.config.state_file import file
 from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, object_lock
 from bleepstore.core.buckets.defaults import StartupOrigins
@@ -23,6 +24,7 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Removal
 from bleepstore.metadata import properties
 from bleepstore.metadata.features.identities import IdentityEdit
+from bleepstore.origins import status
 from bleepstore.testing.faults import FaultyPipeline, Injection
 from bleepstore.testing.signatures import AnyDateAuthenticator
 
@@ -57,8 +59,6 @@ class Controls:
         self._config, self._store, self._clock = config, store, clock
         self._file: StateFile | None = None
         if state_path:
-            from bleepstore.config.state_file import file
-
             self._file = file.StateFile(state_path)
         self._injections: list[Injection] = []
         self._declared: set[str] = set()
@@ -133,8 +133,6 @@ class Controls:
 
     def _is_indexing(self) -> bool:
         """Return whether a bucket's first scan has neither finished nor failed."""
-        from bleepstore.origins import status
-
         return any(
             attachment.state is State.INDEXING and not status.read(self._store, bucket).failures
             for bucket, attachment in attached_buckets(self._store)

@@ -17,7 +17,7 @@ from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Response
 from bleepstore.s3.response import SentBody
 from bleepstore.s3.routing.routed import Incoming, Routed
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import all_rules
 from bleepstore.server.http.receiver import Disconnected
 
 DRAINED_BYTES: Final = 1 << 18
@@ -37,7 +37,7 @@ class Injection:
     hits: int = 0
 
     def __post_init__(self) -> None:
-        operations = sorted({rule.operation for blueprint in BLUEPRINTS for rule in blueprint.rules})
+        operations = sorted({rule.operation for rule in all_rules()})
         if not any(_matches(self.operation, each) for each in operations):
             raise _unknown("operation", self.operation, operations)
         if self.error is not None and self.cut_after is not None:

@@ -19,6 +19,7 @@ from tempfile import TemporaryFile
 from typing import Any, Final, Self
 
 from bleepstore.testing.client_clock import reporting_time
+from bleepstore.util import extras
 from bleepstore.util.child_python import start_module
 
 ANSWER_MAX_S: Final = 300.0
@@ -168,8 +169,6 @@ class Server:
         try:
             import boto3
         except ImportError:
-            from bleepstore.util import extras
-
             raise ImportError(extras.needs("A boto3 client", "aws")) from None
         return boto3.Session(self.access_key, self.secret_key, region_name=self.region)
 

@@ -10,10 +10,12 @@ from bleepstore.core.hooks import ColdCopies, Confirmation
 from bleepstore.core.mode import UNREAD
 from bleepstore.core.store import Store
 from bleepstore.domain.types import Health
+from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import MAIN
-from bleepstore.tiering import status
+from bleepstore.tiering import startup, status
 from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.log import CommitLog
+from bleepstore.tiering.rebuild import rebuild_if_missing
 from bleepstore.tiering.tier import Tier
 from bleepstore.tiering.two_tiers import TwoTiers
 
@@ -27,9 +29,6 @@ class Tiering(Feature):
 
             connect(storage, metadata)
         else:
-            from bleepstore.metadata.sqlite.store import SqliteStore
-            from bleepstore.tiering import startup
-
             if isinstance(metadata, SqliteStore):  # `config check` tries a new store with the memory engine
                 storage.log, metadata.prepare = CommitLog(metadata), partial(startup.prepare, self.config)
         storage.report_states(parts.mode, metadata)
@@ -38,8 +37,6 @@ class Tiering(Feature):
 
     def create_metadata(self, start: Start) -> None:
         if self.config.storage.tiered.auto_rebuild:
-            from bleepstore.tiering.rebuild import rebuild_if_missing
-
             rebuild_if_missing(Tier.of(start.store).cold, self.config.metadata.path, start.warn)
 
     def prepare(self, start: Start) -> None:

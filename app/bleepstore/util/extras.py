@@ -1,4 +1,4 @@
-"""Says how to install a missing extra into the running installation. Import it only when an extra is missing.
+"""Says how to install a missing extra into the running installation.
 
 The command names this interpreter and the extra's own packages. It never names `bleepstore`: in another environment,
 pip would look for that name in an index, where it is not ours.
@@ -9,8 +9,6 @@ from __future__ import annotations
 import re
 import shlex
 import sys
-import tomllib
-from importlib import metadata
 from importlib.util import find_spec
 from logging import getLogger
 from pathlib import Path
@@ -44,6 +42,9 @@ def _remedy(extra: str) -> str:
 
 def _requirements(extra: str) -> list[str]:
     """Return an extra's packages. A checkout's pyproject.toml wins, as installed metadata may be absent or stale."""
+    import tomllib
+    from importlib import metadata
+
     try:
         project = tomllib.loads((Path(__file__).parent / "../../../pyproject.toml").read_text("utf-8"))["project"]
         if project["name"] == _PROJECT:

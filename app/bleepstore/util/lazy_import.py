@@ -3,9 +3,9 @@
 Example:
 
     if TYPE_CHECKING:
-        from bleepstore.core.buckets import cors
+        from bleepstore.replication import unsent
     else:
-        cors = LazyModule("bleepstore.core.buckets.cors")
+        unsent = LazyModule("bleepstore.replication.unsent")
 """
 
 from __future__ import annotations

@@ -18,7 +18,7 @@ from bleepstore.domain.names import HOST_ID
 from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.target import parse_target
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import rules_for
 from tests.api.conformance.model import LISTED_WITHOUT, operations
 
 VARIABLE = "BLEEPSTORE_TEST_RECORD"
@@ -26,7 +26,7 @@ VARIABLE = "BLEEPSTORE_TEST_RECORD"
 
 class Recording:
     def __init__(self) -> None:
-        self._router = Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules)
+        self._router = Router(rules_for)
         self.used: dict[str, set[tuple[str, str]]] = defaultdict(set)  # (operation, parameter) by test
 
     def start(self) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from bleepstore.s3.routing.rule import Level, Rule
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import all_rules
 from tests.api.conformance.model import operations
 from tests.api.iam.conftest import Account
 from tests.api.s3 import raw
@@ -17,8 +17,7 @@ from tests.support.servers import RunningServer
 
 RULES = [
     pytest.param(rule, id=rule.operation)
-    for blueprint in BLUEPRINTS
-    for rule in blueprint.rules
+    for rule in all_rules()
     if rule.level is not Level.SERVICE and rule.operation != "CreateBucket"
 ]
 

@@ -69,7 +69,7 @@ def s3_route(rule: Rule, headers: dict[str, str], bucket: str = "bucket") -> Rou
 
 
 def routes() -> Iterator[Route]:
-    yield from (s3_route(rule, {}) for blueprint in views.BLUEPRINTS for rule in blueprint.rules)
+    yield from (s3_route(rule, {}) for rule in views.all_rules())
     yield from (s3_route(rule, {REPLICATION_REQUEST: "true"}) for rule in replicas.bp.rules)
     yield from (s3_route(rule, CONTROL) for rule in jobs.bp.rules)
     yield from (s3_route(rule, CONTROL, "arn%3Aaws%3As3%3A%3A%3Abucket") for rule in resource_tags.bp.rules)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from bleepstore.s3.routing.rule import Level, Rule
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import all_rules
 from tests.api.security.flaws import (
     CHUNKS_WITHOUT_SIGNATURE,
     DENIED,
@@ -38,7 +38,7 @@ from tests.support.signing import (
 )
 from tests.system.server.wire import Answer
 
-RULES: tuple[Rule, ...] = tuple(rule for blueprint in BLUEPRINTS for rule in blueprint.rules)
+RULES: tuple[Rule, ...] = tuple(all_rules())
 # One of each kind of route.
 SOME_RULES = tuple(
     rule for rule in RULES if rule.operation in ("GetObject", "PutObject", "UploadPart", "DeleteBucketCors")

@@ -25,7 +25,7 @@ from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Incoming
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.settings import Settings
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import rules_for
 from tests.support.cases import ci_except
 from tests.support.faulty import Countdown, Crash, faulty
 from tests.support.identities import ties_to
@@ -98,7 +98,7 @@ def interrupted(monkeypatch):
 def test_nobody_gains_access_halfway(interrupted, case):
     texts = (re.sub("|".join(WORDS), lambda word: WORDS[word[0]], each) for each in (BASE, *ACCESS[case]))
     base, one, other = map(yaml.safe_load, texts)
-    router = Router([rule for blueprint in BLUEPRINTS for rule in blueprint.rules])
+    router = Router(rules_for)
     for old, new in ((one, other), (other, one)):
         for space in interrupted(base | old, base | new):
             ties = ties_to(space.identities.find(Role, "job"))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
@@ -10,6 +11,7 @@ from pathlib import Path
 from tests import ROOT
 
 APP = ROOT / "app/bleepstore"
+_LAZY_MODULE = re.compile(r'LazyModule\("([\w.]+)"\)')
 
 
 @cache
@@ -22,17 +24,30 @@ def relative(path: Path) -> str:
     return path.relative_to(APP).as_posix()
 
 
+def module_name(path: Path) -> str:
+    return ".".join(path.relative_to(APP.parent).with_suffix("").parts).removesuffix(".__init__")
+
+
 @cache
 def imports(path: Path) -> tuple[str, ...]:
     """Return the dotted names of everything that a file imports. `from a.x import y` gives a.x.y."""
-    names: list[str] = []
-    for node in _statements(ast.parse(path.read_text(), str(path))):
+    return tuple(_imported_in(ast.parse(path.read_text(), str(path))))
+
+
+def deferred_imports(path: Path) -> set[str]:
+    """Like `imports`, but only what is imported inside a function or through a `LazyModule`."""
+    text = path.read_text()
+    functions = (node for node in _statements(ast.parse(text)) if isinstance(node, ast.FunctionDef))
+    return {name for function in functions for name in _imported_in(function)} | set(_LAZY_MODULE.findall(text))
+
+
+def _imported_in(tree: ast.AST) -> Iterator[str]:
+    for node in _statements(tree):
         if isinstance(node, ast.Import):
-            names += (alias.name for alias in node.names)
+            yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
-            assert node.level == 0, f"{path}: relative imports hide the layer"
-            names += (f"{node.module}.{alias.name}" for alias in node.names)
-    return tuple(names)
+            assert node.level == 0, f"relative imports hide the layer: {ast.unparse(node)}"
+            yield from (f"{node.module}.{alias.name}" for alias in node.names)
 
 
 def _statements(node: ast.AST) -> Iterator[ast.AST]:

@@ -11,12 +11,11 @@ import sys
 from collections.abc import Callable
 from functools import cache
 from graphlib import CycleError, TopologicalSorter
-from pathlib import Path
 
 import pytest
 
 from tests import ROOT
-from tests.unit.project.source import APP, assert_none, imports, modules, relative
+from tests.unit.project.source import APP, assert_none, imports, module_name, modules, relative
 
 LAYERS = (
     ("util", "version"),
@@ -86,10 +85,6 @@ def test_there_are_no_import_cycles() -> None:
         TopologicalSorter(known).prepare()
     except CycleError as error:
         pytest.fail(" -> ".join(error.args[1]))
-
-
-def module_name(path: Path) -> str:
-    return ".".join(path.relative_to(APP.parent).with_suffix("").parts).removesuffix(".__init__")
 
 
 @cache

@@ -13,13 +13,13 @@ from bleepstore.s3.access.authorize import SIGNED_ONLY
 from bleepstore.s3.parsing.headers import STORAGE_CLASSES
 from bleepstore.s3.routing.rule import Level, Rule
 from bleepstore.s3.routing.subresources import ARCHIVE
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import all_rules, blueprints
 from bleepstore.version import __version__
 from tests.support.cases import for_each
 from tests.support.components import require_python
 from tests.unit.project.openapi import COPY_HEADER, at, document, errors, operations, references
 
-RULES: dict[str, Rule] = {rule.operation: rule for blueprint in BLUEPRINTS for rule in blueprint.rules}
+RULES: dict[str, Rule] = {rule.operation: rule for rule in all_rules()}
 OPERATIONS = operations()
 PATHS = {Level.SERVICE: "/", Level.BUCKET: "/{bucket}", Level.OBJECT: "/{bucket}/{key}"}
 STATUS = {error.code: error.status for error in errors(S3Error)}
@@ -68,7 +68,7 @@ def test_an_operation_documents_the_permission_of_its_route(name: str) -> None:
 @EACH_OPERATION
 def test_unimplemented_operations_are_flagged_as_unconfigured(name: str) -> None:
     rule, operation = RULES[name], OPERATIONS[name]
-    unconfigured = next(blueprint for blueprint in BLUEPRINTS if blueprint.name == "unconfigured")
+    unconfigured = next(blueprint for blueprint in blueprints() if blueprint.name == "unconfigured")
     assert (operation.node.get("x-status") == "unconfigured") == (rule in unconfigured.rules)
 
 

@@ -35,14 +35,14 @@ from bleepstore.s3.pipeline import Pipeline, Settings
 from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Incoming
 from bleepstore.s3.routing.router import Router
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import blueprints, rules_for
 from tests.support.cases import for_each
 from tests.unit.project.openapi import document, elements_documented, elements_sent, local, operations, resolved
 
 pytestmark = pytest.mark.ci
 
 OPERATIONS = operations()
-UNCONFIGURED = next(blueprint for blueprint in BLUEPRINTS if blueprint.name == "unconfigured")
+UNCONFIGURED = next(blueprint for blueprint in blueprints() if blueprint.name == "unconfigured")
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 # Headers that the pipeline, or the code that builds a document, may add to any response.
 ALWAYS = {"x-amz-request-id", "x-amz-id-2", "Vary"}
@@ -121,7 +121,7 @@ class World:
             self.operation = outcome.operation
 
         self.pipeline = Pipeline(
-            Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules),
+            Router(rules_for),
             Authenticator(self.known.get, REGION, (), lambda: NOW_S),
             store,
             Settings(),

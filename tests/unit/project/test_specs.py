@@ -10,7 +10,7 @@ from typing import Any
 
 from bleepstore.domain import identity_errors  # noqa: F401 - defines the errors of IAM and STS
 from bleepstore.domain.errors import S3Error
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import blueprints
 from tests import ROOT
 from tests.unit.project.documents import named_pages
 from tests.unit.project.openapi import errors
@@ -67,7 +67,7 @@ def test_features_that_the_readme_lists_as_missing_are_unimplemented() -> None:
     (said,) = re.findall(r"^Not there yet: ([^.]+)\.", (ROOT / "README.md").read_text(), re.MULTILINE)
     assert re.split(r", and | and |, ", said.replace("\n", " ")) == list(NOT_THERE)
     refused = {
-        rule.operation for blueprint in BLUEPRINTS if blueprint.name == "unconfigured" for rule in blueprint.rules
+        rule.operation for blueprint in blueprints() if blueprint.name == "unconfigured" for rule in blueprint.rules
     }
     assert set(NOT_THERE.values()) <= refused
 

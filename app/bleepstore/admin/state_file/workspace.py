@@ -32,7 +32,7 @@ from bleepstore.s3.outcome import Recorder
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.settings import Settings
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import rules_for
 
 Pairs = Sequence[tuple[str, str]]
 
@@ -93,7 +93,7 @@ class Workspace:
     @cached_property
     def _pipeline(self) -> Pipeline:
         caller = Principal(self.identities.root.id, self.by.name, self.by.access_key, is_root=True)
-        router = Router([rule for blueprint in BLUEPRINTS for rule in blueprint.rules])
+        router = Router(rules_for)
         return Pipeline(router, DisabledAuthenticator(caller), self.store, Settings(enforces_access=False), self.record)
 
 

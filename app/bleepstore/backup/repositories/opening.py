@@ -16,6 +16,7 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.config.sections.client import ClientCertificate
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.util import extras
 
 
 @contextmanager
@@ -37,8 +38,6 @@ def open_repository(
         try:
             from bleepstore.backup.repositories.s3 import S3Repository
         except ImportError:
-            from bleepstore.util import extras
-
             raise ConfigError(extras.needs(repository, "aws")) from None
         target = S3Repository(bucket, prefix.strip("/"), endpoint_url, certificate=certificate)
     else:

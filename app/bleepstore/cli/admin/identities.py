@@ -22,6 +22,7 @@ from bleepstore.cli.admin.common import (
     show,
 )
 from bleepstore.cli.admin.user_input import expiry, policy_of, read_file, secret_from_stdin, warn_of_misspellings
+from bleepstore.domain.identities import replacement_warning
 from bleepstore.observe.terminal import print_json
 
 _USER_COLUMNS: Final = ("name", "enabled", "source", "groups", "policies", "access_keys")
@@ -210,8 +211,6 @@ def _list_policies(client: AdminClient, options: Options) -> None:
     print_rows(found, ("name", "source", "description"), options)
     for each in found:
         if each["replaces_built_in"]:
-            from bleepstore.domain.identities import replacement_warning  # imported lazily: it slows every command
-
             print(f"bleepstore: {replacement_warning(each['name'])}", file=sys.stderr)
 
 

@@ -10,11 +10,13 @@ import json
 import re
 import sys
 import time
+from getpass import getpass
 from typing import Any, Final
 
 from bleepstore.cli.spellings import duration_s
 from bleepstore.config import ConfigError
 from bleepstore.domain.dates import iso_date, parse_date
+from bleepstore.domain.policy import spelling
 from bleepstore.util.text_files import SECRET_MAX_BYTES, decoded, read_bytes, text_stream
 
 FILE_MAX_BYTES: Final = 256 << 10
@@ -60,8 +62,6 @@ def policy_of(path: str) -> Any:
 
 def warn_of_misspellings(policies: object) -> None:
     """Print a warning for each unknown action or condition key in policies that the server has accepted."""
-    from bleepstore.domain.policy import spelling  # imported lazily: every admin command loads this module
-
     for warning in spelling.warnings(policies):
         print(f"bleepstore: warning: {warning}", file=sys.stderr)
 
@@ -72,8 +72,6 @@ def secret_from_stdin() -> str:
     Surrounding blanks are dropped: Windows' `echo SECRET | …` adds one.
     """
     if sys.stdin.isatty():
-        from getpass import getpass
-
         secret = getpass("Secret key: ")
     else:
         secret = _first_line()

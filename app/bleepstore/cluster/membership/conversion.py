@@ -45,7 +45,6 @@ from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.local import files
 from bleepstore.util import durable_files, file_modes
 
-KEPT_SUFFIX: Final = ".converted"
 PIECE_BYTES: Final = 1 << 20
 _ONE_MACHINE_KINDS: Final = ("local", "sqlite", "memory")
 
@@ -240,9 +239,9 @@ class Conversion:
         old, new = (os.path.join(each, SPOOL_NAME) for each in (os.path.dirname(self._database), self._directory))
         if os.path.isdir(old) and os.path.realpath(old) != os.path.realpath(new):
             shutil.copytree(old, new, dirs_exist_ok=True)  # access log records that have not been delivered
-        if not os.path.exists(self._database + KEPT_SUFFIX):
+        if not os.path.exists(self._database + state.CONVERTED_SUFFIX):
             for suffix in ("-wal", ""):
-                _rename(self._database + suffix, self._database + KEPT_SUFFIX + suffix)
+                _rename(self._database + suffix, self._database + state.CONVERTED_SUFFIX + suffix)
         files.unlink(f"{self._database}.ballast")
 
     def _finish(self) -> None:

@@ -28,6 +28,7 @@ FORMAT: Final = 1
 STATE_FILE: Final = settings.STATE_FILE
 RAFT_DIRECTORY: Final = settings.RAFT_DIRECTORY
 CONVERTING: Final = settings.CONVERTING
+CONVERTED_SUFFIX: Final = ".converted"  # of the embedded database, which a conversion keeps
 
 
 class Refusal(Exception):

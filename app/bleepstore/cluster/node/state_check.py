@@ -23,9 +23,7 @@ def own_state(config: Config) -> state.NodeState:
         )
     is_empty = found is None or not (found.pool or found.raft_counter or managed_rqlite.load_layout(directory))
     if is_empty and os.path.exists(path := config.metadata.sqlite.path):
-        from bleepstore.cluster.membership.conversion import KEPT_SUFFIX  # a running node does not need this module
-
-        if os.path.exists(path + KEPT_SUFFIX):  # a refused start of the embedded store creates a database
+        if os.path.exists(path + state.CONVERTED_SUFFIX):  # a refused start of the embedded store creates a database
             raise Refusal(
                 f"{directory} is empty, although the store at {path} has been converted to a cluster. If the "
                 f"directory is not mounted, mount it. If it is lost, move {path} away, and replace this node"

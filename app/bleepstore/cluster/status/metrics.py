@@ -6,6 +6,8 @@ from collections.abc import Callable, Iterator
 from functools import cache
 from typing import TYPE_CHECKING
 
+from bleepstore.cluster.greetings.hello import SERVING
+from bleepstore.cluster.status.report import cluster_status
 from bleepstore.healing.metrics import pool_metrics
 from bleepstore.observe.metrics.store_collector import Samples, collect_or_skip, gauge
 from bleepstore.storage.erasure.pool import Pool
@@ -25,8 +27,6 @@ def pool_gauges(config: Config, metadata: MetadataStore) -> Callable[[], list[Me
     pool = cache(lambda: Pool.from_config(config))  # built after the fork
 
     def read() -> Iterator[Metric]:
-        from bleepstore.cluster.status.report import cluster_status  # a worker that is never scraped does not need it
-
         status = cluster_status(config, pool(), metadata)
         yield from pool_metrics(status.pool)
         yield _available(status.is_available and _accepts_blobs(status.pool))
@@ -63,8 +63,6 @@ def _accepts_blobs(pool: PoolStatus) -> bool:
 
 
 def _of_nodes(nodes: Nodes) -> Iterator[Metric]:
-    from bleepstore.cluster.greetings.hello import SERVING
-
     reports = {(each.node.id,): each for each in nodes.reports}
     up = sum(each.state == SERVING for each in nodes.reports)
     states: Samples = {("up",): up, ("down",): len(reports) - up}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import fields
+from importlib.util import find_spec
 
 from bleepstore.config.checks import backends
 from bleepstore.config.kinds import ConfigError, Given, host_and_port, source_of, walk
@@ -13,6 +14,7 @@ from bleepstore.config.sections import backup
 from bleepstore.config.values.addresses import domains_in, is_loopback
 from bleepstore.config.values.users import User
 from bleepstore.domain.names import canonical_id
+from bleepstore.util import extras
 from bleepstore.util.syscalls import IS_LINUX
 from bleepstore.util.text_files import read_bytes
 
@@ -147,13 +149,8 @@ def _check_backup(config: Config, given: Mapping[str, Given]) -> None:
         )
     if "memory" in (storage.backend, *(each.kind for each in storage.backends)):
         raise ConfigError(f"{source}: a backup cannot read the storage backend memory")
-    if config.backup.repository.startswith("s3://"):
-        from importlib.util import find_spec
-
-        from bleepstore.util import extras
-
-        if not find_spec("boto3"):
-            raise ConfigError(extras.needs(source, "aws"))
+    if config.backup.repository.startswith("s3://") and not find_spec("boto3"):
+        raise ConfigError(extras.needs(source, "aws"))
 
 
 # -- Addresses ---------------------------------------------------------------------------------------------------
@@ -210,13 +207,9 @@ def _check_grpc(config: Config, given: Mapping[str, Given]) -> None:
             f"{source}: gRPC calls carry the secret key, so {server.grpc_bind} needs TLS. Set server.tls.cert_file and "
             "server.tls.key_file, or listen on 127.0.0.1"
         )
-    from importlib.util import find_spec
-
     if not IS_LINUX:  # its process is connected by Unix SEQPACKET sockets
         raise ConfigError(f"{source}: gRPC needs Linux")
     if not all(map(find_spec, ("grpc", "grpc_health", "grpc_reflection"))):
-        from bleepstore.util import extras
-
         raise ConfigError(extras.needs(f"{source}: gRPC", "grpc"))
 
 

@@ -6,6 +6,7 @@ import os
 from typing import TYPE_CHECKING
 
 from bleepstore.config.kinds import ConfigError, fill, walk
+from bleepstore.config.minio import take_over_record as records
 from bleepstore.config.minio.data_dir import TAKE_OVER_RECORD, has_store, is_to_be_taken_over
 from bleepstore.config.minio.options import NODE_DIRECTORY
 from bleepstore.config.paths.relative import DATA_PATHS
@@ -55,8 +56,6 @@ def redirected(config: Config, directory: str, *, takes_over: bool, reads_data: 
 
 
 def _check(store: str, *, is_beside_another: bool, takes_over: bool) -> None:
-    from bleepstore.config.minio import take_over_record as records
-
     volume, name = os.path.split(store)
     if is_beside_another:
         raise ConfigError(

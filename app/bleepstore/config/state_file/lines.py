@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import tomllib
 from bisect import bisect_left
 from contextlib import suppress
 from typing import Any, Final
@@ -40,7 +41,6 @@ def _in_yaml(path: str, text: str, at: Location) -> int:
 
 def _in_toml(text: str, at: Location) -> int:
     """tomllib keeps no positions, so search for the shortest run of statements that has the value."""
-    import tomllib
 
     def depth_before(end: int) -> int:
         found: Any = tomllib.loads(text[:end])

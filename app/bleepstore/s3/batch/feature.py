@@ -12,7 +12,7 @@ from bleepstore.jobs.batch.metrics import job_gauges
 from bleepstore.jobs.batch.runner import JobRunner
 from bleepstore.s3.batch.requests import RoleSession, Server
 from bleepstore.s3.routing.router import Router
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import rules_for
 
 
 class BatchJobs(Feature):
@@ -22,7 +22,7 @@ class BatchJobs(Feature):
     def start(self, worker: Worker) -> None:
         store = worker.store
         # Not the pipeline's router, whose views may wait for the event queue, and then fail after their commit.
-        router = Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules)
+        router = Router(rules_for)
         server = Server(store, router, worker.record, None if self.config.auth.enabled else store.identities().root)
         worker.run(
             BATCH, Effect.CHANGE, JobRunner(store, partial(RoleSession, server), worker.watch(BATCH)).run_forever

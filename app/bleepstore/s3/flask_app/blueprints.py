@@ -10,7 +10,7 @@ from werkzeug.routing import BaseConverter, MapAdapter, Rule
 
 from bleepstore.s3.flask_app.exchange import serve_operation
 from bleepstore.s3.flask_app.operations import OTHER_ENDPOINTS
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import blueprints
 
 # The attributes in which an application keeps its hooks, by the name of their blueprint.
 HOOK_TABLES = (
@@ -83,7 +83,7 @@ def register_all(app: flask.Flask) -> dict[str, Rule]:
 
 
 def _endpoints() -> Iterator[tuple[str, str, tuple[str, ...], str]]:
-    for blueprint in BLUEPRINTS:
+    for blueprint in blueprints():
         for rule in blueprint.rules:
             yield blueprint.name, rule.operation, (rule.method,), rule.path
     yield from OTHER_ENDPOINTS

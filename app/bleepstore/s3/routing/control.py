@@ -24,7 +24,7 @@ _TAGS = f"{CONTROL_PREFIX}tags/"
 _JOBS = f"{CONTROL_PREFIX}jobs"
 _ARN = re.compile(r"arn:[^:]+:(?:s3|s3express):[^:]*:[^:]*:.+")
 _BUCKET_ARN = re.compile(r"arn:[^:]+:s3:::([^:/]+)")
-_TAGS_ROUTER = Router(resource_tags.bp.rules)
+_TAGS_ROUTER = Router(lambda name: [rule for rule in resource_tags.bp.rules if rule.selector == name])
 
 
 def route(incoming: Incoming) -> Routed:

@@ -17,7 +17,7 @@ from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, S3Error,
 from bleepstore.domain.names import shown
 from bleepstore.s3.parsing.headers import RESPONSE_OVERRIDES
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
-from bleepstore.s3.routing.rule import Level, Rule
+from bleepstore.s3.routing.rule import COPY_SOURCE, Level, Rule
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES, EVENTS, OBJECT_SUBRESOURCES, PART, UNIMPLEMENTED
 
 View = Callable[[S3Request], S3Response]
@@ -27,26 +27,19 @@ REPLICATION_REQUEST = "x-minio-source-replication-request"
 
 
 class Router:
-    """The server's routing table. The constructor raises ValueError if two rules match the same requests.
+    """The server's routing table.
 
-    `replica_rules` returns the rules for objects that take precedence in requests from another server's replication.
-    It is called when the first such request arrives.
+    `rules_for` returns the rules with a `Rule.selector`. `replica_rules` returns the rules for objects that take
+    precedence in requests from another server's replication. Each is called when the first such request arrives.
     """
 
-    def __init__(self, rules: Iterable[Rule], replica_rules: Callable[[], Iterable[Rule]] = tuple) -> None:
+    def __init__(
+        self, rules_for: Callable[[str], Iterable[Rule]], replica_rules: Callable[[], Iterable[Rule]] = tuple
+    ) -> None:
         self._replica_rules = cache(lambda: {(r.method, r.subresource, r.copies): r for r in replica_rules()})
-        self.rules = tuple(rules)
-        self._by_route: dict[tuple[str, str, str], list[Rule]] = {}
-        self._base: dict[tuple[str, str], Rule] = {}  # the rules for requests without parameters
-        for rule in self.rules:
-            candidates = self._by_route.setdefault((rule.method, rule.level, rule.subresource), [])
-            if any((other.copies, other.query) == (rule.copies, rule.query) for other in candidates):
-                raise ValueError(f"two rules for {rule.method} {rule.level} ?{rule.subresource}")
-            candidates.append(rule)
-            # Special cases are tried first, so that the plain operation matches only the remaining requests.
-            candidates.sort(key=lambda known: (not known.copies, known.query is None))
-            if not (rule.subresource or rule.copies or rule.query):
-                self._base[rule.method, rule.level] = rule
+        self._routes = cache(lambda selector: _by_route(rules_for(selector)))
+        # The rules for requests without parameters.
+        self._base = {route: last for route, (*_, last) in self._routes("").items() if last.query is None}
 
     def match(self, method: str, target: Target, query: Query, headers: Headers) -> Rule:
         """Return a request's rule.
@@ -55,18 +48,21 @@ class Router:
         """
         level = level_of(target)
         if REPLICATION_REQUEST in headers.values and level is Level.OBJECT:
-            route = method, _subresource(method, level, query), "x-amz-copy-source" in headers
+            route = method, _subresource(method, level, query), COPY_SOURCE in headers
             variant = self._replica_rules().get(route)
             if variant is not None:
                 _reject_unknown_parameters(variant, query)
                 return variant
-        if query.is_plain and "x-amz-copy-source" not in headers.values:
+        if query.is_plain and COPY_SOURCE not in headers.values:
             base = self._base.get((method, level))
             if base is not None:
                 return base
         subresource = _subresource(method, level, query)
-        for rule in self._by_route.get((method, level, subresource), ()):
-            if rule.copies and "x-amz-copy-source" not in headers:
+        candidates = self._routes(subresource).get((method, level), ())
+        if not subresource and COPY_SOURCE in headers:
+            candidates = self._routes(COPY_SOURCE).get((method, level), candidates)
+        for rule in candidates:
+            if rule.copies and COPY_SOURCE not in headers:
                 continue
             if rule.query is not None and query.get(rule.query[0]) != rule.query[1]:
                 continue
@@ -76,9 +72,17 @@ class Router:
         raise self._no_rule(method, level, subresource)
 
     def _no_rule(self, method: str, level: Level, subresource: str) -> S3Error:
-        allowed = [each for each in METHODS if (each, level, subresource) in self._by_route]
+        allowed = [each for each in METHODS if (each, level) in self._routes(subresource)]
         resource = subresource.upper() or level.upper()
         return MethodNotAllowed(headers=(("Allow", ", ".join(allowed)),), Method=method, ResourceType=resource)
+
+
+def _by_route(rules: Iterable[Rule]) -> dict[tuple[str, str], list[Rule]]:
+    """Group rules by method and level. Special cases come first, so the plain operation matches only the remainder."""
+    routes: dict[tuple[str, str], list[Rule]] = {}
+    for rule in sorted(rules, key=lambda rule: (not rule.copies, rule.query is None)):
+        routes.setdefault((rule.method, rule.level), []).append(rule)
+    return routes
 
 
 def level_of(target: Target) -> Level:

@@ -10,6 +10,8 @@ from typing import Any
 from bleepstore.core.mode import Effect
 from bleepstore.util.frozen import frozen_dataclass
 
+COPY_SOURCE = "x-amz-copy-source"
+
 
 class Level(enum.StrEnum):
     SERVICE = "service"
@@ -58,6 +60,11 @@ class Rule:
     path: str = ""
     listing: tuple[str, str] | None = None
     authorises_itself: bool = False
+
+    @property
+    def selector(self) -> str:
+        """What a request must have to get this rule: a sub-resource, or else the header COPY_SOURCE, or else nothing."""
+        return self.subresource or (COPY_SOURCE if self.copies else "")
 
     def action_for(self, query: Container[str]) -> str:
         if self.listing is not None and self.listing[0] not in query:

@@ -1,78 +1,74 @@
-"""Views for the S3 operations, with one blueprint per resource. `BLUEPRINTS` contains the S3 routing rules."""
+"""Views for the S3 operations, with one blueprint per resource. A resource's module is imported when it is needed."""
 
 from __future__ import annotations
 
-from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.views import service
-from bleepstore.s3.views.buckets import (
-    access_logs,
-    acl as bucket_acl,
-    bucket,
-    cors,
-    encryption,
-    lifecycle,
-    listing,
-    notifications,
-    ownership,
-    policy as bucket_policy,
-    public_access,
-    replication,
-    reports,
-    settings as bucket_settings,
-    tagging as bucket_tagging,
-    unconfigured,
-    versioning,
-    website,
-)
-from bleepstore.s3.views.objects import (
-    acl as object_acl,
-    attributes,
-    copy,
-    delete_objects,
-    downloads,
-    lock as object_lock,
-    multipart,
-    object,  # noqa: A004  the resource's own name; nothing here builds on the builtin
-    object_annotations,
-    post_object,
-    rename,
-    restore,
-    select,
-    tagging as object_tagging,
-)
+from importlib import import_module
+from typing import Final
 
-BLUEPRINTS: tuple[S3Blueprint, ...] = (
-    service.bp,
-    bucket.bp,
-    bucket_acl.bp,
-    bucket_policy.bp,
-    bucket_tagging.bp,
-    versioning.bp,
-    lifecycle.bp,
-    encryption.bp,
-    ownership.bp,
-    listing.bp,
-    object.bp,
-    copy.bp,
-    delete_objects.bp,
-    downloads.bp,
-    attributes.bp,
-    multipart.bp,
-    object_acl.bp,
-    object_lock.bp,
-    object_tagging.bp,
-    post_object.bp,
-    restore.bp,
-    select.bp,
-    access_logs.bp,
-    notifications.bp,
-    object_annotations.bp,
-    bucket_settings.bp,
-    cors.bp,
-    public_access.bp,
-    rename.bp,
-    replication.bp,
-    website.bp,
-    reports.bp,
-    unconfigured.bp,
-)
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import COPY_SOURCE, Rule
+from bleepstore.s3.routing.subresources import ARCHIVE, EVENTS, OF_MINIO
+
+# Each module, with the selectors of its routes (`Rule.selector`).
+RESOURCES: Final = {
+    "service": ("",),
+    "buckets.access_logs": ("logging",),
+    "buckets.acl": ("acl",),
+    "buckets.bucket": ("", "location"),
+    "buckets.cors": ("cors",),
+    "buckets.encryption": ("encryption",),
+    "buckets.lifecycle": ("lifecycle",),
+    "buckets.listing": ("", "versions"),
+    "buckets.notifications": ("notification", EVENTS),
+    "buckets.ownership": ("ownershipControls",),
+    "buckets.policy": ("policy", "policyStatus"),
+    "buckets.public_access": ("publicAccessBlock",),
+    "buckets.replication": ("replication", *OF_MINIO),
+    "buckets.reports": ("analytics", "inventory", "metrics"),
+    "buckets.settings": ("abac", "accelerate", "requestPayment"),
+    "buckets.tagging": ("tagging",),
+    "buckets.unconfigured": (
+        "default-storage-class", "encryption", "intelligent-tiering", "metadataAnnotationTable",
+        "metadataConfiguration", "metadataInventoryTable", "metadataJournalTable", "metadataTable", "torrent",
+    ),
+    "buckets.versioning": ("versioning",),
+    "buckets.website": ("website",),
+    "objects.acl": ("acl",),
+    "objects.attributes": ("attributes",),
+    "objects.copy": (COPY_SOURCE,),
+    "objects.delete_objects": ("delete",),
+    "objects.downloads": (ARCHIVE,),
+    "objects.lock": ("legal-hold", "object-lock", "retention"),
+    "objects.multipart": ("uploadId", "uploads"),
+    "objects.object": ("",),
+    "objects.object_annotations": ("annotation",),
+    "objects.post_object": ("",),
+    "objects.rename": ("renameObject",),
+    "objects.restore": ("restore",),
+    "objects.select": ("select",),
+    "objects.tagging": ("tagging",),
+}  # fmt: skip
+
+
+def rules_for(selector: str) -> list[Rule]:
+    """Return the rules with this selector, and import only the modules that have them."""
+    found = (_blueprint(module) for module, names in RESOURCES.items() if selector in names)
+    return [rule for blueprint in found for rule in blueprint.rules if rule.selector == selector]
+
+
+def replica_rules() -> list[Rule]:
+    """Return the rules that take precedence in requests from another server's replication."""
+    return _blueprint("objects.replicas").rules
+
+
+def all_rules() -> list[Rule]:
+    return [rule for blueprint in blueprints() for rule in blueprint.rules]
+
+
+def blueprints() -> list[S3Blueprint]:
+    return [_blueprint(module) for module in RESOURCES]
+
+
+def _blueprint(module: str) -> S3Blueprint:
+    blueprint: S3Blueprint = import_module(f"{__name__}.{module}").bp
+    return blueprint

@@ -13,7 +13,9 @@ from bleepstore.core.leases import HeartbeatLease
 from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata import properties
+from bleepstore.runtime.back_off import pause_after
 from bleepstore.tiering import tasks
+from bleepstore.tiering.cold import reason_of
 from bleepstore.tiering.evictor import Evictor
 from bleepstore.tiering.ownership import READ_ONLY
 from bleepstore.tiering.raft import read_check
@@ -23,6 +25,8 @@ from bleepstore.tiering.tier import Tier
 LEASE: Final = "tier.shipper"
 CHECK_INTERVAL_S: Final = 1.0
 ABSTAIN_S: Final = 3.0
+READ_EVERY_S: Final = 10.0
+READ_RETRY_MIN_S: Final = 1.0
 RECOUNT_SHARE: Final = 20  # recounts run for at most 1/20 of the time
 
 _log = getLogger("bleepstore.tier")
@@ -66,12 +70,30 @@ class NodeLease(tasks.Lease):
 
 def run(tier: Tier, finishing: threading.Event, node: str, prepare: Callable[[], object]) -> None:
     lease = NodeLease(tier, node, prepare)
-    threading.Thread(target=read_check.run, args=(tier,), daemon=True).start()
+    threading.Thread(target=_check_reads, args=(tier,), daemon=True).start()
     if not tier.why_held():
         for step in (lease.keep, _Recounts(tier, lease).step):
             threading.Thread(target=_repeat, args=(step,), daemon=True).start()
     tasks.run(tier, finishing, lease)
     lease.pass_on()
+
+
+def _check_reads(tier: Tier) -> None:
+    """Read the cold tier's ownership marker periodically, and record the outcome. This never returns."""
+    failures = 0
+    while True:
+        try:
+            tier.cold.storage.read_mark()
+            reason = ""
+            failures = 0
+        except Exception as error:
+            reason = reason_of(error)
+            failures += 1
+        try:
+            read_check.record(tier.hot.data_dir, reason)
+        except OSError as error:
+            tasks.log_failure("read check", error)
+        time.sleep(pause_after(failures, READ_RETRY_MIN_S, READ_EVERY_S) or READ_EVERY_S)
 
 
 class _Recounts:

@@ -16,7 +16,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from bleepstore.s3.routing.rule import Level, Rule
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import all_rules
 from tests.api.s3.conftest import Crowd, Person
 from tests.api.s3.naming import fresh_name
 from tests.conftest import StartServer
@@ -241,7 +241,7 @@ LOCKS: dict[str, dict[str, Any]] = {
     "governance": {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": SOON},
     "hold": {"ObjectLockLegalHoldStatus": "ON"},
 }
-RULES = [rule for blueprint in BLUEPRINTS for rule in blueprint.rules if rule.level is not Level.SERVICE]
+RULES = [rule for rule in all_rules() if rule.level is not Level.SERVICE]
 BODIES = (
     b"",
     b"<Retention/>",

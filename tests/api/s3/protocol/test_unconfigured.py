@@ -6,15 +6,15 @@ Neither kind of request may modify anything.
 from __future__ import annotations
 
 import socket
+from collections import Counter
 from typing import Any
 
 import botocore.loaders
 import pytest
 
-from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.rule import Level, Rule
 from bleepstore.s3.routing.subresources import OF_BUCKETS, OF_OBJECTS, PART, UNIMPLEMENTED
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import RESOURCES, all_rules, blueprints
 from tests.api.s3 import raw
 from tests.api.s3.conftest import Crowd
 from tests.api.s3.naming import fresh_name
@@ -42,7 +42,7 @@ NOT_FOR_US = {
 }
 PARAMETERS_AS_SUBRESOURCES = {"uploadId", "partNumber"}
 
-RULES: dict[str, Rule] = {rule.operation: rule for blueprint in BLUEPRINTS for rule in blueprint.rules}
+RULES: dict[str, Rule] = {rule.operation: rule for rule in all_rules()}
 
 
 def model() -> dict[str, Any]:
@@ -108,7 +108,14 @@ def test_every_subresource_of_the_model_is_known() -> None:
 
 
 def test_no_two_routes_conflict() -> None:
-    Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules)
+    routes = Counter((rule.method, rule.level, rule.subresource, rule.copies, rule.query) for rule in all_rules())
+    assert [route for route, count in routes.items() if count > 1] == []
+
+
+def test_table_of_resources_has_the_selectors_of_each_module() -> None:
+    """The router imports a module only for the selectors that the table gives it."""
+    declared = [{rule.selector for rule in blueprint.rules} for blueprint in blueprints()]
+    assert {module: set(names) for module, names in RESOURCES.items()} == dict(zip(RESOURCES, declared, strict=True))
 
 
 # -- over HTTP ---------------------------------------------------------------------------------------------------
@@ -166,7 +173,7 @@ def test_unset_payment_abac_and_list_configurations_return_their_defaults(server
 
 def operations(*methods: str) -> list[Any]:
     """Return the routes of the blueprint "unconfigured" as pytest parameters."""
-    unconfigured = next(blueprint for blueprint in BLUEPRINTS if blueprint.name == "unconfigured")
+    unconfigured = next(blueprint for blueprint in blueprints() if blueprint.name == "unconfigured")
     return [pytest.param(rule, id=rule.operation) for rule in unconfigured.rules if rule.method in methods]
 
 

@@ -17,7 +17,7 @@ import requests
 from botocore.exceptions import ClientError
 from prometheus_client.parser import text_string_to_metric_families
 
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import blueprints
 from tests import ROOT
 from tests.support.components import require_python
 from tests.support.servers import boto_client
@@ -127,7 +127,7 @@ def test_flask_routes_lists_every_operation_but_flask_run_is_refused(tmp_path):
     )
     rows = {tuple(line.split()) for line in done.stdout.splitlines()}
     assert ("object.GetObject", "GET", "/<bucket>/<key:key>") in rows
-    endpoints = {f"{blueprint.name}.{rule.operation}" for blueprint in BLUEPRINTS for rule in blueprint.rules}
+    endpoints = {f"{blueprint.name}.{rule.operation}" for blueprint in blueprints() for rule in blueprint.rules}
     assert endpoints <= {row[0] for row in rows}
     assert not (tmp_path / "data").exists()
     done = subprocess.run(

@@ -16,7 +16,7 @@ from bleepstore.config import ConfigError, load_config
 from bleepstore.config.values.queue_target import EVENT_TYPES
 from bleepstore.domain.events import Event
 from bleepstore.events.queue.envelope import OBJECTS_MAX_BYTES, OPERATIONS, encode, envelopes
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import all_rules
 from tests.api.admin.conftest import user_with
 from tests.support.components import require_python
 from tests.support.ports import free_port
@@ -142,7 +142,7 @@ def test_an_import_announces_objects_but_no_uploads(start_node: StartNode, tmp_p
 
 
 def test_the_operations_that_wait_for_the_broker_exist() -> None:
-    assert {rule.operation for blueprint in BLUEPRINTS for rule in blueprint.rules} >= OPERATIONS
+    assert {rule.operation for rule in all_rules()} >= OPERATIONS
 
 
 def test_the_replay_starts_after_a_position_and_rejects_wrong_ones(node: Node, bucket: str) -> None:

@@ -18,7 +18,7 @@ from bleepstore.domain.policy.parser import POLICY_MAX_BYTES, load, parse
 from bleepstore.domain.policy.patterns import Pattern, no_values
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.s3.routing.rule import Level
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import all_rules
 from tests.unit.domain.policy.documents import ALLOW, BOB, COSTLY, costly_policy, document, verdict_on_a_long_request
 
 ALICE = Principal("a" * 64, "alice", "key-of-alice")
@@ -142,7 +142,7 @@ def test_a_valid_policy_is_kept_verbatim(changes: dict[str, Any]) -> None:
 
 def test_every_action_of_the_server_can_be_named() -> None:
     """An operation that no policy can name could not be granted to anyone."""
-    rules = [rule for blueprint in BLUEPRINTS for rule in blueprint.rules if rule.level is not Level.SERVICE]
+    rules = [rule for rule in all_rules() if rule.level is not Level.SERVICE]
     actions = {action for rule in rules for action in (rule.action, rule.version_action) if action}
     assert actions <= ON_BUCKETS | ON_OBJECTS
     assert not ON_BUCKETS & ON_OBJECTS

@@ -18,12 +18,12 @@ from bleepstore.jobs.batch.runner import JobRunner
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.s3.batch.requests import RoleSession, Server
 from bleepstore.s3.routing.router import Router
-from bleepstore.s3.views import BLUEPRINTS
+from bleepstore.s3.views import rules_for
 from tests.support.faulty import Countdown
 from tests.unit.core.world import BUCKET, OWNER, World
 from tests.unit.jobs.batch.definitions import ARN, KEYS, LISTED, MANIFEST, TAG
 
-ROUTER = Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules)
+ROUTER = Router(rules_for)
 WRITES = ("put_note", "change_identities", "publish", "update_version")
 STEPS_MAX = 100
 

@@ -2,19 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from bleepstore.core.buckets import cors
 from bleepstore.domain.errors import NoSuchCORSConfiguration
 from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.core.buckets import cors
-else:
-    cors = LazyModule("bleepstore.core.buckets.cors")
 
 bp = S3Blueprint("cors")
 

@@ -6,23 +6,16 @@ Each response is one page of at most 1,000 entries, and takes a few milliseconds
 from __future__ import annotations
 
 from itertools import zip_longest
-from typing import TYPE_CHECKING
 
 from bleepstore.core import lookup
 from bleepstore.core.objects import versions
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import is_version_id
 from bleepstore.domain.types import Listed, ListQuery, Page, VersionQuery
-from bleepstore.s3 import xml
+from bleepstore.s3 import listed_metadata, xml
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import decode_token, encode_token, encodes_urls, limit_parameter
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.s3 import listed_metadata
-else:
-    listed_metadata = LazyModule("bleepstore.s3.listed_metadata")
 
 bp = S3Blueprint("listing")
 

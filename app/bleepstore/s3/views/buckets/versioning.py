@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from bleepstore.core.buckets import crud as buckets
+from bleepstore.core.buckets import crud as buckets, settings as bucket_settings
 from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
@@ -12,10 +12,8 @@ from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.core.buckets import settings as bucket_settings
     from bleepstore.replication import unsent
 else:
-    bucket_settings = LazyModule("bleepstore.core.buckets.settings")
     unsent = LazyModule("bleepstore.replication.unsent")
 
 bp = S3Blueprint("versioning")

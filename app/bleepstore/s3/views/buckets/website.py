@@ -2,19 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from bleepstore.core.buckets import website
 from bleepstore.domain.errors import NoSuchWebsiteConfiguration
 from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.core.buckets import website
-else:
-    website = LazyModule("bleepstore.core.buckets.website")
 
 bp = S3Blueprint("website")
 

@@ -7,10 +7,12 @@ from functools import wraps
 from typing import TYPE_CHECKING
 
 from bleepstore.core.encryption.selection import encrypts_by_default
+from bleepstore.core.objects import copies
 from bleepstore.domain import conditions, encryption
 from bleepstore.domain.errors import BlobMissing, InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Lookup, Version, Versioning
 from bleepstore.s3 import xml
+from bleepstore.s3.access import annotations as annotating
 from bleepstore.s3.access.authorize import disambiguate_source, require_tags_of_source
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.parsing import copy_source
@@ -23,13 +25,9 @@ from bleepstore.s3.views.objects.writing import new_object, version_id_header
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.core.objects import copies
     from bleepstore.s3 import access_logs
-    from bleepstore.s3.access import annotations as annotating
 else:
     access_logs = LazyModule("bleepstore.s3.access_logs")
-    copies = LazyModule("bleepstore.core.objects.copies")
-    annotating = LazyModule("bleepstore.s3.access.annotations")
 
 bp = S3Blueprint("copy")
 

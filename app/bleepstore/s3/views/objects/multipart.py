@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
 
 from bleepstore.core.buckets import object_lock
+from bleepstore.core.objects import copies, multipart as uploads, twin_uploads
 from bleepstore.core.objects.write import Stored
 from bleepstore.domain import ranges
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchUpload
 from bleepstore.domain.multipart import replica_id_of
 from bleepstore.domain.types import Checksum, Upload, UploadQuery
 from bleepstore.s3 import slashes, xml
+from bleepstore.s3.access import stored_headers
 from bleepstore.s3.access.authorize import authorise, disambiguate_source, may, may_use_any_upload, policies_apply
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.access.kms import DECRYPT, GENERATE, require_kms
@@ -36,16 +37,6 @@ from bleepstore.s3.views.common import (
 )
 from bleepstore.s3.views.objects.copy import retrying_replaced_source, source_of, source_version_header
 from bleepstore.s3.views.objects.writing import checksum_headers, new_object, version_id_header
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.core.objects import copies, multipart as uploads, twin_uploads
-    from bleepstore.s3.access import stored_headers
-else:
-    copies = LazyModule("bleepstore.core.objects.copies")
-    uploads = LazyModule("bleepstore.core.objects.multipart")
-    twin_uploads = LazyModule("bleepstore.core.objects.twin_uploads")
-    stored_headers = LazyModule("bleepstore.s3.access.stored_headers")
 
 bp = S3Blueprint("multipart")
 

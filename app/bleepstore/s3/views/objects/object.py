@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from bleepstore.core.objects import write as objects
 from bleepstore.domain.types import Removed, Versioning
+from bleepstore.s3 import minio_headers
 from bleepstore.s3.access.conditional import delete_condition, write_condition
 from bleepstore.s3.access.object_lock import bypasses_governance
 from bleepstore.s3.parsing.encryption import new_object_encryption_headers
@@ -26,10 +27,8 @@ from bleepstore.s3.views.objects.writing import checksum_headers, new_object, ve
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.s3 import minio_headers
     from bleepstore.s3.views.objects import append as appending, archives
 else:
-    minio_headers = LazyModule("bleepstore.s3.minio_headers")
     appending = LazyModule("bleepstore.s3.views.objects.append")
     archives = LazyModule("bleepstore.s3.views.objects.archives")
 

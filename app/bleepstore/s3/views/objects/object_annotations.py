@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from bleepstore.core.objects import annotations as core
 from bleepstore.domain.annotations import COUNT_MAX, PAYLOAD_MAX_BYTES, check_name, check_prefix
 from bleepstore.domain.conditions import ANY, parse_etags
 from bleepstore.domain.dates import http_date
@@ -26,12 +25,6 @@ from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import decode_token, encode_token, limit_parameter, require_object
 from bleepstore.s3.views.objects.writing import checksum_headers
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.core.objects import annotations as core
-else:
-    core = LazyModule("bleepstore.core.objects.annotations")
 
 bp = S3Blueprint("object_annotations")
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 from urllib.parse import quote, urlencode, urlsplit
 
+from bleepstore.auth import post_policy
 from bleepstore.auth.public_secret import PublicSecret
 from bleepstore.auth.signature_parser import missing_field
 from bleepstore.core.objects import write as objects
@@ -100,8 +101,6 @@ def _authenticate(request: S3Request, form: Form) -> Principal:
         if "x-amz-signature" in fields or "signature" in fields:
             raise missing_field("policy")
         return request.principal
-    from bleepstore.auth import post_policy
-
     if request.authenticate_form is None:
         raise InvalidArgument("This server does not accept signed forms.", ArgumentName="policy")
     principal = request.authenticate_form(fields)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from bleepstore.core import lookup
 from bleepstore.core.objects import read as content
@@ -18,6 +17,7 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Checksum, Lookup, Version
+from bleepstore.s3 import minio_headers
 from bleepstore.s3.access.kms import DECRYPT, require_kms
 from bleepstore.s3.access.object_lock import lock_headers
 from bleepstore.s3.parsing.encryption import PREFIX, check_customer_key, encryption_headers, key_of
@@ -32,12 +32,6 @@ from bleepstore.s3.views.common import (
     require_replacement,
 )
 from bleepstore.s3.views.objects.writing import checksum_headers
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.s3 import minio_headers
-else:
-    minio_headers = LazyModule("bleepstore.s3.minio_headers")
 
 _CHECKSUM_MODE = "x-amz-checksum-mode"
 

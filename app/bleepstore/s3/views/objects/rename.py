@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import re
-from typing import TYPE_CHECKING
 from urllib.parse import quote, unquote_to_bytes
 
 from bleepstore.auth.authz.resource import may_list
 from bleepstore.core import lookup
 from bleepstore.core.buckets import public_access
+from bleepstore.core.objects import renames
 from bleepstore.domain import conditions
 from bleepstore.domain.errors import (
     AccessDenied,
@@ -23,6 +23,7 @@ from bleepstore.domain.names import check_key
 from bleepstore.domain.renames import Token
 from bleepstore.domain.types import Condition, Published, Version
 from bleepstore.s3 import slashes
+from bleepstore.s3.access import annotations as annotating, stored_headers
 from bleepstore.s3.access.authorize import PolicyContext, authorise, may, policies_apply
 from bleepstore.s3.access.conditional import require_comparable
 from bleepstore.s3.access.kms import DECRYPT, require_kms, require_kms_for_new
@@ -30,15 +31,6 @@ from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.request import Headers, S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.objects.writing import version_id_header
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.core.objects import renames
-    from bleepstore.s3.access import annotations as annotating, stored_headers
-else:
-    annotating = LazyModule("bleepstore.s3.access.annotations")
-    stored_headers = LazyModule("bleepstore.s3.access.stored_headers")
-    renames = LazyModule("bleepstore.core.objects.renames")
 
 bp = S3Blueprint("rename")
 

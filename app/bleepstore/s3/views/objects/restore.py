@@ -2,20 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from bleepstore.core import lookup
+from bleepstore.core.lifecycle import transitions
 from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import require_object
-from bleepstore.util.lazy_import import LazyModule
-
-if TYPE_CHECKING:
-    from bleepstore.core.lifecycle import transitions
-else:
-    transitions = LazyModule("bleepstore.core.lifecycle.transitions")
 
 bp = S3Blueprint("restore")
 
