@@ -55,6 +55,14 @@ LOG_LINES, LOG_LINE_MAX = 20, 400  # limits per server in the report of a failed
 
 
 @pytest.fixture(scope="session", autouse=True)
+def _same_priority() -> Iterator[None]:
+    """A backup that runs in this process would lower its priority for good, and starve all later tests under load."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(os, "nice", lambda _: 0)
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
 def back_end(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str | None]:
     """Run the backend that BLEEPSTORE_TEST_STORAGE names for all servers. If it is unset, each test chooses."""
     name = os.environ.get(storages.VARIABLE)
