@@ -19,7 +19,6 @@ from bleepstore.observe import logging
 from bleepstore.runtime.data_lock import DataLock, DataLocked
 from bleepstore.runtime.fork import exit_now
 from bleepstore.util import syscalls
-from bleepstore.util.child_python import exec_module
 
 LOCK_WAIT_MS = 1_000  # how long to wait for a killed worker to exit and release its lock
 CHECKPOINT_MAX_S = 10.0
@@ -54,6 +53,8 @@ def run_and_exit(config: Config, status: int) -> NoReturn:
     try:
         if config.data_dir is not None:
             import pickle
+
+            from bleepstore.util.child_python import exec_module
 
             with syscalls.anonymous_file("config") as file:
                 pickle.dump((config, status), file)
