@@ -200,7 +200,7 @@ storage:
   backends: {}                  # additional backends by name, each with backend, buckets, location, default and that
                                 # backend's own settings, such as `{cold: {backend: aws, storage_class: GLACIER, aws:
                                 # {bucket: archive}}}`
-  adopt: ""                     # one-time token that lets this store take over a storage location; the server prints it
+  adopt: ""                     # one-time token that lets this store claim a storage location; the server prints it
                                 # when it refuses to start
   local:
     root_dir: ./data/objects    # directory for object data

@@ -162,8 +162,7 @@ class Storage:
     adopt: str = setting(
         "",
         Text(),
-        "one-time token that lets this store take over a storage location; the server prints it when it refuses to "
-        "start",
+        "one-time token that lets this store claim a storage location; the server prints it when it refuses to start",
     )
     local: Local = Local()
     erasure: Erasure = Erasure()

@@ -46,7 +46,7 @@ def undelete(bucket: str) -> flask.Response:
     if newest is None:
         raise Failure("No recent version of this object is left.", 404)
     if any(each.version_id == "null" for each in entries[:newest]):
-        # Another client's write could take over that id at any moment, and must not be deleted.
+        # Another client's write could reuse that id at any moment, and must not be deleted.
         source = address._replace(version=entries[newest].version_id)
         copying.copy(source, address, source.head(), {"if-none-match": "*"})
     else:

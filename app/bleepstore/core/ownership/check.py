@@ -336,7 +336,7 @@ def foreign_error(location: StorageLocation, token: str, last_seen: str) -> Plac
         "together.\n"
         "  * If the metadata is lost, restore it from a backup. If you have none, start the server once with "
         f"--storage.adopt {token}; `bleepstore fsck --adopt` then turns the blobs into objects.\n"
-        f"  * If this metadata should take over the location, start the server once with --storage.adopt {token}.",
+        f"  * If this metadata should claim the location, start the server once with --storage.adopt {token}.",
     )
 
 

@@ -38,7 +38,7 @@ class _Queue[T, R]:
 class BucketQueues[T, R]:
     """Passes batches of items to `perform(bucket, items)`, which works as described in `Batcher`.
 
-    A bucket has a queue and its thread to itself for as long as it has calls. Afterwards, another bucket can take over
+    A bucket has a queue and its thread to itself for as long as it has calls. Afterwards, another bucket can reuse
     the queue.
 
     If the database is distant, waiting for the previous batch costs more time than batching saves. While `overlaps`

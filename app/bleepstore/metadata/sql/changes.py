@@ -45,7 +45,7 @@ DELETE FROM changes WHERE sequence IN
     (SELECT sequence FROM changes WHERE sequence <= {_ACKNOWLEDGED} ORDER BY sequence LIMIT :limit)
 """  # noqa: S608 - constants
 
-# Acquires or renews a lease. Anyone may take over an expired lease, so renewing with a TTL of 0 releases it. A lease
+# Acquires or renews a lease. Anyone may acquire an expired lease, so renewing with a TTL of 0 releases it. A lease
 # with more than twice the TTL remaining must have been written with a wrong clock, and may also be taken over.
 LEASE: Final = unplanned(
     """
