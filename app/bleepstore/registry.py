@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, Any, Protocol, cast, runtime_checkable
 from bleepstore.config import Backend, Config
 from bleepstore.config.checks.backends import config_of
 from bleepstore.config.kinds import ConfigError
+from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import MAIN, ObjectStorage
 from bleepstore.storage.metrics import Measured
 from bleepstore.util import extras
 from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
-    from bleepstore.metadata.base import MetadataStore
     from bleepstore.storage.remote.retry import Watch
 
     WatchFor = Callable[[str], Watch]
@@ -147,7 +147,7 @@ def names(group: str) -> list[str]:
 def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> type:
     """Import and return the class registered under `name`.
 
-    Raises: ConfigError if the class cannot be loaded or has no `from_config` method.
+    Raises: ConfigError if the class cannot be loaded, is of the wrong kind, or has no `from_config` method.
     """
     entry = entries.get(name) or _third_party(group).get(name)
     if entry is None:
@@ -161,7 +161,10 @@ def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> typ
         raise ConfigError(f"{setting}: {name} cannot be loaded: {module_name} has no class {class_name!r}")
     if not hasattr(plugin, "from_config"):
         raise ConfigError(f"{setting}: {entry.target} has no from_config(config)")
-    return cast("type", plugin)
+    base = MetadataStore if group == METADATA_GROUP else ObjectStorage
+    if not (isinstance(plugin, type) and issubclass(plugin, base)):
+        raise ConfigError(f"{setting}: {entry.target} is in the group {group}, but is no subclass of {base.__name__}")
+    return plugin
 
 
 def _missing(setting: str, name: str, entry: Entry, error: ImportError) -> str:

@@ -14,6 +14,11 @@ from bleepstore.config.model import Config, Metadata, Storage
 from bleepstore.config.paths.relative import METADATA_PATHS, STORAGE_PATHS
 from bleepstore.config.values.origins import Origin
 
+_STORAGE_SERVICES: Final = {
+    "aws": "storage.aws.bucket",
+    "gcp": "storage.gcp.bucket",
+    "azure": "storage.azure.container",
+}
 _METADATA_SERVICES: Final = {
     "postgres": "metadata.postgres.url",
     "raft": "metadata.raft.urls",
@@ -52,17 +57,14 @@ def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
     storage = config.storage
     settings = {
         "metadata": (METADATA_PATHS | _METADATA_SERVICES).get(config.metadata.engine, "metadata.engine"),
-        "storage": STORAGE_PATHS.get(storage.backend, f"storage.{storage.backend}.bucket"),
+        "storage": (STORAGE_PATHS | _STORAGE_SERVICES).get(storage.backend, "storage.backend"),
     }
     if config.manages_rqlite:
         settings["metadata"] = "cluster.peers" if config.is_cluster else "storage.erasure.disks"
     if storage.backend == "tiered":
-        cold = storage.tiered.cold
-        settings["cold_tier"] = f"storage.{cold}.{'container' if cold == 'azure' else 'bucket'}"
+        settings["cold_tier"] = _STORAGE_SERVICES[storage.tiered.cold]
     if storage.uses_pool:
         settings["storage"] = "cluster.peers" if config.is_cluster else "storage.erasure.disks"
-    elif storage.backend == "azure":
-        settings["storage"] = "storage.azure.container"
     elif storage.backend == "memory" and not storage.memory.persistence:
         settings["storage"] = "storage.backend"
     settings |= {f"storage.{backend.name}": "storage.backends" for backend in storage.backends}
