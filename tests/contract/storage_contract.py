@@ -423,9 +423,12 @@ class LastingStorageContract(StorageContract):
         """Make the storage location vanish, as if a disk were unmounted. Return a function that restores it."""
         pytest.skip("this backend's place cannot vanish: else give its tests a take_away")
 
-    def test_a_place_that_has_vanished_is_not_an_empty_one(self, storage: ObjectStorage, tmp_path: Path) -> None:
+    def test_a_place_that_has_vanished_is_not_an_empty_one(
+        self, storage: ObjectStorage, tmp_path: Path, request: pytest.FixtureRequest
+    ) -> None:
         storage.write_mark(b"mine")
         ref, writer = put(storage, SHORT), storage.create()
+        request.addfinalizer(writer.discard)  # `take_away` may skip the test
         writer.write(LONG)
         assert storage.is_current()
         bring_back = self.take_away(tmp_path)

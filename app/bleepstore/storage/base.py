@@ -282,7 +282,7 @@ class ObjectStorage(ABC):
 
         A backend that sets the attribute `keeps_mark` must support this method even before `open()` has been called.
 
-        Raises: BlobMissing; InternalError if the range extends past the end of the blob.
+        Raises: BlobMissing; InternalError if the range is negative, or extends past the end of the blob.
         """
 
     def threads_for(self, ref: BlobRef) -> runtime.Threads:

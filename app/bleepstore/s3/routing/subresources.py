@@ -65,8 +65,9 @@ OF_OBJECTS = frozenset(
     }
 )
 
-# BleepStore's own sub-resource. The prefix keeps it from colliding with a future AWS name.
+# BleepStore's own sub-resources. The prefix keeps them from colliding with a future AWS name.
 ARCHIVE = "bleepstore-archive"
+OUR_OWN = frozenset({ARCHIVE})
 # MinIO's, for `mc replicate`.
 OF_MINIO = frozenset({"replication-metrics", "replication-reset", "replication-reset-status"})
 # MinIO's, for listening to the events of one bucket or of all buckets.
@@ -82,5 +83,5 @@ UNIMPLEMENTED = {
     Level.OBJECT: frozenset({"lambdaArn"}),
 }
 
-OBJECT_SUBRESOURCES = OF_BUCKETS | OF_OBJECTS | OF_MINIO | {ARCHIVE}
+OBJECT_SUBRESOURCES = OF_BUCKETS | OF_OBJECTS | OF_MINIO | OUR_OWN
 BUCKET_SUBRESOURCES = OBJECT_SUBRESOURCES | {EVENTS}
