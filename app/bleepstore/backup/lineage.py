@@ -14,6 +14,7 @@ from typing import Final
 
 from bleepstore.backup.format import newest_manifest
 from bleepstore.backup.repository import BackupError, Repository
+from bleepstore.core import restore_hold
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
@@ -31,6 +32,7 @@ def require_successor(store: Store, repository: Repository) -> None:
         return
     runs = properties.BACKUP_RUNS.read(store.metadata).split()
     may_be_forgotten = len(runs) >= RUNS_MAX and newest.run < min(runs)
+    remedy = "run the backup once with --supersede"
     if store.mode.refusal(Effect.CHANGE):
         reason = f"this store is read-only, and {repository.location} has snapshots already"
     elif newest.run and newest.run not in runs and not may_be_forgotten:
@@ -38,11 +40,13 @@ def require_successor(store: Store, repository: Repository) -> None:
             f"this store does not know the snapshot {newest.id} in {repository.location}. It was restored to an "
             "earlier state, or another copy of it made that snapshot"
         )
+    elif store.mode.refusal(Effect.SEND):  # the original does not know a drill's snapshot, and could not follow it
+        reason = f"this store is an unconfirmed restore, and {repository.location} has snapshots already"
+        remedy = f"run `{restore_hold.COMMAND}` first"
     else:
         return
     raise BackupError(
-        f"There is no new backup: {reason}. Use another repository or, if this store is the one to keep, run the "
-        "backup once with --supersede."
+        f"There is no new backup: {reason}. Use another repository or, if this store is the one to keep, {remedy}."
     )
 
 

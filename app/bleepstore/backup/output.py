@@ -45,6 +45,10 @@ class BackupOutput:
     def deletes_suspended(self) -> None:
         self._add(_SUSPENDED, why_not_pruned=_SUSPENDED)
 
+    def not_pruned(self, refusal: str) -> None:
+        text = f"no old snapshot was removed. {refusal}"
+        self._add(text, why_not_pruned=text)
+
     def pruned(self, pruned: Pruned) -> None:
         if pruned.must_wait:
             self._add(_IN_USE, why_not_pruned=_IN_USE)

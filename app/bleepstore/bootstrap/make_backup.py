@@ -83,6 +83,8 @@ def back_up(
             lineage.remember_snapshots(store.metadata, target, known)
             if order.keep and store.mode.refusal(Effect.PURGE):
                 output.deletes_suspended()
+            elif order.keep and (refusal := store.mode.refusal(Effect.CHANGE | Effect.SEND)):
+                output.not_pruned(refusal)
             elif order.keep and not manifest.damaged:
                 run.report.begin("removing old snapshots")
                 pruned = prune(

@@ -39,7 +39,7 @@ def add_command(commands: Commands, text: str) -> None:
         "--supersede",
         action="store_true",
         dest="supersedes",
-        help="back up even if this store is read-only, or older than the newest snapshot in PLACE",
+        help="back up even if this store is read-only, unconfirmed, or older than the newest snapshot in PLACE",
     )
     parser.add_argument("--json", action="store_true", help="print the result or the list as JSON")
 

@@ -13,6 +13,7 @@ from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.config import ConfigError
 from bleepstore.config.paths.description import describe_locations
 from bleepstore.core import restore_hold
+from bleepstore.core.mode import Effect
 from bleepstore.domain.errors import S3Error
 from bleepstore.runtime.data_lock import DataLocked
 
@@ -36,11 +37,14 @@ def run(invocation: Invocation) -> int:
             stack.callback(store.metadata.close)
             check_tiered(config, store)
             was_held = restore_hold.confirm(store.metadata)
+            refusal = store.mode.refusal(Effect.CHANGE)
     except S3Error as error:
         raise ConfigError(reason_in(config, error)) from error
     except (DataLocked, OSError) as error:
         return print_error(error)
     done = "replication, events and scheduled backups are released"
+    if refusal:
+        done = f"the store is confirmed, but still sends nothing. {refusal}"
     outcome = done if was_held else "nothing was changed, because this store needs no confirmation"
     print(f"confirm-restore: {describe_locations(config)['metadata']}: {outcome}")
     return OK

@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from tests.support.backups import AWS_KEYS
+from tests.support.backups import AWS_KEYS, snapshots
 from tests.support.comparer import assert_alike, assert_holds, snapshot
 from tests.support.servers import RunningServer
 from tests.support.tiers import command
@@ -53,9 +53,29 @@ def test_an_outdated_copy_displaces_no_snapshot_unless_it_is_told_to(live, start
     assert "does not know the snapshot" in command(stale, "backup", place, "--keep", "1", code=1)
     command(RunningServer(newest), "restore", place)
     assert_alike(live.client(), BUCKET, start_server(data_dir=newest).client(), BUCKET)
+    for each in (RunningServer(newest), stale):
+        command(each, "confirm-restore")
     command(RunningServer(newest), "backup", place)
     for flags in (["--supersede"], []):
         command(stale, "backup", place, *flags)
+
+
+@pytest.mark.parametrize("state", ["unconfirmed", "read-only"])
+def test_a_drill_leaves_the_originals_snapshots_alone(live, tmp_path, state):
+    place = tmp_path / "backups"
+    environ = {"BLEEPSTORE_SERVER_READ_ONLY": "true"} if state == "read-only" else {}
+    drill = RunningServer(tmp_path / "drill", environ=environ)
+    command(live, "backup", str(place))
+    command(drill, "restore", str(place))
+    if state == "read-only":
+        assert "still sends nothing" in command(drill, "confirm-restore")
+    originals = snapshots(place)
+    assert state in command(drill, "backup", str(place), "--keep", "1", code=1)
+    assert snapshots(place) == originals
+    command(live, "backup", str(place))
+    originals = snapshots(place)
+    assert "no old snapshot was removed" in command(drill, "backup", str(place), "--supersede", "--keep", "1")
+    assert set(snapshots(place)) > set(originals)
 
 
 def test_a_store_is_not_backed_up_into_itself(live, start_server):
