@@ -1474,6 +1474,7 @@ components:
         failing_origins: {type: [integer, 'null'], minimum: 0, description: 'Attached buckets with a scan error, a copy error or unreadable objects.'}
         tier_problems: {type: [array, 'null'], items: {type: string}, description: 'The kinds of problems that `bleepstore tier status` reports. Null without the tiered backend, or if the metadata cannot be read.'}
         read_only: {type: [string, 'null'], description: 'Why the store refuses changes. Null if it accepts them, or if the metadata cannot be read.'}
+        deletes_suspended: {type: [string, 'null'], description: 'Why the sweep and lifecycle rules wait. Null if they do not, or if the metadata cannot be read.'}
         is_restore_unconfirmed: {type: [boolean, 'null'], description: 'Whether replication, events and scheduled backups wait for `bleepstore confirm-restore`. Null if the metadata cannot be read.'}
         backup:
           type: [object, 'null']

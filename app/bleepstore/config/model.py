@@ -319,7 +319,7 @@ class Config:
     ignored_variables: tuple[str, ...] = field(default=(), compare=False)
     has_unused_cluster: bool = field(default=False, compare=False)  # not a setting; see checks/cluster.py
     client: ClientCertificate = NO_CERTIFICATE
-    backup: Backup = Backup()  # new fields go last, because the order of the fields is a public interface
+    backup: Backup = Backup()
     is_like_minio: bool = field(default=False, compare=False)  # not a setting; true for `bleepstore server`
     # Not settings. What --certs-dir holds: the certificate and key files for further host names, the CAs for outgoing
     # connections as PEM, and each unused file with the reason.

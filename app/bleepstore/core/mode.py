@@ -83,7 +83,7 @@ DELETES_SUSPENDED: Final = State(
     "deletes suspended",
     Effect.PURGE,
     "Deletes are suspended, because the metadata may have lost commits.",
-    "See `bleepstore fsck --quick`.",
+    "Run `bleepstore fsck --adopt`, which turns the blobs that it does not know into objects.",
 )
 RETIRED: Final = State("retired", Effect.TASK, "A reload has replaced this worker.")
 

@@ -28,9 +28,8 @@ class Tiering(Feature):
             from bleepstore.tiering.raft.startup import connect
 
             connect(storage, metadata)
-        else:
-            if isinstance(metadata, SqliteStore):  # `config check` tries a new store with the memory engine
-                storage.log, metadata.prepare = CommitLog(metadata), partial(startup.prepare, self.config)
+        elif isinstance(metadata, SqliteStore):  # `config check` tries a new store with the memory engine
+            storage.log, metadata.prepare = CommitLog(metadata), partial(startup.prepare, self.config)
         storage.report_states(parts.mode, metadata)
         parts.features.provide(storage, TwoTiers, ColdCopies, Confirmation)
         return storage

@@ -188,7 +188,8 @@ class Ownership:
         fence = (
             f"{self._cold.address} {reason}. This {who} is read-only. If the state in that tier is the one to keep, "
             f"run `bleepstore tier rebuild` {where}. If this {who}'s state is, and that tier has "
-            f"its evicted objects, stop any other server that uses it, and {start} with --storage.adopt {token}."
+            f"its evicted objects, stop any other server that uses it, and {start} with --storage.adopt {token}. "
+            "Each write to that tier changes this token. If it is outdated, that start prints the new one."
         )
         if fence != state.fence and not self._log.swap(state, fence=fence, token=token):
             raise Overtaken

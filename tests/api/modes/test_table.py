@@ -5,6 +5,7 @@ The kind of each route comes from the manual's description, not from the effect 
 
 from __future__ import annotations
 
+import html
 import re
 from collections.abc import Iterator
 from types import SimpleNamespace
@@ -24,6 +25,7 @@ from bleepstore.s3.views.buckets import resource_tags
 from bleepstore.s3.views.objects import replicas
 from tests import ROOT
 from tests.api.admin.api import operations
+from tests.api.console.site import ConsoleServer, settings as console_settings
 from tests.api.modes import forced_states
 from tests.api.s3 import raw
 from tests.support.commands import administered, command
@@ -145,3 +147,17 @@ def test_commands_show_and_obey_a_read_only_store(start_server) -> None:
     server = start_server(environ=administered(BLEEPSTORE_SERVER_READ_ONLY="true"))
     assert mode.READ_ONLY.reason in command(server, "admin", "status")[0]
     assert mode.READ_ONLY.reason in command(server, "fsck", "--adopt", status=1)[1]
+
+
+@pytest.mark.full
+def test_the_status_and_the_console_name_each_state_and_its_remedy(start_server, tmp_path) -> None:
+    (forced := tmp_path / "states").write_text("")
+    extension = {forced_states.VARIABLE: str(forced), "BLEEPSTORE_SERVER_EXTENSION": forced_states.__file__}
+    server = start_server(environ=console_settings(tmp_path) | administered(**extension))
+    browser = ConsoleServer(server).client()
+    assert ">Healthy<" in browser.get("/overview").text
+    for state in (mode.AWAITS_REBUILD, mode.READ_ONLY, mode.SALVAGED, mode.FENCED, mode.DELETES_SUSPENDED):
+        forced.write_text(f"{state.name}\n{mode.FENCED.name}" if state is mode.AWAITS_REBUILD else state.name)
+        assert state.message in " ".join(command(server, "admin", "status")[0].split())
+        page = html.unescape(browser.get("/overview").text)
+        assert (">Degraded<" in page, state.message in page) == (True, True), state.name

@@ -124,6 +124,8 @@ def _status(client: AdminClient, options: Options) -> None:
         general["database"] = f"damaged ({', '.join(damaged)}; see docs/operate/integrity.md)"
     if reason := found.get("read_only"):
         general["read-only"] = reason
+    if reason := found.get("deletes_suspended"):
+        general["deletes"] = reason
     if found.get("is_restore_unconfirmed"):
         general["restore"] = "unconfirmed (replication, events and backups wait for `bleepstore confirm-restore`)"
     if backup := found.get("backup"):
