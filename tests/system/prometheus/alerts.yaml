@@ -1,6 +1,6 @@
 # Two tests for each alert in helm/bleepstore/files/rules.yaml: one that fires it, and a near miss that does not.
 # Run them with `promtool test rules`. Each step is a minute. The labels of alerts are compared, but not their texts.
-rule_files: [../../helm/bleepstore/files/rules.yaml]
+rule_files: [../../../helm/bleepstore/files/rules.yaml]
 evaluation_interval: 1m
 tests:
   - name: BleepStoreDown fires
