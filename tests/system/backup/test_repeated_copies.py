@@ -102,6 +102,7 @@ def test_an_import_succeeds_only_while_the_storage_has_the_exported_objects(live
     for code in (0, 1):  # the second run skips the bucket
         assert "warning" not in command(live, "import", file, code=code)
     assert_holds(live.start().client(), BUCKET, before)
+    command(live, "confirm-restore")
     command(live, "backup", place)
     lose_metadata()
     next(live.data_dir.glob("objects/blobs/*/*/*")).unlink()
