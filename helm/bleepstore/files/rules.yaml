@@ -1,5 +1,5 @@
 # Prometheus alerts for BleepStore, and the recording rules that they share. This is an ordinary Prometheus rule file.
-# specs/alerts.md explains what to do about each alert. Every alert keeps its target's labels (job, instance, pod, …),
+# docs/operate/alerts.md explains what to do about each alert. Every alert keeps its target's labels (job, instance, pod, …),
 # except that those about a cluster's zones and cold tier drop instance and pod, so that they fire once for all nodes.
 groups:
   - name: bleepstore-rates
@@ -27,21 +27,21 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} is not responding
           description: Prometheus has been unable to scrape {{ $labels.instance }} for two minutes. It scraped this server successfully within the last day.
-          runbook: specs/alerts.md#bleepstoredown
+          runbook: docs/operate/alerts.md#bleepstoredown
       - alert: BleepStoreStartsAgainAndAgain
         expr: changes(bleepstore_process_start_time_seconds[30m]) > 2
         labels: {severity: critical}
         annotations:
           summary: BleepStore at {{ $labels.instance }} keeps restarting
           description: The server has restarted {{ $value }} times in the last 30 minutes.
-          runbook: specs/alerts.md#bleepstorestartsagainandagain
+          runbook: docs/operate/alerts.md#bleepstorestartsagainandagain
       - alert: BleepStoreWorkersDie
         expr: sum without (worker) (resets(bleepstore_process_cpu_seconds_total[30m])) > 2
         labels: {severity: warning}
         annotations:
           summary: Workers of BleepStore at {{ $labels.instance }} keep exiting
           description: "{{ $value }} workers were replaced in the last 30 minutes. Their requests in progress failed, but acknowledged writes are safe."
-          runbook: specs/alerts.md#bleepstoreworkersdie
+          runbook: docs/operate/alerts.md#bleepstoreworkersdie
       - alert: BleepStoreFails
         expr: bleepstore:s3_errors:ratio_rate5m > 0.05
         for: 5m
@@ -49,7 +49,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} is failing {{ $value | humanizePercentage }} of requests
           description: More than 5% of requests have failed with a 5xx status for five minutes.
-          runbook: specs/alerts.md#bleepstorefails
+          runbook: docs/operate/alerts.md#bleepstorefails
       - alert: BleepStoreIsSlow
         expr: bleepstore:s3_time_to_first_byte_seconds:p99_5m > 1
         for: 10m
@@ -57,7 +57,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} takes {{ $value | humanizeDuration }} to start responding
           description: The 99th percentile of the time to first byte has been above one second for ten minutes.
-          runbook: specs/alerts.md#bleepstoreisslow
+          runbook: docs/operate/alerts.md#bleepstoreisslow
       - alert: BleepStoreTurnsClientsAway
         expr: |-
           (
@@ -69,7 +69,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} has more clients than it can serve
           description: Clients receive SlowDown or have to wait for a connection {{ $value | humanize }} times per second.
-          runbook: specs/alerts.md#bleepstoreturnsclientsaway
+          runbook: docs/operate/alerts.md#bleepstoreturnsclientsaway
       - alert: BleepStoreSignaturesFail
         expr: |-
           sum without (reason) (rate(bleepstore_auth_failures_total{reason=~"wrong_signature|unknown_key|wrong_time"}[5m])) > 1
@@ -78,7 +78,7 @@ groups:
         annotations:
           summary: Many requests to BleepStore at {{ $labels.instance }} are failing authentication
           description: For ten minutes, requests have been rejected for a wrong signature, an unknown access key or a wrong timestamp. The current rate is {{ $value | humanize }} per second.
-          runbook: specs/alerts.md#bleepstoresignaturesfail
+          runbook: docs/operate/alerts.md#bleepstoresignaturesfail
       - alert: BleepStoreEventLoopIsLate
         expr: max without (worker) (bleepstore_hub_lag_seconds) > 1
         for: 5m
@@ -86,7 +86,7 @@ groups:
         annotations:
           summary: A worker of BleepStore at {{ $labels.instance }} is stalling for {{ $value | humanizeDuration }}
           description: A worker's event loop has repeatedly been blocked for more than a second over the last five minutes. Each stall delays all of that worker's clients.
-          runbook: specs/alerts.md#bleepstoreeventloopislate
+          runbook: docs/operate/alerts.md#bleepstoreeventloopislate
 
   - name: bleepstore-space
     rules:
@@ -97,7 +97,7 @@ groups:
         annotations:
           summary: The {{ $labels.disk }} disk of BleepStore at {{ $labels.instance }} has only {{ $value | humanizePercentage }} free space
           description: Uploads are rejected when free space falls below storage.reserve_bytes. The default is 5% of the disk or 1 GiB, whichever is smaller.
-          runbook: specs/alerts.md#bleepstorediskfillsup
+          runbook: docs/operate/alerts.md#bleepstorediskfillsup
       - alert: BleepStoreDiskIsFull
         expr: bleepstore_disk_free_bytes / bleepstore_disk_size_bytes < 0.06
         for: 1m
@@ -105,7 +105,7 @@ groups:
         annotations:
           summary: The {{ $labels.disk }} disk of BleepStore at {{ $labels.instance }} is full
           description: Only {{ $value | humanizePercentage }} of the disk is free. Uploads are being rejected, or may be soon. Reads and deletes continue to work.
-          runbook: specs/alerts.md#bleepstorediskisfull
+          runbook: docs/operate/alerts.md#bleepstorediskisfull
       - alert: BleepStoreDiskWillBeFull
         expr: predict_linear(bleepstore_disk_free_bytes[6h], 86400) < 0
         for: 1h
@@ -113,7 +113,7 @@ groups:
         annotations:
           summary: The {{ $labels.disk }} disk of BleepStore at {{ $labels.instance }} will be full within a day
           description: If usage keeps growing at the rate of the last six hours, the disk will be full within 24 hours.
-          runbook: specs/alerts.md#bleepstorediskwillbefull
+          runbook: docs/operate/alerts.md#bleepstorediskwillbefull
       - alert: BleepStoreInodesRunOut
         expr: bleepstore_inodes_free / (bleepstore_inodes > 0) < 0.05
         for: 10m
@@ -121,7 +121,7 @@ groups:
         annotations:
           summary: The {{ $labels.disk }} disk of BleepStore at {{ $labels.instance }} is running out of inodes
           description: Only {{ $value | humanizePercentage }} of the disk's inodes are free. Each object larger than storage.inline_max_bytes needs an inode.
-          runbook: specs/alerts.md#bleepstoreinodesrunout
+          runbook: docs/operate/alerts.md#bleepstoreinodesrunout
       - alert: BleepStoreLogGrows
         expr: bleepstore_sqlite_wal_bytes > 300 * 1024 * 1024
         for: 10m
@@ -129,7 +129,7 @@ groups:
         annotations:
           summary: The SQLite write-ahead log of BleepStore at {{ $labels.instance }} has grown to {{ $value | humanize1024 }}B
           description: Something is preventing checkpoints from emptying the log. When it reaches 512 MiB, writes are rejected with SlowDown.
-          runbook: specs/alerts.md#bleepstoreloggrows
+          runbook: docs/operate/alerts.md#bleepstoreloggrows
 
   - name: bleepstore-engines
     rules:
@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: Metadata writes are queueing up in BleepStore at {{ $labels.instance }}
           description: On average, {{ $value | humanize }} writes were queued over the last five minutes. Writes arrive faster than the metadata store commits them.
-          runbook: specs/alerts.md#bleepstorewritesqueue
+          runbook: docs/operate/alerts.md#bleepstorewritesqueue
       - alert: BleepStoreCommitsAreSlow
         expr: histogram_quantile(0.99, rate(bleepstore_sqlite_commit_duration_seconds_bucket[5m])) > 0.5
         for: 10m
@@ -148,7 +148,7 @@ groups:
         annotations:
           summary: Metadata commits of BleepStore at {{ $labels.instance }} are taking {{ $value | humanizeDuration }}
           description: The 99th percentile of the commit duration is high. Each commit flushes the disk that holds metadata.sqlite.path, and every write waits for a commit.
-          runbook: specs/alerts.md#bleepstorecommitsareslow
+          runbook: docs/operate/alerts.md#bleepstorecommitsareslow
       - alert: BleepStoreBackEndFails
         expr: |-
           sum without (op, outcome) (rate(bleepstore_backend_requests_total{outcome!~"ok|missing"}[5m]))
@@ -159,7 +159,7 @@ groups:
         annotations:
           summary: The storage backend {{ $labels.backend }} of BleepStore at {{ $labels.instance }} is failing
           description: "{{ $value | humanizePercentage }} of requests to the backend are failing, and failures have persisted for five minutes. The server retries them, and returns an error to the client if the retries fail."
-          runbook: specs/alerts.md#bleepstorebackendfails
+          runbook: docs/operate/alerts.md#bleepstorebackendfails
       - alert: BleepStoreSweepStands
         expr: time() - max without (task) (bleepstore_background_last_run_timestamp_seconds{task="sweep"}) > 7200
         for: 10m
@@ -167,7 +167,7 @@ groups:
         annotations:
           summary: The sweep (garbage collection) of BleepStore at {{ $labels.instance }} has stopped
           description: The last successful sweep was {{ $value | humanizeDuration }} ago. Deleted data stays on disk until the sweep runs again.
-          runbook: specs/alerts.md#bleepstoresweepstands
+          runbook: docs/operate/alerts.md#bleepstoresweepstands
       - alert: BleepStoreSweepFallsBehind
         expr: bleepstore_garbage_backlog_age_seconds > 10800
         for: 15m
@@ -175,14 +175,14 @@ groups:
         annotations:
           summary: The sweep (garbage collection) of BleepStore at {{ $labels.instance }} is falling behind
           description: Some deleted data should have been removed {{ $value | humanizeDuration }} ago, and still takes up space.
-          runbook: specs/alerts.md#bleepstoresweepfallsbehind
+          runbook: docs/operate/alerts.md#bleepstoresweepfallsbehind
       - alert: BleepStoreBreaksDownloads
         expr: increase(bleepstore_broken_responses_total{by="server"}[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: BleepStore at {{ $labels.instance }} has cut downloads short
           description: In the last 15 minutes, the server could not read or verify the rest of a response that it had begun.
-          runbook: specs/alerts.md#bleepstorebreaksdownloads
+          runbook: docs/operate/alerts.md#bleepstorebreaksdownloads
       - alert: BleepStoreRefusesTransfers
         expr: rate(bleepstore_limited_requests_total{limit="transfer_memory"}[5m]) > 0
         for: 10m
@@ -190,7 +190,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} has no memory left for transfers
           description: For ten minutes, new uploads and downloads have been getting SlowDown.
-          runbook: specs/alerts.md#bleepstorerefusestransfers
+          runbook: docs/operate/alerts.md#bleepstorerefusestransfers
       - alert: BleepStoreHasDamagedObjects
         expr: bleepstore_damaged_objects > 0
         for: 5m
@@ -198,7 +198,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} has found damaged objects
           description: The data of {{ $value }} objects or parts is missing or does not match its checksum, so downloads of them fail.
-          runbook: specs/alerts.md#bleepstorehasdamagedobjects
+          runbook: docs/operate/alerts.md#bleepstorehasdamagedobjects
       - alert: BleepStoreBackupIsOverdue
         expr: bleepstore_backup_age_seconds > 2 * bleepstore_backup_interval_seconds + 3600
         for: 5m
@@ -206,7 +206,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} has no recent backup
           description: No scheduled backup has succeeded for {{ $value | humanizeDuration }}.
-          runbook: specs/alerts.md#bleepstorebackupisoverdue
+          runbook: docs/operate/alerts.md#bleepstorebackupisoverdue
       - alert: BleepStoreBackupFails
         expr: bleepstore_backup_failing == 1
         for: 1h
@@ -214,7 +214,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} cannot make its scheduled backup
           description: Every attempt has failed for an hour. The console and the log event backup.failed give the reason.
-          runbook: specs/alerts.md#bleepstorebackupfails
+          runbook: docs/operate/alerts.md#bleepstorebackupfails
       - alert: BleepStoreRestoreIsUnconfirmed
         expr: bleepstore_restore_unconfirmed == 1
         for: 15m
@@ -222,21 +222,21 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} was restored, and waits for your confirmation
           description: Replication, events and scheduled backups wait. If this store replaces the original, run bleepstore confirm-restore.
-          runbook: specs/alerts.md#bleepstorerestoreisunconfirmed
+          runbook: docs/operate/alerts.md#bleepstorerestoreisunconfirmed
       - alert: BleepStoreDatabaseIsDamaged
         expr: bleepstore_database_damaged == 1
         labels: {severity: critical}
         annotations:
           summary: BleepStore at {{ $labels.instance }} has found a damaged page in a SQLite database
           description: The requests that need the page fail, and so do backups. A restart does not help.
-          runbook: specs/alerts.md#bleepstoredatabaseisdamaged
+          runbook: docs/operate/alerts.md#bleepstoredatabaseisdamaged
       - alert: BleepStoreHasManyOrphans
         expr: bleepstore_orphan_deletion_suspended == 1
         labels: {severity: critical}
         annotations:
           summary: BleepStore at {{ $labels.instance }} has found many orphaned blobs on the backend {{ $labels.backend }}
           description: More blobs belong to no object than interrupted writes can explain, so metadata may have been lost. No orphans are deleted until you decide what to do.
-          runbook: specs/alerts.md#bleepstorehasmanyorphans
+          runbook: docs/operate/alerts.md#bleepstorehasmanyorphans
       - alert: BleepStoreDeletesAreSuspended
         expr: bleepstore_deletes_suspended == 1
         for: 1h
@@ -244,14 +244,14 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} deletes no blobs on the backend {{ $labels.backend }}
           description: The metadata was recovered or rolled back, so it may lack objects. Deleted data stays on disk until you decide what to do with their blobs.
-          runbook: specs/alerts.md#bleepstoredeletesaresuspended
+          runbook: docs/operate/alerts.md#bleepstoredeletesaresuspended
       - alert: BleepStoreGarbageWasAlive
         expr: increase(bleepstore_background_actions_total{task="sweep", action="garbage_spared"}[1d]) > 0
         labels: {severity: warning}
         annotations:
           summary: BleepStore at {{ $labels.instance }} had recorded live object data as garbage
           description: The sweep kept the data, because objects still need it. The metadata was inconsistent, so check the store with bleepstore fsck.
-          runbook: specs/alerts.md#bleepstoregarbagewasalive
+          runbook: docs/operate/alerts.md#bleepstoregarbagewasalive
       - alert: BleepStoreClockDiffers
         expr: abs(bleepstore_clock_difference_seconds) > 300
         for: 15m
@@ -259,7 +259,7 @@ groups:
         annotations:
           summary: The clock of BleepStore at {{ $labels.instance }} differs from the store's date
           description: The machine's clock and the time that the store uses for expiry differ by {{ $value | humanizeDuration }}. Lifecycle rules may run late, and object locks may last longer.
-          runbook: specs/alerts.md#bleepstoreclockdiffers
+          runbook: docs/operate/alerts.md#bleepstoreclockdiffers
 
   - name: bleepstore-cluster
     rules:
@@ -270,7 +270,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} cannot reach a majority of its cluster
           description: This node cannot read or write metadata, so its requests fail. If other nodes do not report this, the network is partitioned.
-          runbook: specs/alerts.md#bleepstorehasnoquorum
+          runbook: docs/operate/alerts.md#bleepstorehasnoquorum
       - alert: BleepStoreNodeIsDown
         expr: bleepstore_cluster_nodes{state="down"} > 0
         for: 5m
@@ -278,7 +278,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} reports that a node of its cluster is down
           description: "{{ $value }} of the cluster's nodes have not been serving for five minutes. The cluster may not survive another failure."
-          runbook: specs/alerts.md#bleepstorenodeisdown
+          runbook: docs/operate/alerts.md#bleepstorenodeisdown
       - alert: BleepStoreRqliteIsUnpatched
         expr: bleepstore_cluster_unpatched_rqlited > 0
         for: 15m
@@ -286,7 +286,7 @@ groups:
         annotations:
           summary: The store at {{ $labels.instance }} has a voter whose rqlited lacks BleepStore's patches
           description: A power cut can lose acknowledged writes. `bleepstore disk status` names the voters. Use this release's image or platform wheel, or run `sh rqlite/build.sh /usr/local/bin` in BleepStore's source directory. Then restart one node at a time.
-          runbook: specs/alerts.md#bleepstorerqliteisunpatched
+          runbook: docs/operate/alerts.md#bleepstorerqliteisunpatched
       - alert: BleepStoreNodeLags
         expr: bleepstore_cluster_raft_lag_entries > 1000
         for: 5m
@@ -294,14 +294,14 @@ groups:
         annotations:
           summary: The metadata of the BleepStore node {{ $labels.node }} is behind
           description: The node has {{ $value }} entries of the Raft log left to apply, and has been behind for five minutes.
-          runbook: specs/alerts.md#bleepstorenodelags
+          runbook: docs/operate/alerts.md#bleepstorenodelags
       - alert: BleepStoreLeaderChangesOften
         expr: delta(bleepstore_cluster_raft_term[30m]) > 10
         labels: {severity: warning}
         annotations:
           summary: The cluster of BleepStore at {{ $labels.instance }} holds elections often
           description: There were {{ $value | humanize }} elections in half an hour. Requests wait for a few seconds during each.
-          runbook: specs/alerts.md#bleepstoreleaderchangesoften
+          runbook: docs/operate/alerts.md#bleepstoreleaderchangesoften
       - alert: BleepStoreDiskIsMissing
         expr: bleepstore_erasure_disks{state="missing"} > 0
         for: 5m
@@ -309,7 +309,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} cannot use a disk of its pool
           description: "{{ $value }} of the pool's disks have been missing for five minutes. The blobs that belong on them have less redundancy."
-          runbook: specs/alerts.md#bleepstorediskismissing
+          runbook: docs/operate/alerts.md#bleepstorediskismissing
       - alert: BleepStoreHasNoRedundancy
         expr: bleepstore_tolerated_failures < 1
         for: 30m
@@ -317,7 +317,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} would not survive the loss of another disk or node
           description: For half an hour, the blobs or the metadata have had no redundancy to rely on. One more failure may make objects unreadable.
-          runbook: specs/alerts.md#bleepstorehasnoredundancy
+          runbook: docs/operate/alerts.md#bleepstorehasnoredundancy
       - alert: BleepStoreCannotLoseZone
         expr: min without (instance, pod) (bleepstore_cluster_can_lose_zone) == 0
         for: 1h
@@ -325,7 +325,7 @@ groups:
         annotations:
           summary: The BleepStore cluster {{ $labels.job }} may not survive the loss of a zone
           description: For an hour, reads or writes have depended on a single zone. `bleepstore cluster status` gives the reasons.
-          runbook: specs/alerts.md#bleepstorecannotlosezone
+          runbook: docs/operate/alerts.md#bleepstorecannotlosezone
       - alert: BleepStoreHealingStands
         expr: (bleepstore_erasure_blobs_waiting unless on (job) sum by (job) (increase(bleepstore_background_actions_total{action="blobs_healed"}[30m])) > 0) > 0
         for: 1h
@@ -333,14 +333,14 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} is not healing its degraded blobs
           description: "{{ $value }} blobs are waiting to be healed, and no node has healed any for over an hour."
-          runbook: specs/alerts.md#bleepstorehealingstands
+          runbook: docs/operate/alerts.md#bleepstorehealingstands
       - alert: BleepStoreHasLostBlobs
         expr: bleepstore_erasure_blobs_lost > 0
         labels: {severity: critical}
         annotations:
           summary: BleepStore at {{ $labels.instance }} has blobs that cannot be rebuilt
           description: "{{ $value }} blobs have too few intact fragments. Reads of their objects fail."
-          runbook: specs/alerts.md#bleepstorehaslostblobs
+          runbook: docs/operate/alerts.md#bleepstorehaslostblobs
 
   - name: bleepstore-tier
     rules:
@@ -357,7 +357,7 @@ groups:
         annotations:
           summary: The cold tier of BleepStore at {{ or $labels.instance $labels.job }} is far behind
           description: "Writes have waited for over ten minutes, or the lag is near its limit. Only the hot tier has them."
-          runbook: specs/alerts.md#bleepstorecoldtierisbehind
+          runbook: docs/operate/alerts.md#bleepstorecoldtierisbehind
       - alert: BleepStoreTierHasProblems
         expr: |-
           (
@@ -369,7 +369,7 @@ groups:
         annotations:
           summary: The tiered backend of BleepStore at {{ or $labels.instance $labels.job }} needs attention
           description: "`bleepstore tier status` reports {{ $value }} problems."
-          runbook: specs/alerts.md#bleepstoretierhasproblems
+          runbook: docs/operate/alerts.md#bleepstoretierhasproblems
 
   - name: bleepstore-events
     rules:
@@ -380,7 +380,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} is not delivering the events of {{ $labels.consumer }}
           description: The oldest waiting event is {{ $value | humanizeDuration }} old. Nothing is lost until the backlog reaches its limit.
-          runbook: specs/alerts.md#bleepstoreeventsarelate
+          runbook: docs/operate/alerts.md#bleepstoreeventsarelate
       - alert: BleepStoreEventBacklogFills
         expr: bleepstore_feed_backlog / bleepstore_feed_backlog_limit > 0.5
         for: 5m
@@ -388,14 +388,14 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} will soon drop events of {{ $labels.consumer }}
           description: The backlog has reached {{ $value | humanizePercentage }} of its limit. Beyond the limit, the oldest events are dropped.
-          runbook: specs/alerts.md#bleepstoreeventbacklogfills
+          runbook: docs/operate/alerts.md#bleepstoreeventbacklogfills
       - alert: BleepStoreDropsEvents
         expr: increase(bleepstore_feed_dropped_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: BleepStore at {{ $labels.instance }} has dropped events of {{ $labels.consumer }}
           description: "{{ $value | humanize }} changes were dropped from the backlog in the last hour. Their events will not be delivered."
-          runbook: specs/alerts.md#bleepstoredropsevents
+          runbook: docs/operate/alerts.md#bleepstoredropsevents
       - alert: BleepStoreQueueIsDown
         expr: bleepstore_queue_up == 0
         for: 5m
@@ -403,14 +403,14 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} cannot publish to the broker of its queue
           description: Events have been waiting for five minutes. If queue.consistency is sync, writes are committed but answered with 504.
-          runbook: specs/alerts.md#bleepstorequeueisdown
+          runbook: docs/operate/alerts.md#bleepstorequeueisdown
       - alert: BleepStoreHasDeadLetters
         expr: bleepstore_queue_dead_letters > 0 or bleepstore_notification_dead_letters > 0
         labels: {severity: warning}
         annotations:
           summary: A broker or webhook has refused events of BleepStore at {{ $labels.instance }}
           description: "{{ $value }} events wait to be sent again or discarded. At 1,000, the next refused event stops that target's deliveries."
-          runbook: specs/alerts.md#bleepstorehasdeadletters
+          runbook: docs/operate/alerts.md#bleepstorehasdeadletters
       - alert: BleepStoreReplicationLags
         expr: bleepstore_replication_lag_seconds > 900
         for: 5m
@@ -418,14 +418,14 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} is behind with the replication of {{ $labels.bucket }}
           description: The oldest change that the destination lacks is {{ $value | humanizeDuration }} old.
-          runbook: specs/alerts.md#bleepstorereplicationlags
+          runbook: docs/operate/alerts.md#bleepstorereplicationlags
       - alert: BleepStoreReplicationFails
         expr: increase(bleepstore_replication_failed_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: BleepStore at {{ $labels.instance }} could not replicate some changes of {{ $labels.bucket }}
           description: "{{ $value | humanize }} changes failed in the last hour. Failed versions are retried with growing pauses."
-          runbook: specs/alerts.md#bleepstorereplicationfails
+          runbook: docs/operate/alerts.md#bleepstorereplicationfails
       - alert: BleepStoreOriginScanFails
         expr: bleepstore_origin_scan_failing > 0
         for: 15m
@@ -433,7 +433,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} cannot scan the origin of {{ $labels.bucket }}
           description: Scans have failed or been suspended for 15 minutes, so the bucket may be out of date.
-          runbook: specs/alerts.md#bleepstoreoriginscanfails
+          runbook: docs/operate/alerts.md#bleepstoreoriginscanfails
       - alert: BleepStoreOriginCopyFails
         expr: bleepstore_origin_copy_failing > 0
         for: 15m
@@ -441,14 +441,14 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} cannot copy from the origin of {{ $labels.bucket }}
           description: Background copying has failed for 15 minutes.
-          runbook: specs/alerts.md#bleepstoreorigincopyfails
+          runbook: docs/operate/alerts.md#bleepstoreorigincopyfails
       - alert: BleepStoreOriginObjectsAreUnreadable
         expr: bleepstore_origin_unreadable_objects > 0
         labels: {severity: critical}
         annotations:
           summary: BleepStore at {{ $labels.instance }} cannot read objects in the origin of {{ $labels.bucket }}
           description: At least {{ $value }} objects that have no copy here are changed, missing or unreadable there.
-          runbook: specs/alerts.md#bleepstoreoriginobjectsareunreadable
+          runbook: docs/operate/alerts.md#bleepstoreoriginobjectsareunreadable
       - alert: BleepStoreReportFails
         expr: bleepstore_reports_failed > 0
         for: 1h
@@ -456,7 +456,7 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} cannot write an {{ $labels.kind }} report
           description: For an hour, the last run of {{ $value }} reports has been a failure.
-          runbook: specs/alerts.md#bleepstorereportfails
+          runbook: docs/operate/alerts.md#bleepstorereportfails
       - alert: BleepStoreReportIsOverdue
         expr: bleepstore_reports_overdue_seconds > 6 * 3600
         for: 15m
@@ -464,14 +464,14 @@ groups:
         annotations:
           summary: An {{ $labels.kind }} report of BleepStore at {{ $labels.instance }} is overdue
           description: The report has been due for {{ $value | humanizeDuration }}.
-          runbook: specs/alerts.md#bleepstorereportisoverdue
+          runbook: docs/operate/alerts.md#bleepstorereportisoverdue
       - alert: BleepStoreBatchJobFails
         expr: increase(bleepstore_background_actions_total{task="batch", action=~"jobs_failed|tasks_failed"}[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: Batch jobs of BleepStore at {{ $labels.instance }} have failures
           description: "{{ $value | humanize }} jobs or tasks failed in the last hour."
-          runbook: specs/alerts.md#bleepstorebatchjobfails
+          runbook: docs/operate/alerts.md#bleepstorebatchjobfails
       - alert: BleepStoreBatchJobStands
         expr: (bleepstore_batch_tasks_waiting unless on (job) sum by (job) (increase(bleepstore_background_actions_total{task="batch", action=~"tasks_succeeded|tasks_failed"}[10m])) > 0) > 0
         for: 30m
@@ -479,4 +479,4 @@ groups:
         annotations:
           summary: BleepStore at {{ $labels.instance }} is not running its batch jobs
           description: "{{ $value }} tasks are waiting, and no node has finished any for over half an hour."
-          runbook: specs/alerts.md#bleepstorebatchjobstands
+          runbook: docs/operate/alerts.md#bleepstorebatchjobstands

@@ -96,7 +96,7 @@ def test_the_entry_leads_to_a_menu_with_the_parts_and_pages_of_the_index(page: A
         ("server.port", "docs/reference/settings.html#serverport"),
         ("admin keys add", "docs/reference/commands/admin.html#admin-keys-add"),
         ("restore backup", "docs/tasks/backups.html#restore-a-backup"),
-        ("BleepStoreDown", "specs/alerts.html#bleepstoredown"),
+        ("BleepStoreDown", "docs/operate/alerts.html#bleepstoredown"),
     ],
 )
 def test_search_puts_the_page_about_the_words_first(page: Any, address: str, query: str, first: str) -> None:
@@ -174,7 +174,7 @@ def test_every_link_and_anchor_resolves_and_every_asset_is_in_the_site(site: Pat
 
 def test_pages_named_in_messages_and_alerts_are_at_the_same_path_in_the_site(site: Path) -> None:
     named = {(path, section) for _, path, section in named_pages()}
-    assert ("specs/alerts.md", "bleepstoredown") in named
+    assert ("docs/operate/alerts.md", "bleepstoredown") in named
     assert [each for each in named if not _exists((site / each[0]).with_suffix(".html"), each[1])] == []
 
 

@@ -18,7 +18,7 @@ from tests.support.waiting import PATIENCE_S, wait_until
 from tests.system.prometheus.conftest import RULES, TOKEN, Scene
 
 TESTS = Path(__file__).parent / "alerts.yaml"
-RUNBOOK = ROOT / "specs/alerts.md"
+RUNBOOK = ROOT / "docs/operate/alerts.md"
 # Two gauges are named like counters, because the product's specification requires those names.
 NAMED_SO = re.compile(r'bleepstore_(buckets|objects)_total non-counter metrics should not have "_total" suffix')
 
@@ -48,9 +48,9 @@ def test_each_alert_passes_its_firing_and_silent_promtool_tests() -> None:
 def test_each_alert_has_a_severity_annotations_and_a_runbook_section(alert: dict[str, Any]) -> None:
     assert alert["labels"]["severity"] in ("warning", "critical")
     assert set(alert["annotations"]) == {"summary", "description", "runbook"}
-    assert alert["annotations"]["runbook"] == f"specs/alerts.md#{alert['alert'].lower()}"
+    assert alert["annotations"]["runbook"] == f"docs/operate/alerts.md#{alert['alert'].lower()}"
     section = RUNBOOK.read_text().partition(f"## {alert['alert']}\n")[2].partition("\n## ")[0]
-    assert len(section) > 200, f"specs/alerts.md says too little of {alert['alert']}"
+    assert len(section) > 200, f"docs/operate/alerts.md says too little of {alert['alert']}"
     used = set(re.findall(r"\$labels\.(\w+)", str(alert["annotations"]).replace("or $labels.instance", "")))
     dropped = set(",".join(re.findall(r"without \(([^)]*)\)", alert["expr"])).replace(" ", "").split(","))
     assert used <= {"job", "instance", "disk", "backend", "node", "consumer", "bucket", "kind"} - dropped, (
