@@ -37,7 +37,7 @@ def as_user(admin: Any, *further_rules: str) -> Keyspace:
     from bleepstore.metadata.engines.redis import RedisKeyspace
 
     listed = re.search(
-        r"needs the keys `(.+?)`.+? commands:\s+`(.+?)`", (ROOT / "docs/operate/metadata.md").read_text()
+        r"needs the keys `(.+?)`.+? commands:\s+`(.+?)`", (ROOT / "docs/operate/redis.md").read_text()
     )
     assert listed
     admin.execute_command("ACL", "SETUSER", "app", "on", ">secret", listed[1], *listed[2].split(), *further_rules)
