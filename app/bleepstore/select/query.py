@@ -7,6 +7,9 @@ from typing import Final
 
 RECORD_MAX_BYTES: Final = 1 << 20  # in the input and in the result, as in AWS
 COLUMNS_MAX: Final = 1_000
+EXCEL_HINT: Final = ["sep=", ""]  # the fields of a line such as "sep=;" above the header, which names the delimiter
+UTF_8: Final = "UTF-8"
+CSV_ENCODINGS: Final = (UTF_8, "UTF-16", "WINDOWS-1252")  # those that Excel saves; AWS reads only the first
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +28,7 @@ class CsvInput:
     header: str = "NONE"  # or USE or IGNORE
     comment: str = "#"
     is_splittable: bool = True  # whether a scan range can find the start of a record
+    encoding: str = UTF_8
 
 
 @dataclass(frozen=True, slots=True)

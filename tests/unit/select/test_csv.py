@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.select.query import CsvInput, CsvOutput, Dialect, Query, ScanRange
+from bleepstore.select.query import CSV_ENCODINGS, CsvInput, CsvOutput, Dialect, Query, ScanRange
 from tests.unit.select.engine import ALL, AS_JSON, failure, run, shrink_batches, source_of
 
 pytestmark = pytest.mark.full
@@ -166,3 +166,21 @@ def test_a_scan_lowers_its_priority_only_where_each_thread_has_its_own(
     monkeypatch.setattr(os, "nice", increments.append)
     assert run("SELECT COUNT(*) FROM S3Object", b"a\n1\n2\n3\n") == '{"_1":3}'
     assert bool(increments) == is_linux
+
+
+@pytest.mark.parametrize("encoding", CSV_ENCODINGS)
+def test_what_excel_saves_is_read_in_the_given_encoding(encoding: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    shrink_batches(monkeypatch, 10_000)
+    data = ("sep=;\r\ngröße;n\r\n" + '"5 €\r\né";1\r\n' * 8_000 + "Ü;x\r\n").encode(encoding)
+    format_ = CsvInput(Dialect(";"), "USE", encoding=encoding)
+    expected = [["5 €\r\né", "1"]] * 8_000 + [["Ü", "x"]]
+    assert rows(data, format_) == rows(gzip.compress(data), format_, compression="GZIP") == expected
+    assert run("""SELECT n FROM S3Object WHERE "größe" = 'Ü'""", data, format_) == '{"n":"x"}'
+    assert failure("SELECT SUM(n + 0) FROM S3Object", data, format_).startswith("CastFailed: Line 16003: ")
+
+
+@pytest.mark.parametrize(("encoding", "data"), [("UTF-16", b"a,b\n"), ("WINDOWS-1252", b"a\n\x81\n")])
+def test_text_in_another_than_the_given_encoding_is_refused(encoding: str, data: bytes) -> None:
+    assert failure(ALL, data, CsvInput(encoding=encoding)).startswith(
+        f"InvalidTextEncoding: The text is not {encoding}"
+    )

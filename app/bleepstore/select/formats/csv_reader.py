@@ -13,7 +13,7 @@ import duckdb
 from bleepstore.select.formats.base import BadValue, Batch, Scan, Session, Source, batch_sizes
 from bleepstore.select.formats.csv_grammar import Grammar
 from bleepstore.select.formats.text import NEWLINES, BadRecord, Text
-from bleepstore.select.query import RECORD_MAX_BYTES, CsvInput, Dialect, Query
+from bleepstore.select.query import EXCEL_HINT, RECORD_MAX_BYTES, CsvInput, Dialect, Query
 from bleepstore.select.sql.tables import CsvTable
 from bleepstore.select.sql.values import literal
 
@@ -40,7 +40,8 @@ class _Reader:
     def _header(self) -> tuple[str, ...] | None:
         while block := self._block(1):
             for fields in self._grammar.records(block, self._text.offset - len(block)):
-                return tuple(field.decode() for field in fields)
+                if (names := [field.decode() for field in fields]) != EXCEL_HINT:
+                    return tuple(names)
         return None
 
     def _block(self, size_bytes: int) -> bytes:

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from bleepstore.domain.errors import InvalidTextEncoding, OverMaxRecordSize, S3Error, TruncatedInput
 from bleepstore.select.formats.base import BATCH_BYTES, Source
-from bleepstore.select.query import RECORD_MAX_BYTES, CsvInput, Query
+from bleepstore.select.query import RECORD_MAX_BYTES, UTF_8, CsvInput, Query
 
 READ_BYTES: Final = 64 << 10
 NEWLINES: Final = ("\n", "\r\n")  # as a record delimiter, either stands for LF, CRLF and CR
@@ -48,7 +48,7 @@ def line_end(delimiter: str) -> bytes:
 
 
 class Text:
-    """The uncompressed text of an object, without a byte order mark. `offset` is the position of the next byte."""
+    """An object's uncompressed text in UTF-8, without a byte order mark. `offset` is the position of the next byte."""
 
     def __init__(self, source: Source, query: Query) -> None:
         self._source, self._query = source, query
@@ -104,6 +104,8 @@ class Text:
         self._stored = _Stored(self._source, offset)
         decompressor = _DECOMPRESSORS.get(self._query.compression)
         self._file = decompressor(self._stored) if decompressor else self._stored
+        if isinstance(csv := self._query.input, CsvInput) and csv.encoding != UTF_8:
+            self._file = _Recoded(self._file, csv.encoding)
 
     def _rest_of_line(self) -> bytes:
         # A carriage return at the end of the buffer may be the first half of CRLF.
@@ -146,6 +148,23 @@ class _Stored:
             self._buffer += self._source.fetch(start, length, size_bytes)
         data, self._buffer = self._buffer[:count], self._buffer[count:]
         self.offset += len(data)
+        return data
+
+
+class _Recoded:
+    """A file in another encoding, read as UTF-8."""
+
+    def __init__(self, file: Any, encoding: str) -> None:
+        self._text, self._encoding, self._buffer = codecs.getreader(encoding)(file), encoding, bytearray()
+
+    def read(self, count: int) -> bytes:
+        if count > len(self._buffer):
+            try:
+                self._buffer += self._text.read(count - len(self._buffer)).encode()
+            except UnicodeError:
+                raise InvalidTextEncoding(f"The text is not {self._encoding}. Save the file as UTF-8.") from None
+        data = bytes(self._buffer[:count])
+        del self._buffer[:count]
         return data
 
 
