@@ -1,0 +1,19 @@
+// Closing the dialog of a deletion, a copy or a move stops its work. This reports how far the work has come.
+
+import { notify, on, visit } from "./console.js";
+
+async function finish(dialog) {
+  dialog.remove();
+  if (!dialog.dataset.started) return;
+  const summary = dialog.querySelector("[data-if-stopped]")?.dataset.ifStopped;
+  const problem = dialog.querySelector(".problem").textContent;
+  await visit();
+  if (summary) notify(`${summary} ${problem || "It stopped because you closed the dialog."}`, true);
+}
+
+on("submit", "#bulk", (dialog) => (dialog.dataset.started = "true"));
+
+// The server completes a step that has begun, so the dialog waits for that step's count. No further step follows.
+on("close", "#bulk", (dialog) => dialog.querySelector(".htmx-request") || finish(dialog));
+on("htmx:beforeRequest", "#bulk:not([open])", (_, event) => event.preventDefault());
+on("htmx:afterRequest", "#bulk:not([open])", (dialog, { detail }) => detail.xhr.status === 204 || finish(dialog));
