@@ -20,6 +20,15 @@ HEALTH_PATHS = frozenset(
 # An unsigned GET or HEAD of exactly one of these paths is a service request. A signed request, or any other method,
 # addresses a bucket of that name.
 SERVICE_PATHS = METRICS_PATHS | HEALTH_PATHS | {"/openapi.json", "/docs"}
+_S3_PARAMETERS = (
+    "X-Amz-Signature",
+    "AWSAccessKeyId",
+    "list-type=",
+    "delimiter=",
+    "prefix=",
+    "encoding-type=",
+    "max-keys=",
+)
 SERVICE_PREFIX = "/.bleepstore/"  # no bucket can be called ".bleepstore"
 # These paths belong to MinIO's admin API if the request is signed without a region (bootstrap/api_dispatch.py).
 # Otherwise they name objects in a bucket called "minio".
@@ -49,7 +58,8 @@ def asks_service(environ: dict[str, Any], domains: Sequence[str]) -> bool:
 
     On the S3 port, /metrics could also mean a bucket named "metrics". The signature decides: a signed request is for
     the bucket, and an unsigned GET or HEAD is for the service. A bearer token does not count as a signature, because S3
-    does not use bearer tokens.
+    does not use bearer tokens. A listing's parameters also mean the bucket, as does any query after /docs. Probes and
+    scrapers may send other parameters.
 
     If the host names a bucket (virtual-hosted style), every path outside SERVICE_PREFIX is an object key.
     """
@@ -58,8 +68,10 @@ def asks_service(environ: dict[str, Any], domains: Sequence[str]) -> bool:
         return True
     if path not in SERVICE_PATHS or environ["REQUEST_METHOD"] not in ("GET", "HEAD"):
         return False
-    is_presigned = any(name in environ.get("QUERY_STRING", "") for name in ("X-Amz-Signature", "AWSAccessKeyId"))
-    if is_presigned or not is_bearer(environ.get("HTTP_AUTHORIZATION", "bearer")):
+    query = environ.get("QUERY_STRING", "")
+    if query and (path == START_PAGE or any(name in query for name in _S3_PARAMETERS)):
+        return False
+    if not is_bearer(environ.get("HTTP_AUTHORIZATION", "bearer")):
         return False
     return bucket_of_host(environ.get("HTTP_HOST", ""), domains) is None
 

@@ -77,6 +77,20 @@ def test_buckets_may_be_named_like_service_paths(server: RunningServer) -> None:
 
 
 @pytest.mark.full
+def test_strangers_can_list_a_public_bucket_that_is_named_like_a_service_path(start_server: StartServer) -> None:
+    server = start_server(*IN_MEMORY)
+    client = server.client()
+    for name, queries in {"docs": ("list-type=2", "versions"), "metrics": ("list-type=2", "prefix=a")}.items():
+        client.create_bucket(Bucket=name)
+        client.put_object(Bucket=name, Key="a/b", Body=b"x")
+        assert [fetch(server, f"/{name}?{query}")[0] for query in queries] == [403, 403]
+        client.put_bucket_acl(Bucket=name, ACL="public-read")
+        assert all(b"<Key>a/b</Key>" in fetch(server, f"/{name}?{query}")[2] for query in queries)
+    assert b"<html" in fetch(server, "/docs")[2]
+    assert b"# HELP" in fetch(server, "/metrics?target=a")[2]
+
+
+@pytest.mark.full
 def test_counters_survive_a_killed_worker(start_server: StartServer) -> None:
     server = start_server(*IN_MEMORY)
     for _ in range(7):
