@@ -31,13 +31,10 @@ RUN_GROUPS = exec $(BIN)/python -m tests.groups $(if $(JOBS),--jobs $(JOBS)) $(i
 help: ## List the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 22
 
-# Give the console and the administration API their addresses, unless the variables are set or a configuration file is used.
-RUN_ADMIN = $(if $(findstring --config,$(ARGS))$(BLEEPSTORE_CONFIG),,BLEEPSTORE_SERVER_ADMIN_BIND="$${BLEEPSTORE_SERVER_ADMIN_BIND-auto}" \
-	BLEEPSTORE_SERVER_CONSOLE_BIND="$${BLEEPSTORE_SERVER_CONSOLE_BIND-auto}")
-
+# A configuration file decides for itself which ports are open.
 .PHONY: run
 run: $(BIN)/bleepstore ## Start the server on 127.0.0.1:9000 and its console on :9001, with its data in ./data
-	@exec env $(RUN_ADMIN) $(BIN)/bleepstore serve $(ARGS)
+	@exec $(BIN)/bleepstore serve $(if $(findstring --config,$(ARGS))$(BLEEPSTORE_CONFIG),,--dev) $(ARGS)
 
 .PHONY: cluster
 cluster: $(BIN)/bleepstore ## Start three nodes on 127.0.0.1:9000, 9010 and 9020 with their data in ./data/cluster; try ARGS="--tiered --zones"

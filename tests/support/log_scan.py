@@ -7,6 +7,8 @@ import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+from bleepstore.config import DEFAULT_SECRET_KEY
+
 PIECE_BYTES = 1 << 20
 OVERLAP_BYTES = 512  # longer than any string that is searched for
 
@@ -21,12 +23,12 @@ _KEYS = re.compile(rb'\bkey(?:="(?:[^"\\\n]|\\.)*"|=[^ \n]*|": "(?:[^"\\\n]|\\.)
 
 
 def secrets_in(environ: Mapping[str, str]) -> list[str]:
-    """Return the secrets in the environment that a server was started with."""
+    """Return the secrets in the environment that a server was started with. The default one is public."""
     found = [value for name, value in environ.items() if name.endswith(("SECRET_KEY", "ROOT_PASSWORD", "_TOKEN"))]
     for name in ("BLEEPSTORE_AUTH_USERS",):
         users = json.loads(environ.get(name) or "[]")
         found += [user["secret_key"] for user in users if isinstance(user, dict) and "secret_key" in user]
-    return [secret for secret in found if len(secret) >= 8]
+    return [secret for secret in found if len(secret) >= 8 and secret != DEFAULT_SECRET_KEY]
 
 
 def leaks(path: Path, secrets: Iterable[str], begin: int = 0) -> tuple[list[str], int]:

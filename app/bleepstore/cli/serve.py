@@ -7,11 +7,14 @@ from argparse import Namespace
 from bleepstore.cli.commands import parse
 from bleepstore.cli.invocation import Commands, run_server
 from bleepstore.cli.settings import SHORT_FLAGS, overrides
-from bleepstore.minio.launch import ServeLaunch, bitnami_dir
+from bleepstore.minio.launch import DevLaunch, ServeLaunch, bitnami_dir
 
 
 def add_command(commands: Commands, text: str) -> None:
-    commands.add("serve", run_server, text, explained=SHORT_FLAGS).set_defaults(launch=_launch)
+    parser = commands.add("serve", run_server, text, explained=SHORT_FLAGS)
+    text = "for a first start: also serve the console and the administration API, and print how to log in"
+    parser.add_argument("--dev", action="store_true", help=text)
+    parser.set_defaults(launch=_launch)
 
 
 def _launch(options: Namespace, arguments: list[str]) -> ServeLaunch:
@@ -21,4 +24,4 @@ def _launch(options: Namespace, arguments: list[str]) -> ServeLaunch:
 
         arguments = ["server", theirs, *arguments[1:]]
         return server.launch(parse(arguments), arguments, is_for_bitnami=True)
-    return ServeLaunch(arguments, overrides(options), options.config)
+    return (DevLaunch if options.dev else ServeLaunch)(arguments, overrides(options), options.config)

@@ -321,6 +321,7 @@ class Config:
     client: ClientCertificate = NO_CERTIFICATE
     backup: Backup = Backup()
     is_like_minio: bool = field(default=False, compare=False)  # not a setting; true for `bleepstore server`
+    is_dev: bool = field(default=False, compare=False)  # not a setting; true for `bleepstore serve --dev`
     # Not settings. What --certs-dir holds: the certificate and key files for further host names, the CAs for outgoing
     # connections as PEM, and each unused file with the reason.
     further_pairs: tuple[tuple[str, str], ...] = field(default=(), compare=False)

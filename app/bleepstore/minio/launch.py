@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Collection, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -18,6 +19,7 @@ from bleepstore.config.loading import Implied, is_in_origin
 from bleepstore.config.minio import data_dir as minio_data, options as minio
 from bleepstore.config.minio.taken_over import store_of
 from bleepstore.config.sources.readers import DATA_DIR, data_dir
+from bleepstore.config.values.addresses import AUTO
 from bleepstore.minio import roles
 from bleepstore.observe.terminal import notify
 from bleepstore.util.lazy_import import LazyModule
@@ -154,6 +156,17 @@ class ServeLaunch(Launch):
         if directory := self._data_dir():
             with suppress(OSError):
                 os.unlink(os.path.join(directory, minio.NODE_RECORD))
+
+
+class DevLaunch(ServeLaunch):
+    """For `serve --dev`."""
+
+    def __init__(self, arguments: list[str], overrides: dict[str, str], path: str | None) -> None:
+        super().__init__(arguments, overrides, path)
+        self._defaults = {"server.console_bind": AUTO, "server.admin_bind": AUTO}
+
+    def _adapt(self, config: Config) -> Config:
+        return replace(config, is_dev=True)
 
 
 def bitnami_dir(overrides: Mapping[str, str], path: str | None, *, warns: bool) -> str | None:

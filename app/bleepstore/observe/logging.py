@@ -67,7 +67,7 @@ RequestLog = Callable[[FinishedRequest, float], None]  # takes a request and its
 def configure(level: str, log_format: str) -> None:
     """Send BleepStore's and Gunicorn's log events to standard error. Called once per process, but safe to repeat."""
     handler = EventHandler(log_format)
-    for name in (ROOT_LOGGER, "gunicorn.error"):
+    for name in (ROOT_LOGGER, "gunicorn"):
         logger = logging.getLogger(name)
         logger.handlers = [handler]
         logger.setLevel(_LEVELS[level])

@@ -1,6 +1,6 @@
 """Routes Gunicorn's log messages to BleepStore's log.
 
-The messages go to the Python logger "gunicorn.error". From there they reach the handler installed by the module
+The messages go to the Python logger "gunicorn". From there they reach the handler installed by the module
 `bleepstore.observe.logging`, which also sets the log level and the output.
 
 Gunicorn's own logger class is not used, to save half a megabyte of memory. That class imports modules for log files,
@@ -17,7 +17,7 @@ class GunicornLog:
     """The part of gunicorn's logger interface that its master and workers use."""
 
     def __init__(self, cfg: Any) -> None:
-        log = logging.getLogger("gunicorn.error")
+        log = logging.getLogger("gunicorn")
         self.debug, self.info, self.warning, self.error = log.debug, log.info, log.warning, log.error
         self.critical, self.exception, self.log = log.critical, log.exception, log.log
         self.setup(cfg)

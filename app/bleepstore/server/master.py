@@ -190,6 +190,8 @@ class MasterHooks:
 
     def _configure_observability(self) -> None:
         logging.configure(self.config.server.log_level, self.config.server.log_format)
+        if self.config.is_dev and self.config.server.log_level == "info":
+            getLogger("gunicorn").setLevel("WARNING")  # its lines about each worker would bury the welcome
         metrics.setup(self.config)
 
 

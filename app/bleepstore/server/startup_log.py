@@ -113,6 +113,7 @@ def announce(config: Config, binds: Sequence[str]) -> None:
         "server.listening",
         extra={"pid": os.getpid(), **urls, "docs": f"{opened}/docs", **who, **describe_locations(config)},
     )
+    console = ""
     if "console_url" in urls and config.server.console_enabled:
         console = config.server.console_url or _for_browser(urls["console_url"], config)
         _log.info("console.ready", extra={"open": console})
@@ -125,6 +126,11 @@ def announce(config: Config, binds: Sequence[str]) -> None:
         # Test libraries wait for MinIO's line, so it does not depend on the log level.
         text, is_json = f"API: {opened}", config.server.log_format == "json"
         write_stderr(json_line("info", "server.api", [("message", text)]) if is_json else f"{text}\n".encode())
+    if config.is_dev:
+        from bleepstore.server.welcome import welcome
+
+        labelled = {"S3": opened, "Console": console, "Admin API": _for_browser(urls.get("admin_url", ""), config)}
+        welcome(config, {label: url for label, url in labelled.items() if url})
 
 
 def _for_browser(url: str, config: Config) -> str:

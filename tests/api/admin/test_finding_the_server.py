@@ -53,11 +53,11 @@ def test_admin_status_finds_a_server_started_by_make_run(tmp_path: Path) -> None
 
 @pytest.mark.full
 @pytest.mark.parametrize("given", ["ARGS=--config b.yaml", "BLEEPSTORE_CONFIG=b.yaml"])
-def test_make_run_does_not_set_admin_bind_when_given_a_config_file(given: str) -> None:
+def test_make_run_opens_no_further_port_when_given_a_config_file(given: str) -> None:
     command = [require("make"), "-C", str(ROOT), "--dry-run", "-o", ".venv/bin/bleepstore", "run", given]
     said = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     assert "bleepstore serve" in said
-    assert "ADMIN_BIND" not in said
+    assert "--dev" not in said
 
 
 @pytest.mark.parametrize(("options", "code"), [((), 2), (("--server.admin_bind", "auto"), 1)])

@@ -121,7 +121,7 @@ def test_a_long_traceback_keeps_its_exception(log_format: str) -> None:
 
 def test_gunicorns_logger_is_configured_too(capfd: pytest.CaptureFixture[str]) -> None:
     configure("info", "json")
-    logging.getLogger("gunicorn.error").info("Listening at: %s", "somewhere")
+    logging.getLogger("gunicorn").info("Listening at: %s", "somewhere")
     logging.getLogger("bleepstore.core").debug("hidden")
     events = [json.loads(line) for line in capfd.readouterr().err.splitlines()]
     assert [event["message"] for event in events] == ["Listening at: somewhere"]

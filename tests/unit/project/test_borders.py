@@ -54,6 +54,7 @@ PARTS = {
     "tiering": "metadata.sqlite.commit_log server.shipper_process tiering",
     "tiered clusters": "cluster.status.cold_tier tiering.raft",
     "TLS": "server.certificate server.http.tls_connection util.pem",
+    "the welcome of --dev": "server.welcome",
     "traces": "observe.traces",
     "YAML": "config.sources.yaml_file",
     # What a short command, or a cluster's supervisor, does without.

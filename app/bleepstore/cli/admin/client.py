@@ -46,7 +46,7 @@ class AdminClient(AdminConnection):
 def _automatic_address(config: Config) -> str:
     """Guess the address of the administration API when none is configured.
 
-    `make run` starts the server with `server.admin_bind: auto`, so the guess is the address that this setting gives.
+    `bleepstore serve --dev` implies `server.admin_bind: auto`, so the guess is the address that this setting gives.
 
     If the guess is wrong, another program could be listening on that port, and could capture a bearer token and reuse
     it. No guess is therefore made if `auth.admin_token` is set.
@@ -63,6 +63,6 @@ def _automatic_address(config: Config) -> str:
         reason += f", and nothing responds at the usual address, {address}"
     raise ConfigError(
         f"the address of the administration API is not known: {reason}. {CONFIG_HINT}. The server needs "
-        "server.admin_bind, for example auto. For any other server, use --endpoint-url http://HOST:PORT or the variable "
-        f"{ENDPOINT_VARIABLE}"
+        "--dev or server.admin_bind, for example auto. For any other server, use --endpoint-url http://HOST:PORT or the "
+        f"variable {ENDPOINT_VARIABLE}"
     )
