@@ -219,6 +219,9 @@ def test_yaml_in_the_documentation_is_a_valid_configuration(tmp_path: Path) -> N
         load_config({}, {"WEBHOOK_SECRET": f"whsec_{base64.b64encode(bytes(32)).decode()}"}, file_with(tmp_path, text))
 
 
+NO_SETTINGS = ("backup.failed", "metadata.db", "metadata.db.converted")
+
+
 def test_settings_and_variables_named_in_the_documentation_exist() -> None:
     import re
 
@@ -227,18 +230,10 @@ def test_settings_and_variables_named_in_the_documentation_exist() -> None:
     named = set(re.findall(r"\bBLEEPSTORE_[A-Z_]+[A-Z]\b", text))
     assert named - variables <= OTHER_VARIABLES | {"BLEEPSTORE_TEST_METADATA"}  # the guide for engines names it
     sections = "|".join({name.partition(".")[0] for name in SETTINGS})
-    events_and_files = {
-        "backup.failed",
-        "cluster.node_not_joined",
-        "cluster.three_copies",
-        "metadata.voter_joining",
-        "metadata.voter_joined",
-        "metadata.voter_lost",
-        "metadata.db",
-        "metadata.db.converted",
-    }
-    for name in set(re.findall(rf"`(?:--)?((?:{sections})\.[a-z_.]+)`", text)) - events_and_files:
-        assert any(known == name or known.startswith(name + ".") for known in SETTINGS), name
+    source = "".join(path.read_text() for path in (ROOT / "app").rglob("*.py"))
+    for name in set(re.findall(rf"`(?:--)?((?:{sections})\.[a-z_.]+)`", text)) - set(NO_SETTINGS):
+        is_event = re.search(rf'\(\s*"{re.escape(name)}"(, extra=|, exc_info=|,\n|\))', source)
+        assert is_event or any(known == name or known.startswith(name + ".") for known in SETTINGS), name
 
 
 # -- Errors ------------------------------------------------------------------------------------------------------

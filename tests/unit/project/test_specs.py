@@ -54,7 +54,7 @@ def test_every_aws_command_has_an_endpoint_url() -> None:
     assert_none((text, command) for text, command in commands if "--endpoint-url " not in command)
 
 
-# Maps each feature that the README lists as missing to an operation that the server rejects until it is added.
+# Maps each feature that the manual lists as missing to an operation that the server rejects until it is added.
 NOT_THERE = {
     "intelligent tiering": "PutBucketIntelligentTieringConfiguration",
     "metadata tables": "CreateBucketMetadataConfiguration",
@@ -63,8 +63,8 @@ NOT_THERE = {
 }
 
 
-def test_features_that_the_readme_lists_as_missing_are_unimplemented() -> None:
-    (said,) = re.findall(r"^Not there yet: ([^.]+)\.", (ROOT / "README.md").read_text(), re.MULTILINE)
+def test_features_that_the_manual_lists_as_missing_are_unimplemented() -> None:
+    (said,) = re.findall(r"^Not there yet: ([^.]+)\.", (ROOT / "docs/start/features.md").read_text(), re.MULTILINE)
     assert re.split(r", and | and |, ", said.replace("\n", " ")) == list(NOT_THERE)
     refused = {
         rule.operation for blueprint in blueprints() if blueprint.name == "unconfigured" for rule in blueprint.rules

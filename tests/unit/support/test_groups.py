@@ -126,7 +126,7 @@ def test_a_run_resumes_only_what_has_passed_whole_on_the_same_commit(tmp_path: P
         ("tests/support/brokers.py", {"contract", "server"}, {"pages"}),
         ("tests/support/ports.py", set(FULL), set()),
         ("app/bleepstore/core/store.py", set(FULL), set()),
-        ("README.md", {"unit", "image"}, {"mutants"}),
+        ("docs/start/features.md", {"unit", "image"}, {"mutants"}),
         ("a/new/folder.py", set(FULL), set()),
     ],
 )

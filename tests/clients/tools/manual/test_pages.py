@@ -45,7 +45,7 @@ def s3(reader: Reader) -> Any:
 
 
 def root_keys(reader: Reader) -> Keys:
-    return Keys("admin", (reader.home / "store/secret-key").read_text().strip())
+    return Keys(*reader.run("echo $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY").split())
 
 
 def content(s3: Any, bucket: str, key: str, **version: str) -> bytes:
@@ -55,12 +55,20 @@ def content(s3: Any, bucket: str, key: str, **version: str) -> bytes:
 
 def test_the_quick_start(reader: Reader, s3: Any) -> None:
     reader.follow("presign")
-    assert not reader.blocks
+    reader.follow("admin buckets")
     assert status(reader.port, "/photos/notes/hello.txt") == 403
     assert (reader.home / "store/data/metadata.db").exists()
     console = Client(f"http://127.0.0.1:{reader.port + 1}")
     console.log_in(root_keys(reader))
     assert "photos" in console.get("/").text
+
+    reader.server.terminate()
+    reader.follow("bleepstore serve")
+    assert refusal(s3.list_buckets) == (403, "SignatureDoesNotMatch")
+    secret = (reader.home / "store/secret-key").read_text().strip()
+    assert secret not in reader.server.log()
+    assert content(boto_client(reader.server.endpoint, "bleepstore", secret), "photos", "notes/hello.txt")
+    assert not reader.blocks
 
 
 def test_versioning(reader: Reader, s3: Any) -> None:
@@ -240,9 +248,9 @@ def test_backups(reader: Reader, s3: Any, start_server: StartServer, tmp_path: P
     assert content(boto_client(reader.server.endpoint, *astuple(ann)), "photos", "cat.jpg") == LARGE
     assert refusal(s3.get_object, Bucket="photos", Key="later.jpg") == (404, "NoSuchKey")
 
-    with open(reader.home / "store/bleepstore.yaml", "a") as settings:
-        settings.write(reader.take("yaml"))
+    (tmp_path / "bleepstore.yaml").write_text(reader.take("yaml"))
     reader.server.terminate()
+    reader.server.environ["BLEEPSTORE_CONFIG"] = str(tmp_path / "bleepstore.yaml")
     reader.server.start()
     wait_until(lambda: len(snapshots()) == 3, "the first scheduled backup")
     reader.follow("safety-copies release")

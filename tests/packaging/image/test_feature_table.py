@@ -1,4 +1,4 @@
-"""Walks the README's feature table against the default image. Each row needs a test that is marked with `@row`.
+"""Walks the manual's feature table against the default image. Each row needs a test that is marked with `@row`.
 
 The other suites test the behaviour. These tests show that the image has what each feature needs, in a container with a
 read-only root file system, no capabilities, and a user that the image does not know.
@@ -66,7 +66,7 @@ def row(area: str) -> Callable[[Any], Any]:
 
 
 def test_every_row_of_the_table_has_a_test() -> None:
-    section = (ROOT / "README.md").read_text().partition("\n## Features\n")[2].partition("\n## ")[0]
+    section = (ROOT / "docs/start/features.md").read_text().partition("\n## Features\n")[2].partition("\n## ")[0]
     _heading, _rule, *areas = re.findall(r"^\| *(.*?) *\|", section, re.MULTILINE)
     assert set(areas) == CHECKED_ROWS
 
