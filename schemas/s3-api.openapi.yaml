@@ -3841,6 +3841,7 @@ components:
                 QuoteCharacter: {type: string, maxLength: 1}
                 QuoteEscapeCharacter: {type: string, maxLength: 1}
                 AllowQuotedRecordDelimiter: {type: boolean}
+                Encoding: {type: string, enum: [UTF-8, UTF-16, WINDOWS-1252], description: An extension of BleepStore.}
             JSON: {type: object, properties: {Type: {type: string, enum: [DOCUMENT, LINES]}}}
             Parquet: {type: object}
         OutputSerialization:

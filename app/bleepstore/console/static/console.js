@@ -122,11 +122,6 @@ on("htmx:afterSettle", "dialog .result", (result) => {
   if (result.querySelector("[data-changes-page]")) dialog.dataset.changedPage = "";
   (result.querySelector("[data-copies]") ?? dialog.querySelector("[data-closes]")).focus();
 });
-on("submit", "#bulk", (dialog) => (dialog.dataset.started = "true"));
-on("close", "#bulk", (dialog) => {
-  dialog.remove(); // so that no further step is requested
-  if (dialog.dataset.started) visit();
-});
 
 on("close", "dialog[data-changed-page]", () => visit());
 

@@ -8,6 +8,8 @@ from typing import Final
 from bleepstore.domain import errors
 from bleepstore.s3.xml.tree import Element, parse
 from bleepstore.select.query import (
+    CSV_ENCODINGS,
+    UTF_8,
     CsvInput,
     CsvOutput,
     Dialect,
@@ -49,7 +51,8 @@ def read_select(document: bytes) -> Query:
         raise errors.InvalidCompressionFormat("CompressionType must be NONE for Parquet.")
     if query.scan_range is not None and (query.compression != "NONE" or not query.input.is_splittable):
         raise errors.UnsupportedScanRangeInput(
-            "ScanRange cannot be combined with compression, AllowQuotedRecordDelimiter or the JSON type DOCUMENT."
+            "ScanRange cannot be combined with compression, AllowQuotedRecordDelimiter, an Encoding other than UTF-8, "
+            "or the JSON type DOCUMENT."
         )
     return query
 
@@ -72,11 +75,13 @@ def _input(element: Element) -> CsvInput | JsonInput | ParquetInput:
         raise errors.InvalidRequestParameter(
             "FieldDelimiter and QuoteCharacter must differ from each other, from RecordDelimiter and from line ends."
         )
+    encoding = _choice(element, "Encoding", errors.InvalidRequestParameter, *CSV_ENCODINGS)
     return CsvInput(
         dialect,
         _choice(element, "FileHeaderInfo", errors.InvalidFileHeaderInfo, "NONE", "USE", "IGNORE"),
         _characters(element, "Comments", "#"),
-        is_splittable=not _flag(element, "AllowQuotedRecordDelimiter"),
+        is_splittable=not _flag(element, "AllowQuotedRecordDelimiter") and encoding == UTF_8,
+        encoding=encoding,
     )
 
 
