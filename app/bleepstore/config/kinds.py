@@ -255,7 +255,7 @@ class Integer:
 
 @frozen_dataclass
 class Size:
-    """A number of bytes: 65536, "64KiB", "5 GB". Fractions are rejected, because they would be rounded silently."""
+    """A number of bytes: 65536, "64KiB", "1.5 GB". A fraction needs a unit above bytes, and loses less than a byte."""
 
     minimum: int
     maximum: int
@@ -265,8 +265,10 @@ class Size:
         if number is None and isinstance(value, str):
             digits = value.strip().rstrip("BbIiKkMmGgTt ")
             unit = value.strip()[len(digits) :].strip().lower()
-            count = _whole_number(digits)
-            number = None if count is None or unit not in _UNITS else count * _UNITS[unit]
+            whole, point, decimals = digits.partition(".")
+            count, unit_bytes = _whole_number(whole + decimals), _UNITS.get(unit, 0)
+            if count is not None and unit_bytes and (not point or (decimals.isdigit() and unit_bytes > 1)):
+                number = count * unit_bytes // 10 ** len(decimals)
         if number is None or not self.minimum <= number <= self.maximum:
             raise ValueError(
                 f'expected bytes from {self.minimum} to {self.maximum}, as a whole number or like "10GiB"{shown(value)}'

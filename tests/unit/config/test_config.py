@@ -258,7 +258,7 @@ def test_settings_and_variables_named_in_the_documentation_exist() -> None:
         ("server: {port: true}", "not True"),
         ("server: {port:}", "not nothing"),
         ("server: {workers: many}", "expected auto, or a whole number from 0 to 64, not 'many'"),
-        ("server: {max_object_size_bytes: 5.5GiB}", "expected bytes"),
+        ("server: {max_object_size_bytes: 5.5B}", "expected bytes"),
         ("server: {log_level: loud}", "expected one of debug, info, warning, error, not 'loud'"),
         ("auth: {enabled: maybe}", "expected true or false, not 'maybe'"),
         ("server: {domain: 'a b'}", "expected a host name"),
@@ -505,6 +505,17 @@ def test_tls_requires_an_existing_certificate_and_key_file(tmp_path: Path) -> No
 )
 def test_sizes_may_have_units(text: str, size: int) -> None:
     assert load_config({"server.max_object_size_bytes": text}, {}).server.max_object_size_bytes == size
+
+
+def test_sizes_may_have_fractions_of_a_unit_but_not_of_a_byte() -> None:
+    def size_of(text: str) -> object:
+        return load_config({"storage.reserve_bytes": text}, {}).storage.reserve_bytes
+
+    for text, size in {"1.5 GB": 1_500_000_000, ".5MiB": 1 << 19, "0.1 KiB": 102, "4.35 TB": 4_350 * 10**9}.items():
+        assert size_of(text) == size
+    for text in ("1.5", "1.5 B", "1,5 GB", "1.5.0 GB", "1. GB", "1.5_0 GB", "-0.5 GB", "1e3 GB"):
+        with pytest.raises(ConfigError, match="expected auto, or bytes"):
+            size_of(text)
 
 
 def test_signing_hosts_may_be_written_with_commas_and_ports() -> None:
