@@ -1,4 +1,4 @@
-# Runs a cluster of three nodes on this machine, with S3 on the ports 9000, 9010 and 9020. See docs/start/install.md.
+# Runs a cluster of three nodes on this machine, with S3 on the ports 9000, 9010 and 9020. See docs/start/container.md.
 #
 #   printf 'BLEEPSTORE_AUTH_SECRET_KEY=%s\nBLEEPSTORE_CLUSTER_SECRET=%s\n' $(openssl rand -hex 20) $(openssl rand -hex 32) >> .env
 #   docker build --target cluster -t bleepstore:cluster .

@@ -180,7 +180,7 @@ _OTHER_VARIABLES = """\
 | `BLEEPSTORE_CONFIG` | The configuration file, unless `--config` is given |
 | `BLEEPSTORE_DATA_DIR` | The data directory, unless `--data-dir` is given |
 | `BLEEPSTORE_ADMIN_ENDPOINT` | The address of the administration API, for [`bleepstore admin`](commands/admin.md) |
-| `BLEEPSTORE_RUN_AS` | The `UID:GID` to which a command switches from root, as in [the image](../start/install.md) |"""
+| `BLEEPSTORE_RUN_AS` | The `UID:GID` to which a command switches from root, as in [the image](../start/container-user.md) |"""
 _EXAMPLE_HEAD = """\
 # Every setting with its default value. All are optional: `bleepstore serve` needs no configuration file.
 # `make docs` generates this file from the code. To use a copy, run: bleepstore serve --config bleepstore.yaml

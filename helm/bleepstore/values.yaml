@@ -1,7 +1,7 @@
 # Every value with its default. README.md shows them as a table. Names that are not listed here are rejected.
 
 mode: embedded # embedded: one pod that stores objects on its volume. gateway: objects are in a storage service, and several pods can share a database (metadata.engine). cluster: three or more pods that store objects on their volumes, and survive the loss of any one
-replicas: 1 # number of pods. A cluster needs at least 3. Otherwise, more than one requires gateway mode and a shared metadata engine: postgres, raft, redis or dynamodb
+replicas: 1 # number of pods. A cluster needs at least 3. Otherwise, more than one requires gateway mode and a shared metadata engine: postgres, raft, redis, dynamodb, firestore or cosmos
 nameOverride: "" # replaces the chart's name in names and labels
 fullnameOverride: "" # replaces RELEASE-bleepstore in the names of all objects
 commonLabels: {} # added to every object

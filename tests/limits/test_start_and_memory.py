@@ -28,7 +28,6 @@ OBJECTS = 10_000
 THREADS = 64
 IDLE_MAX_BYTES = 50 * MIB
 USED_MAX_BYTES = {0: 50_000_000, 1: 64_000_000}  # by `server.workers`; decision 0022 explains the difference
-# 110 MB was measured. The ceiling in decision 0022 assumes more clients and a full cache.
 BURDENED_PAIR_MAX_BYTES = 140_000_000
 BODY = b"a small object"
 CLIENTS = 16
@@ -66,7 +65,7 @@ def test_small_server_uses_little_memory(start_server: StartServer, figure: Figu
 def test_two_workers_use_little_memory_under_a_mixed_load(start_server: StartServer, figure: Figure) -> None:
     """All clients concurrently write, read, list and delete small and large objects.
 
-    The highest sample counts (see decision 0022).
+    The highest sample counts.
     """
     server = start_server(workers=2)
     seen = []

@@ -16,7 +16,7 @@ def welcome(config: Config, urls: Mapping[str, str]) -> None:
     """Print the text on standard output, so that the log keeps its format. `urls` has the listeners by label."""
     auth, is_public = config.auth, config.auth.secret_key == DEFAULT_SECRET_KEY
     rows = {**urls, "Objects": describe_locations(config)["storage"]}
-    command = f"aws --endpoint-url {urls['S3']} --region {config.server.region}"
+    command = f"aws --endpoint-url {urls['S3']} --region {config.server.region or 'us-east-1'}"
     if auth.enabled:
         rows["Access key"] = auth.access_key
         rows["Secret key"] = DEFAULT_SECRET_KEY if is_public else f"your own, from {config.sources['auth.secret_key']}"

@@ -219,7 +219,7 @@ def test_yaml_in_the_documentation_is_a_valid_configuration(tmp_path: Path) -> N
         load_config({}, {"WEBHOOK_SECRET": f"whsec_{base64.b64encode(bytes(32)).decode()}"}, file_with(tmp_path, text))
 
 
-NO_SETTINGS = ("backup.failed", "metadata.db", "metadata.db.converted")
+NO_SETTINGS = ("backup.failed", "metadata.db", "metadata.db.damage", "metadata.db.converted")
 
 
 def test_settings_and_variables_named_in_the_documentation_exist() -> None:

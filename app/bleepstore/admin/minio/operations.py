@@ -101,5 +101,5 @@ def advice(name: str) -> str:
     """Return the advice to include in the error message for an unsupported operation."""
     return next(
         (text for names, text in _ADVICE if name.startswith(names)),
-        "See docs/start/minio.md for the supported operations.",
+        "See docs/start/minio-clients.md for the supported operations.",
     )

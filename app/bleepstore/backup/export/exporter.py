@@ -1,4 +1,4 @@
-"""Exports all metadata as JSON Lines, which importer.py can load into any engine. docs/operate/metadata.md has the format.
+"""Exports all metadata as JSON Lines, which importer.py can load into any engine. docs/operate/export.md has the format.
 
 The same metadata produces the same file on every engine. Buckets, uploads and identities are sorted by name.
 

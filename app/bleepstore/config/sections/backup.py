@@ -25,7 +25,7 @@ class Backup:
         "", Text(endpoint, drops_login=True), "URL of the repository's S3-compatible service; empty: use AWS"
     )
     every_s: int = setting(86_400, Integer(1, EVERY_MAX_S), "seconds from the end of one scheduled backup to the next")
-    keep: int = setting(7, Integer(0, 100_000), "number of snapshots to keep in the repository; 0: all")
+    keep: int = setting(7, Integer(0, 100_000), "number of scheduled snapshots to keep; 0: all")
     metadata_only: bool = setting(False, Flag(), "leave the blobs out of scheduled backups")
     scratch_dir: str = setting(
         "", FilePath(), "directory for a scheduled backup's temporary copy of the metadata; empty: the data directory"

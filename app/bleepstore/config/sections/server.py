@@ -159,7 +159,7 @@ class Server:
     )
     grpc_bind: str = setting("", Text(bind), "HOST:PORT or :PORT of the gRPC API; empty: disabled")
     short_way: bool = setting(
-        True, Flag(), "serve object and listing requests on the fast path, which bypasses Flask; false is slower"
+        True, Flag(), "let S3 requests bypass Flask, and the frequent ones also WSGI; false is slower"
     )
     tls: Tls = Tls()
     limits: ServerLimits = ServerLimits()

@@ -359,7 +359,7 @@ def _unavailable(error: Exception) -> MetadataUnavailable:
 class DynamoStore(ServerStore):
     backup_advice = (
         "Use `bleepstore export`. DynamoDB's own backups may contain partial commits: "
-        "see docs/operate/metadata.md before you rely on them."
+        "see docs/operate/cloud-databases.md before you rely on them."
     )
 
     @classmethod
