@@ -36,7 +36,7 @@ def read_input(data: bytes) -> bool:
             with suppress(Failure):
                 read()
     with suppress(Failure):
-        text, is_cut, _ = preview.decoded(data, False)
+        text, is_cut, *_ = preview.decoded(data, False)
         assert b"".join(json_text.indented(text).encode().split()) == b"".join(text.encode().split())
         return bool(tables.from_csv(text, is_cut).columns)
     return False
