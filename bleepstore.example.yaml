@@ -46,8 +46,7 @@ server:
   website_bind: ""              # HOST:PORT or :PORT of a separate listener for websites, on which the host name may
                                 # also be a bucket name; empty: disabled
   grpc_bind: ""                 # HOST:PORT or :PORT of the gRPC API; empty: disabled
-  short_way: true               # serve object and listing requests on the fast path, which bypasses Flask; false is
-                                # slower
+  short_way: true               # let S3 requests bypass Flask, and the frequent ones also WSGI; false is slower
   tls:
     cert_file: ""               # PEM file with the certificate chain; set it and key_file to serve HTTPS
     key_file: ""                # PEM file with the certificate's private key
@@ -358,7 +357,7 @@ backup:
   repository: ""                # absolute path or s3://bucket/prefix for scheduled backups; empty: disabled
   endpoint_url: ""              # URL of the repository's S3-compatible service; empty: use AWS
   every_s: 86400                # seconds from the end of one scheduled backup to the next
-  keep: 7                       # number of snapshots to keep in the repository; 0: all
+  keep: 7                       # number of scheduled snapshots to keep; 0: all
   metadata_only: false          # leave the blobs out of scheduled backups
   scratch_dir: ""               # directory for a scheduled backup's temporary copy of the metadata; empty: the data
                                 # directory

@@ -211,7 +211,7 @@ class Choice:
     def parse(self, value: object) -> str:
         text = value.lower() if isinstance(value, str) else value
         if text not in self.names:
-            raise ValueError(f"expected one of {', '.join(self.names)}{shown(value)}")
+            raise ValueError(f"expected one of {', '.join(name or '""' for name in self.names)}{shown(value)}")
         return str(text)
 
 

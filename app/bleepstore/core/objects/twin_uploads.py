@@ -2,7 +2,7 @@
 
 Such an upload gets a *twin*: a second upload with the same properties, but with SSE-S3. The twin takes the parts that are
 copied from encrypted objects, and becomes the object. Clients see only the upload that they have created. A server of
-an earlier release misses these parts, and so cannot complete a damaged object (decision 0100).
+an earlier release misses these parts, and so cannot complete a damaged object (decision 0003).
 
 The functions here also accept uploads without a twin.
 """

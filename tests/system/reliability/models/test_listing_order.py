@@ -159,7 +159,7 @@ def test_listing_can_start_after_an_existing_or_missing_key(s3: Any, filled: str
 def _is_behind(key: str, start: str, delimiter: str) -> bool:
     """Return whether a listing that starts after `start` includes `key`.
 
-    A start that is itself a common prefix skips all keys under it (specs/decisions/0011).
+    A start that is itself a common prefix skips all keys under it (specs/listing.md).
     """
     is_common_prefix = bool(delimiter) and start.find(delimiter) == len(start) - len(delimiter) >= 0
     return key.encode() > start.encode() and not (is_common_prefix and key.startswith(start))

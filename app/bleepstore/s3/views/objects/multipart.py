@@ -141,7 +141,7 @@ def abort_multipart_upload(request: S3Request) -> S3Response:
     try:
         twin_uploads.abort_upload(request.store, uploads.require_open(_upload(request)))
     except NoSuchUpload, AccessDenied:
-        # Whoever was allowed to abort the upload may repeat the request (decision 0082).
+        # Whoever was allowed to abort the upload may repeat the request (decision 0005).
         initiator_id = twin_uploads.initiator_of_aborted(request.store, *named)
         if initiator_id is None or not (_is_caller(request, initiator_id) or may_use_any_upload(request)):
             raise
