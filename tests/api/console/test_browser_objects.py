@@ -10,7 +10,6 @@ import zipfile
 import pytest
 import requests
 
-from tests.api.console.site import ROOT, at
 from tests.api.console.tour import PICTURE
 from tests.support.components import require, require_python
 from tests.support.waiting import wait_until
@@ -131,26 +130,12 @@ def test_temporary_link(visit, tmp_path):
     assert (tmp_path / "it's $HOME.txt").read_bytes() == b"shared"
 
 
-def test_public_folder(site, new_tab):
-    bucket = site.bucket({"open/a": b"", "closed": b""})
-    tab = new_tab(site.url, keyboard_only=True).log_in(ROOT, at(bucket, prefix="open/"))
-    tab.press("Share")
-    tab.press("Let them list the names too", "checkbox")
-    tab.press("Make public")
-    tab.see("is now public")
-    assert "<Key>open/a</Key>" in requests.get(tab.snippet("URL")).text
-    assert [requests.get(f"{site.server.endpoint}/{bucket}/{key}").status_code for key in ("open/a", "closed")] == [
-        200,
-        403,
-    ]
-
-
 def test_versions_are_undeleted_and_restored(site, visit):
     tab, bucket = visit({"team/a.txt": b"first"}, versioned=True)
     site.s3.put_object(Bucket=bucket, Key="team/a.txt", Body=b"second")
     site.s3.delete_object(Bucket=bucket, Key="team/a.txt")
     tab.press("Show deleted", "link")
-    tab.press("Undelete")
+    tab.press("Undelete a.txt")
     tab.see("The object is back.")
     assert site.contents(bucket) == {"team/a.txt": b"second"}
     tab.press("a.txt", "link")

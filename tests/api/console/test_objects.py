@@ -11,7 +11,7 @@ import tarfile
 import pytest
 import requests
 
-from bleepstore.console.objects.bulk import DELETE_KEYS
+from bleepstore.console.objects.deleting import DELETE_KEYS
 from bleepstore.console.objects.json_text import indented
 from bleepstore.console.objects.tables import from_records
 from tests.api.console.site import ROOT, action_on, at, in_folder, names
@@ -124,7 +124,7 @@ def test_purge_spares_longer_keys_and_reports_locked_versions(site, root):
     assert "Type the bucket's name" in root.bulk(bucket, "purge", "")
     outcome = root.bulk(bucket, "purge", "a")
     assert "Deleted 1 version." in outcome
-    assert "1 failed" in outcome
+    assert "1 version could not be deleted." in outcome
     assert site.contents(bucket) == {"a": b"held", "ab": b"2"}
 
 
@@ -138,7 +138,7 @@ def test_purge_does_not_bring_a_locked_version_back(site, root):
 
 def test_folder_that_moves_up_moves_no_object_twice(site, root):
     bucket = site.bucket({"a/a/a/z": b"1", "a/a/b": b"2"})
-    assert "would be inside" in root.bulk(bucket, "move", "a/a/", to_folder="/")
+    assert "would be inside" in root.bulk(bucket, "move", "a/a/", to_folder="/", merge="1")
     assert site.contents(bucket) == {"a/a/a/z": b"1", "a/b": b"2"}
 
 
@@ -215,7 +215,7 @@ def test_indenting_json_changes_no_value():
 
 def test_sharing_a_folder_with_a_wildcard_in_its_name_publishes_no_other(site, root):
     bucket, server = site.bucket({"a*/x": b"", "ab/x": b""}), site.server.endpoint
-    assert "now public" in root.post(at(bucket, "/share/folder", prefix="a*/"), server=server, listed="1").text
+    assert "now public" in root.post(at(bucket, "/share/folder", prefix="a*/"), listed="1").text
     paths = ("/a*/x", "?prefix=a*/", "/ab/x", "?prefix=ab/")
     assert [requests.get(f"{server}/{bucket}{path}").status_code for path in paths] == [200, 200, 403, 403]
     root.post(action_on(root.get(at(bucket, "/settings/access")), "folder="))

@@ -52,8 +52,7 @@ class Bucket:
         return response
 
     def share(self, prefix, **fields):
-        path = at(self.name, "/share/folder", prefix=prefix)
-        return html.unescape(self.console.post(path, server=self.site.server.endpoint, **fields).text)
+        return html.unescape(self.console.post(at(self.name, "/share/folder", prefix=prefix), **fields).text)
 
     def switch(self, **fields):
         return message(self.console.post(action_on(self.page("/settings/access"), "settings/public"), **fields))
@@ -367,7 +366,9 @@ def test_folder_is_shared_marked_and_filled_after_a_question(site, new, new_tab,
     tab.go(at(it.name))
     tab.page.locator("tr", has_text="open").get_by_text("Public", exact=True).wait_for()
     tab.press("Select private", "checkbox")
-    tab.submit("Rename", {"New name": "open"}, "Rename", QUESTION)
+    tab.submit("Rename", {"New name": "open"}, "Rename", "already exists")
+    tab.press("Rename and merge")
+    tab.see(QUESTION)
     assert not it.downloads("open/b")
     tab.press("Rename and make public")
     tab.see("Renamed 1 object.")

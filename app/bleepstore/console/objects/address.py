@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from bleepstore.console import forms, gateway
-from bleepstore.console.errors import Failure
+from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects.properties import as_stored
 
 # A response to HEAD has no message.
@@ -40,3 +40,8 @@ class Address(NamedTuple):
             return as_stored(gateway.s3("HEAD", path).headers)
         except Failure as failure:
             raise Failure(_REASONS.get(failure.status, failure.message), failure.status) from None
+
+    def is_gone(self) -> bool:
+        """Return whether S3 says that this does not exist. It does not tell a visitor who may not look."""
+        found = attempt(self.head)
+        return isinstance(found, Failure) and found.status == 404

@@ -11,7 +11,7 @@ from bleepstore.console import forms, gateway
 from bleepstore.console.access import anonymous
 from bleepstore.console.context import may
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects import listing, reach, sorting
+from bleepstore.console.objects import listing, names, reach, sorting
 from bleepstore.console.pages import done, render
 from bleepstore.domain.names import as_folder
 from bleepstore.domain.types import ListQuery, VersionQuery
@@ -60,12 +60,14 @@ def folder(bucket: str) -> str | Response:
 
 @bp.post("/folders")
 def create_folder(bucket: str) -> flask.Response:
-    name = forms.required("name").strip("/")
+    name = forms.text("name").strip("/")
     if not name:
-        raise Failure("A folder's name needs more than slashes.")
-    created = attempt(
-        gateway.s3, "PUT", gateway.target(bucket, f"{forms.exact('prefix')}{name}/"), headers={"if-none-match": "*"}
-    )
+        raise Failure("A folder's name needs more than spaces and slashes.")
+    names.require_usable(name)
+    key, taken = f"{forms.exact('prefix')}{name}/", Failure("This folder already exists.", 409)
+    if listing.has_objects(bucket, key):
+        raise taken
+    created = attempt(gateway.s3, "PUT", gateway.target(bucket, key), headers={"if-none-match": "*"})
     if isinstance(created, Failure):
-        raise Failure("This folder already exists.", 409) if created.status == 412 else created
+        raise taken if created.status == 412 else created
     return done(f"Created the folder {name}.")

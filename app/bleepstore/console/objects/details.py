@@ -9,7 +9,7 @@ import flask
 from bleepstore.console import context, forms, gateway, xml
 from bleepstore.console.access import anonymous
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects import copying, kinds, paths, properties, reach
+from bleepstore.console.objects import copying, kinds, locks, paths, properties, reach
 from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.versions import history_of
 from bleepstore.console.pages import done, render
@@ -92,7 +92,10 @@ def set_retention(bucket: str) -> flask.Response:
     until = stored if stored[:10] == forms.text("until") else iso_date(until_ms or 0)
     document = xml.build("Retention", Mode=mode, RetainUntilDate=until) if mode else xml.build("Retention")
     bypass = {"x-amz-bypass-governance-retention": "true" if forms.text("bypass") else None}
-    gateway.s3("PUT", address.target("retention"), document, bypass)
+    try:
+        gateway.s3("PUT", address.target("retention"), document, bypass)
+    except Failure as failure:
+        raise Failure(locks.explained(address, failure.message, is_deletion=False), failure.status) from None
     return done("Saved the retention." if mode else "This version has no retention period.")
 
 

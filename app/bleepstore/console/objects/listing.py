@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from bleepstore.console import gateway
+from bleepstore.console.errors import Failure, attempt
 from bleepstore.core import iterate, lookup
 from bleepstore.core.objects import versions
 from bleepstore.core.store import Store
@@ -21,6 +22,7 @@ Query = ListQuery | VersionQuery
 class Row(NamedTuple):
     key: str
     entry: Listed | None = None  # None for a folder
+    is_deleted: bool = False  # a folder in which every object is deleted
 
 
 class Rows(NamedTuple):
@@ -54,18 +56,30 @@ def history(query: VersionQuery) -> Page[ListedVersion]:
 def folder_rows(store: Store, bucket: Bucket, query: Query) -> Rows:
     """Read one page of a folder, with its subfolders first. Call this through `run`.
 
-    A VersionQuery adds the current delete markers. Its next page skips the last key's other versions.
+    A VersionQuery adds deleted objects and folders. Its next page skips the last key's other versions.
     """
     page: Page[Listed]
     entries: Sequence[Listed]
+    live: Page[Listed]
     if isinstance(query, ListQuery):
-        page = versions.list_current(store, bucket, query)
+        page = live = versions.list_current(store, bucket, query)
         entries = page.entries
     else:
         page = listed = versions.list_versions(store, bucket, query)
         entries = [each for each in listed.entries if each.is_current]
+        # Current names are among those with versions, so a page of them reaches at least as far.
+        same = ListQuery(query.bucket, query.prefix, query.delimiter, query.after, query.limit, with_owners=False)
+        live = versions.list_current(store, bucket, same) if page.common_prefixes else page
+    deleted = {*page.common_prefixes} - {*live.common_prefixes}
+    folders = [Row(each, is_deleted=each in deleted) for each in page.common_prefixes]
     objects = [Row(each.key, each) for each in entries if each.key != query.prefix]
-    return Rows([*map(Row, page.common_prefixes), *objects], page.last if page.is_truncated else None)
+    return Rows([*folders, *objects], page.last if page.is_truncated else None)
+
+
+def has_objects(bucket: str, folder: str) -> bool:
+    """Return whether the visitor can see that a folder exists."""
+    page = attempt(current, ListQuery(bucket, folder, "/", limit=1, with_owners=False))
+    return not isinstance(page, Failure) and bool(page.entries or page.common_prefixes)
 
 
 def below(bucket: str, prefix: str, after: str = "") -> Iterator[Listed]:

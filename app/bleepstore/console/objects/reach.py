@@ -46,6 +46,8 @@ _SETTINGS: Final = (
 class Reach(NamedTuple):
     writes: bool
     deletes: bool
+    restores: bool  # can copy an older version over the current one
+    undeletes: bool
     configures: bool
     publishes: bool
     forks: bool
@@ -55,6 +57,7 @@ class Reach(NamedTuple):
     is_outdated: bool  # scans of its origin fail
     has_object_lock: bool
     is_suspended: bool  # the bucket's versioning
+    keeps_versions: bool | None  # None unless the visitor may delete here, which would reveal it
     might: Callable[[str], bool]  # whether an action may be allowed on any object, also by the bucket's policy
     sees_versions: bool  # the bucket has had versioning, and the visitor may list versions here
     search_prefix: str  # the widest folder around this one that the visitor may search
@@ -82,9 +85,17 @@ def in_folder(bucket: str, prefix: str) -> Reach:
         named = _folders(request, found, paths)
         is_read_only, fork = READ_ONLY in found.documents, rules_of(found).fork
         is_private_fork = fork is not None and block_of(found.documents).blocks_public_policy
+
+        def may_change(action: str) -> bool:
+            return not is_read_only and _may_below(request, action, found, prefix, paths)
+
+        writes, deletes = may_change("s3:PutObject"), may_change("s3:DeleteObject")
+        restores = writes and may_change("s3:GetObjectVersion")
         return Reach(
-            writes=not is_read_only and _may_below(request, "s3:PutObject", found, prefix, paths),
-            deletes=not is_read_only and _may_below(request, "s3:DeleteObject", found, prefix, paths),
+            writes=writes,
+            deletes=deletes,
+            restores=restores,
+            undeletes=restores or may_change("s3:DeleteObjectVersion"),
             configures=any(_may(request, action, found) for action in _SETTINGS),
             publishes=not is_private_fork and _may(request, "s3:PutBucketPolicy", found),
             forks=may_fork and _origin_state(found) is None,
@@ -95,6 +106,7 @@ def in_folder(bucket: str, prefix: str) -> Reach:
             has_object_lock=object_lock.configuration(found) is not None,
             might=lambda action: might(action) or access.might_permit(request.principal, action, found),
             is_suspended=found.versioning is Versioning.SUSPENDED,
+            keeps_versions=found.versioning is Versioning.ENABLED if deletes else None,
             sees_versions=bool(found.versioning.value) and _may(request, "s3:ListBucketVersions", found, prefix),
             search_prefix=next(
                 (

@@ -20,6 +20,7 @@ class Selected(NamedTuple):
     size_bytes: int | None = None  # only a listing gives it
     version: str | None = None
     is_current: bool = True
+    is_delete_marker: bool = False
 
 
 def requested() -> list[str]:
@@ -55,7 +56,10 @@ def versions(bucket: str, items: list[str], after: str = "") -> Iterator[Selecte
         for each in paced(listing.versions_below(bucket, item, after)):
             if each.key != item and not is_folder(item):
                 break
-            yield Selected(item, each.key, each.size_bytes, each.version_id, each.is_current)
+            yield Selected(
+                item=item, key=each.key, size_bytes=each.size_bytes, version=each.version_id,
+                is_current=each.is_current, is_delete_marker=each.is_delete_marker,
+            )  # fmt: skip
 
 
 def _remaining(items: list[str], after: str) -> Iterator[str]:

@@ -9,7 +9,7 @@ import flask
 
 from bleepstore.console import forms, gateway
 from bleepstore.console.errors import Failure
-from bleepstore.console.objects import copying, listing
+from bleepstore.console.objects import copying, listing, locks, paths, reach, selection, undeleting
 from bleepstore.console.objects.address import Address
 from bleepstore.console.pages import done
 from bleepstore.domain.types import ListedVersion, Page, VersionQuery
@@ -39,19 +39,12 @@ def restore(bucket: str) -> flask.Response:
 
 @bp.post("/versions/undelete")
 def undelete(bucket: str) -> flask.Response:
-    """Remove the delete markers that hide an object's newest version."""
-    address = Address(bucket, forms.exact("key"))
-    entries = history_of(address).entries
-    newest = next((at for at, each in enumerate(entries) if not each.is_delete_marker), None)
-    if newest is None:
-        raise Failure("No recent version of this object is left.", 404)
-    if any(each.version_id == "null" for each in entries[:newest]):
-        # Another client's write could reuse that id at any moment, and must not be deleted.
-        source = address._replace(version=entries[newest].version_id)
-        copying.copy(source, address, source.head(), {"if-none-match": "*"})
-    else:
-        for marker in reversed(entries[:newest]):
-            gateway.s3("DELETE", address._replace(version=marker.version_id).target())
+    key = forms.exact("key")
+    own = takewhile(lambda each: each.key == key, selection.versions(bucket, [key]))
+    history = next(undeleting.histories(own), None)
+    if history is None:
+        raise Failure("No version of this object is left.", 404)
+    undeleting.undelete(bucket, history, reach.in_folder(bucket, paths.parent(key)))
     return done("The object is back.")
 
 
@@ -63,5 +56,11 @@ def delete(bucket: str) -> flask.Response:
         forms.require_unchanged(
             next(([each.modified_ms, each.etag] for each in own if each.version_id == "null"), None)
         )
-    gateway.s3("DELETE", address.target())
-    return done("Deleted the version.", flask.url_for("details.page", bucket=bucket, key=address.key))
+    page = flask.url_for("details.page", bucket=bucket, key=address.key)
+    if address.is_gone():
+        return done("This version was already gone.", page)
+    try:
+        gateway.s3("DELETE", address.target())
+    except Failure as failure:
+        raise Failure(locks.explained(address, failure.message), failure.status) from None
+    return done("Deleted the version.", page)

@@ -8,7 +8,7 @@ async function finish(dialog) {
   const summary = dialog.querySelector("[data-if-stopped]")?.dataset.ifStopped;
   const problem = dialog.querySelector(".problem").textContent;
   await visit();
-  if (summary) notify(`${summary} ${problem || "It stopped because you closed the dialog."}`, true);
+  if (summary) notify(`Stopped before the end. ${problem || "You closed the dialog."} ${summary}`, true);
 }
 
 on("submit", "#bulk", (dialog) => (dialog.dataset.started = "true"));
