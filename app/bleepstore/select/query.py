@@ -9,7 +9,9 @@ RECORD_MAX_BYTES: Final = 1 << 20  # in the input and in the result, as in AWS
 COLUMNS_MAX: Final = 1_000
 EXCEL_HINT: Final = ["sep=", ""]  # the fields of a line such as "sep=;" above the header, which names the delimiter
 UTF_8: Final = "UTF-8"
-CSV_ENCODINGS: Final = (UTF_8, "UTF-16", "WINDOWS-1252")  # those that Excel saves; AWS reads only the first
+UTF_16: Final = "UTF-16"
+WINDOWS_1252: Final = "WINDOWS-1252"
+CSV_ENCODINGS: Final = (UTF_8, UTF_16, WINDOWS_1252)  # those that Excel saves; AWS reads only the first
 
 
 @dataclass(frozen=True, slots=True)

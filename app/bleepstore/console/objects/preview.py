@@ -16,6 +16,7 @@ from bleepstore.console.objects import json_text, kinds, markdown, tables
 from bleepstore.console.objects.address import Address
 from bleepstore.console.pages import render
 from bleepstore.domain.errors import SlowDown
+from bleepstore.select.query import UTF_8, UTF_16, WINDOWS_1252
 from bleepstore.util.text_files import text_stream
 
 bp = flask.Blueprint("preview", __name__)
@@ -27,6 +28,7 @@ class Beginning(NamedTuple):
     text: str
     is_cut: bool
     is_gzip: bool
+    encoding: str  # as S3 Select names it
 
 
 @bp.get("/preview")
@@ -44,9 +46,10 @@ def _content(address: Address, sql: str) -> dict[str, Any]:
     kind, size_bytes = kinds.classify(address.key, head.get("content-type", ""))[0], int(head["content-length"])
     if kind == "parquet":
         return {"table": tables.select(address, sql or tables.FIRST_ROWS, {"Parquet": {}})}
-    text, is_cut, is_gzip = _beginning(address, size_bytes)
+    text, is_cut, is_gzip, encoding = beginning(address, size_bytes)
     if sql:
-        source = {"CSV": tables.csv_options(text)} if kind == "csv" else {"JSON": {"Type": "DOCUMENT"}}
+        options = {**tables.csv_options(text), "Encoding": encoding}
+        source = {"CSV": options} if kind == "csv" else {"JSON": {"Type": "DOCUMENT"}}
         return {"table": tables.select(address, sql, {"CompressionType": "GZIP" if is_gzip else "NONE", **source})}
     if kind == "csv":
         return {"table": runtime.offload_scan(tables.from_csv, text, is_cut)}
@@ -56,7 +59,7 @@ def _content(address: Address, sql: str) -> dict[str, Any]:
     return {"text": json_text.indented(text) if kind == "json" else text, "is_cut": is_cut}
 
 
-def _beginning(address: Address, size_bytes: int) -> Beginning:
+def beginning(address: Address, size_bytes: int) -> Beginning:
     data = (
         gateway.s3("GET", address.target(), headers={"range": f"bytes=0-{PREVIEW_MAX_BYTES - 1}"}).content
         if size_bytes
@@ -78,5 +81,5 @@ def decoded(data: bytes, is_cut: bool) -> Beginning:
         stream.reconfigure(errors="replace")
         text = stream.read()
     if "\ufffd" in text[:-1] and text.replace("\ufffd", "").isascii() and stream.encoding == "utf-8":
-        text = data.decode("cp1252", "replace")  # as spreadsheets on Windows save it
-    return Beginning(text, is_cut, is_gzip)
+        return Beginning(data.decode(WINDOWS_1252, "replace"), is_cut, is_gzip, WINDOWS_1252)  # as Excel saves it
+    return Beginning(text, is_cut, is_gzip, UTF_16 if stream.encoding == "utf-16" else UTF_8)

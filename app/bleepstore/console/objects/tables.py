@@ -9,7 +9,7 @@ import re
 from collections import Counter
 from collections.abc import Mapping
 from contextlib import closing
-from itertools import islice
+from itertools import dropwhile, islice
 from typing import Final, NamedTuple
 
 from bleepstore.console import gateway, xml
@@ -17,6 +17,7 @@ from bleepstore.console.errors import Failure
 from bleepstore.console.objects.address import Address
 from bleepstore.runtime import paced
 from bleepstore.s3 import select_events
+from bleepstore.select.query import EXCEL_HINT
 
 ROWS_MAX: Final = 200
 COLUMNS_MAX: Final = 100
@@ -41,7 +42,7 @@ def from_csv(text: str, is_cut: bool) -> Table:
     text = re.sub(f'(?<![^{delimiter}\r\n]) ?("(?:[^"]|"")*+") *', r"\1", text)
     reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter)
     try:
-        columns, *rows = list(islice(filter(None, reader), ROWS_MAX + 2)) or [[]]
+        columns, *rows = list(islice(dropwhile(EXCEL_HINT.__eq__, filter(None, reader)), ROWS_MAX + 2)) or [[]]
     except csv.Error as error:
         raise Failure(f"Line {reader.line_num} is not valid CSV: {error}.") from None
     return _table(columns, rows[:-1] if is_cut else rows, is_cut)
