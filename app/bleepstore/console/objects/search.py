@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, NamedTuple
+from unicodedata import normalize
 
 import flask
 
@@ -41,7 +42,7 @@ _NO_LIMIT: Final = 1 << 63
 
 @dataclass(frozen=True, slots=True)
 class Criteria:
-    words: tuple[str, ...]  # each is part of the key, in any case
+    words: tuple[str, ...]  # each is part of the folded key
     globs: tuple[Glob, ...]
     sizes: range
     moments_ms: range
@@ -52,7 +53,7 @@ class Criteria:
     def requested(cls) -> Criteria:
         if len(forms.text("name")) > NAME_MAX_CHARS:
             raise Failure(f"Search for at most {NAME_MAX_CHARS} characters.")
-        terms = forms.text("name").lower().split()
+        terms = _folded(forms.text("name")).split()
         largest, last_ms = forms.size_bytes("size_at_most"), forms.day_ms("changed_until")
         return cls(
             words=tuple(each for each in terms if "*" not in each),
@@ -64,9 +65,9 @@ class Criteria:
 
     def select(self, request: S3Request, entries: Sequence[Listed]) -> list[Listed]:
         for word in self.words:
-            entries = [each for each in entries if word in each.key.lower()]
+            entries = [each for each in entries if word in _folded(each.key)]
         for glob in self.globs:
-            entries = [each for each in runtime.paced(entries) if glob.matches(each.key.lower())]
+            entries = [each for each in runtime.paced(entries) if glob.matches(_folded(each.key))]
         found = [each for each in entries if each.size_bytes in self.sizes and each.modified_ms in self.moments_ms]
         # Folders are no hits, because ticking one would select all that is in it.
         found = [each for each in found if not each.key.endswith("/")]
@@ -97,7 +98,7 @@ class Slice(NamedTuple):
 
 @bp.get("/search")
 def page(bucket: str) -> str:
-    prefix = as_folder(forms.exact("prefix"))
+    prefix = _as_stored(bucket, as_folder(forms.exact("prefix")))
     return render("objects/search", bucket=bucket, prefix=prefix, can=reach.in_folder(bucket, prefix))
 
 
@@ -130,6 +131,12 @@ def hits(bucket: str) -> str:
     )
 
 
+def _as_stored(bucket: str, folder: str) -> str:
+    """Return a typed folder with its accents written as they are in the bucket."""
+    spellings = () if folder.isascii() else (folder, normalize("NFC", folder), normalize("NFD", folder))
+    return next((each for each in spellings if listing.has_objects(bucket, each)), folder)
+
+
 def _scan(query: ListQuery, criteria: Criteria, wanted: int, request: S3Request) -> Slice:
     lookup.require_indexed(request.bucket)
     found: list[Listed] = []
@@ -150,5 +157,10 @@ def _scan(query: ListQuery, criteria: Criteria, wanted: int, request: S3Request)
 
 
 def _has(pairs: Sequence[tuple[str, str]], wanted: str) -> bool:
-    name, equals, value = (each.strip() for each in wanted.lower().partition("="))
-    return any(each[0].lower() == name and (not equals or each[1].lower() == value) for each in pairs)
+    name, equals, value = (each.strip() for each in _folded(wanted).partition("="))
+    return any(_folded(each[0]) == name and (not equals or _folded(each[1]) == value) for each in pairs)
+
+
+def _folded(text: str) -> str:
+    """Remove the differences of case, and those between "é" as one character and as two, which macOS writes."""
+    return text.lower() if text.isascii() else normalize("NFC", text.casefold())

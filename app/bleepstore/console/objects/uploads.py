@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+from http import HTTPStatus
 from typing import Final
 
 import flask
 
 from bleepstore.console import forms, gateway
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects import copying
+from bleepstore.console.objects import copying, names
 from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.properties import to_header
+from bleepstore.core.buckets import quotas
+from bleepstore.domain.errors import QuotaExceeded
+from bleepstore.domain.quotas import counted
+from bleepstore.s3.request import S3Request
 
 bp = flask.Blueprint("uploads", __name__)
 
@@ -25,11 +30,15 @@ def send(bucket: str) -> dict[str, str]:
     headers = {} if "upload" in query else {**_content_type(), **_condition()}
     wire = flask.request.environ["bleepstore.body"]
     try:
+        if "upload" not in query:
+            names.require_usable_in(bucket, query["key"])
         return {"etag": gateway.s3("PUT", path, wire, headers).headers["etag"]}
-    except Failure:
+    except Failure as failure:
         # A browser or proxy that is still sending would report a lost connection instead of this error.
         while 0 < (wire.length or 0) <= DISCARD_MAX_BYTES and wire.receive(1 << 18):
             pass
+        if failure.code == QuotaExceeded.code:
+            raise _no_room(failure) from None
         raise
 
 
@@ -37,10 +46,12 @@ def send(bucket: str) -> dict[str, str]:
 def begin_or_complete(bucket: str) -> dict[str, str]:
     address, upload = Address.requested(bucket), forms.text("upload")
     if upload:
-        copying.complete(address, upload, forms.several("etag"), _condition())
+        _complete(address, upload)
         return {}
+    names.require_usable_in(bucket, address.key)
     if _condition() and attempt(address.head):  # ask now, and not after the last part
         raise Failure("This object already exists.", 412)
+    _require_room(address, forms.number("size") or 0)
     return {
         "upload": gateway.s3("POST", address.target("uploads"), headers=_content_type()).document.findtext(
             "UploadId", ""
@@ -52,6 +63,33 @@ def begin_or_complete(bucket: str) -> dict[str, str]:
 def abort(bucket: str) -> dict[str, str]:
     gateway.s3("DELETE", Address.requested(bucket).target(uploadId=forms.required("upload")))
     return {}
+
+
+def _require_room(address: Address, size_bytes: int) -> None:
+    """Refuse a file that is too large for a quota. S3 learns its size only after the last part."""
+
+    def view(request: S3Request) -> None:
+        user_id = counted(request.principal.writer_id, request.principal.id)
+        quotas.require_room(request.store, request.bucket, address.key, user_id, size_bytes)
+
+    checked = attempt(gateway.run, "ConsoleQuota", "s3:PutObject", address.target(), view)
+    if isinstance(checked, Failure) and checked.code == QuotaExceeded.code:  # the upload reports any other refusal
+        raise _no_room(checked)
+
+
+def _complete(address: Address, upload: str) -> None:
+    try:
+        copying.complete(address, upload, forms.several("etag"), _condition())
+    except Failure as failure:
+        if failure.code != QuotaExceeded.code:
+            raise
+        attempt(gateway.s3, "DELETE", address.target(uploadId=upload))  # no quota counts the parts
+        raise _no_room(failure) from None
+
+
+def _no_room(failure: Failure) -> Failure:
+    """The status tells upload.js that no parts are left."""
+    return Failure(f"{failure.message} Delete something, or ask for a larger quota.", HTTPStatus.INSUFFICIENT_STORAGE)
 
 
 def _content_type() -> gateway.Fields:

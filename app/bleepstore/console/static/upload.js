@@ -7,6 +7,15 @@ const PARTS_MAX = 10000;
 const RETRY_DELAYS_S = [1, 2, 4, 8, 15, 30];
 const STALL_MAX_MS = 120000;
 const TRANSIENT = [0, 408, 429, 500, 502, 503, 504];
+const PARTS_DROPPED = [404, 507];
+const TEXT_SAMPLE_BYTES = 1 << 20;
+
+/** Returns a file's content type. Without a charset, a browser would show UTF-8 text as Windows-1252. */
+async function typeOf(file) {
+  if (!file.type.startsWith("text/")) return file.type;
+  const text = new TextDecoder().decode(await file.slice(0, TEXT_SAMPLE_BYTES).arrayBuffer(), { stream: true });
+  return /\P{ASCII}/u.test(text) && !text.includes("\ufffd") ? `${file.type}; charset=utf-8` : file.type;
+}
 
 export class Upload {
   /** waiting, sending, exists, failed, cancelled or done */
@@ -14,6 +23,7 @@ export class Upload {
   problem = "";
   sentBytes = 0;
   replaces = false;
+  #type = "";
   #id = null;
   #etags = [];
   #stop = new AbortController();
@@ -25,12 +35,13 @@ export class Upload {
   async run() {
     this.#set("sending");
     try {
+      this.#type = await typeOf(this.file);
       if (this.file.size <= PART_BYTES) await this.#retrying("PUT", {}, this.file);
       else await this.#sendParts();
       this.#set("done");
     } catch (error) {
       if (this.#stop.signal.aborted) return this.#discardParts();
-      if (error.status === 404) [this.#id, this.#etags] = [null, []]; // the server has dropped the parts
+      if (PARTS_DROPPED.includes(error.status)) [this.#id, this.#etags] = [null, []];
       this.#set(error.status === 412 ? "exists" : "failed", error.message);
     }
   }
@@ -43,7 +54,7 @@ export class Upload {
 
   async #sendParts() {
     const partBytes = Math.max(PART_BYTES, Math.ceil(this.file.size / PARTS_MAX));
-    this.#id ??= (await this.#retrying("POST", {})).upload;
+    this.#id ??= (await this.#retrying("POST", { size: this.file.size })).upload;
     for (let start = this.#etags.length * partBytes; start < this.file.size; start += partBytes) {
       const query = { upload: this.#id, part: this.#etags.length + 1 };
       this.#etags.push((await this.#retrying("PUT", query, this.file.slice(start, start + partBytes), start)).etag);
@@ -75,7 +86,7 @@ export class Upload {
     const xhr = new XMLHttpRequest();
     xhr.open(
       method,
-      `${this.url}?${new URLSearchParams({ key: this.key, type: this.file.type, replace: this.replaces, ...query })}`,
+      `${this.url}?${new URLSearchParams({ key: this.key, type: this.#type, replace: this.replaces, ...query })}`,
     );
     xhr.setRequestHeader("X-CSRF-Token", csrfToken());
     const abort = () => xhr.abort();
