@@ -68,11 +68,23 @@ PAGES = {
         lambda tab: tab.press("Make public"),
         lambda tab: tab.see("can still be listed"),
     ),
+    "listed-folder": (
+        at("website", prefix="manual/v1/"),
+        lambda tab: tab.submit("Share", {}, "Make public", "Download everything"),
+    ),
     "publish": (
         at("website"),
         lambda tab: tab.press("Select drafts", "checkbox"),
         lambda tab: tab.submit("Move", {"To folder": "press"}, "Move", "This makes objects public"),
     ),
+    "merge": (
+        at("website"),
+        lambda tab: tab.press("Select drafts", "checkbox"),
+        lambda tab: tab.submit("Rename", {"New name": "manual"}, "Rename", "already exists"),
+    ),
+    "deleted": (f"{FOLDER}&deleted=1", lambda tab: tab.press("Select drafts", "checkbox")),
+    "undelete": (f"{FOLDER}&deleted=1", lambda tab: tab.press("Undelete drafts"), lambda tab: tab.see("This affects")),
+    "public-object": (at("website", "/object", key="index.html"),),
     "upload": (FOLDER, _upload),
     "sorted": (f"{FOLDER}&sort=-size",),
     "unsorted": (f"{FOLDER}&unsorted=1",),
@@ -170,6 +182,9 @@ def _filled(site: ConsoleServer) -> ConsoleServer:
         **{f"raw/2026-0{month}.csv": READINGS * 40 * month for month in range(1, 5)},
     }
     site.bucket({f"weather/{key}": body for key, body in objects.items()}, name=BUCKET, versioned=True)
+    for key in ("weather/drafts/plan.md", "weather/notes.txt"):
+        site.s3.put_object(Bucket=BUCKET, Key=key, Body=READINGS)
+        site.s3.delete_object(Bucket=BUCKET, Key=key)
     described = {
         "Tagging": "project=climate&reviewed=yes",
         "Metadata": {"source": "sensors"},
@@ -196,11 +211,11 @@ def _filled(site: ConsoleServer) -> ConsoleServer:
     site.bucket(dict.fromkeys(("drafts/a", "manual/v1/a", "press/logos/a", "robots.txt"), b""), name="website")
     site.s3.put_object(Bucket="website", Key="index.html", ACL="public-read")
     for prefix in ("manual/v1/", "press/", "press/logos/"):
-        assert client.post(at("website", "/share/folder"), prefix=prefix, server=site.server.endpoint, listed="1").ok
+        assert client.post(at("website", "/share/folder"), prefix=prefix, listed="1").ok
     for path, fields in {
         "/groups": {"name": "analysts"},
         "/group/members/add": {"group": "analysts", "user": "weather-app"},
-        at(BUCKET, "/share/folder"): {"prefix": "published/", "server": site.server.endpoint},
+        at(BUCKET, "/share/folder"): {"prefix": "published/"},
         at(BUCKET, "/settings/cors"): {"origins": "https://app.example.com", "method": "GET"},
         at(BUCKET, "/settings/notifications"): {"target": "arn:minio:sqs::hook:webhook", "event": "s3:ObjectCreated:*"},
         at(BUCKET, "/settings/replication"): {

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 import time
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 from urllib.parse import urlsplit
@@ -14,16 +16,17 @@ from bleepstore import runtime
 from bleepstore.auth.presigned_parser import EXPIRES_MAX_S
 from bleepstore.auth.signing import presign
 from bleepstore.config.sections.storage import endpoint
-from bleepstore.console import forms, gateway
+from bleepstore.console import forms
 from bleepstore.console.access import anonymous
 from bleepstore.console.buckets import public
 from bleepstore.console.context import region, store, visitor
-from bleepstore.console.errors import Failure
-from bleepstore.console.objects import paths
+from bleepstore.console.errors import Failure, attempt
+from bleepstore.console.objects import paths, preview
 from bleepstore.console.objects.address import Address
 from bleepstore.console.pages import render
 from bleepstore.core.identities import stamps
 from bleepstore.domain.names import as_folder
+from bleepstore.select.query import UTF_8
 
 bp = flask.Blueprint("share", __name__)
 
@@ -34,7 +37,7 @@ QR_MAX_CHARS: Final = 1_500  # a camera cannot read a denser code from a screen
 def link(bucket: str) -> str:
     """Create a presigned link. It uses a session token, so that revoking the user's sessions revokes the link."""
     address, who, now_s = Address.requested(bucket), visitor(), int(time.time())
-    address.head()  # otherwise the link would not work
+    head = address.head()  # otherwise the link would not work
     expires_ms = who.until_s * 1000 if who.token else who.principal.origin.expires_ms
     valid_s = min(forms.number("valid_for") or 3_600, EXPIRES_MAX_S)
     if expires_ms is not None:
@@ -50,7 +53,7 @@ def link(bucket: str) -> str:
         expires_s=valid_s,
         region=region(),
         now_s=now_s,
-        query=[("X-Amz-Security-Token", token)],
+        query=[("X-Amz-Security-Token", token), *_overrides(address, head)],
     )
     return render(
         "objects/shared",
@@ -64,20 +67,28 @@ def link(bucket: str) -> str:
 
 @bp.post("/share/folder")
 def folder(bucket: str) -> str:
-    server, prefix, is_listed = _server(), as_folder(forms.exact("prefix")), bool(forms.text("listed"))
+    """Make a folder public. It gets no link, because S3 answers a folder's address with XML or an error."""
+    prefix, is_listed = as_folder(forms.exact("prefix")), bool(forms.text("listed"))
     clients = public.publish(bucket, prefix, is_listed=is_listed)
-    has_list = is_listed and clients.may("s3:ListBucket", prefix)
-    base = server + gateway.target(bucket, prefix or None).removesuffix("/") + "/"
-    url = server + gateway.target(bucket, None, {"list-type": "2", "prefix": prefix}) if has_list else base
     return render(
-        "objects/shared",
-        url=url,
-        qr_code=_qr_code(url),
-        base=base,
+        "objects/published",
+        bucket=bucket,
+        prefix=prefix,
+        directory=_file_name(prefix or bucket),
         exposure=clients.below(prefix),
         is_listed=is_listed,
-        shows_names=has_list if is_listed else clients.lists(prefix),
+        shows_names=clients.may("s3:ListBucket", prefix) if is_listed else clients.lists(prefix),
     )
+
+
+def _overrides(address: Address, head: Mapping[str, str]) -> list[tuple[str, str]]:
+    """Return the parameter that declares a text as UTF-8, if it is. A browser would assume Windows-1252."""
+    stored = head.get("content-type", "")
+    if not re.fullmatch("text/[a-z0-9.+-]+", stored, re.IGNORECASE):
+        return []
+    found = attempt(preview.beginning, address, int(head["content-length"]))
+    is_utf_8 = not isinstance(found, Failure) and found.encoding == UTF_8 and "\ufffd" not in found.text[:-1]
+    return [("response-content-type", f"{stored}; charset=utf-8")] if is_utf_8 else []
 
 
 def _server() -> str:
@@ -93,7 +104,7 @@ def _server() -> str:
 
 
 def _file_name(key: str) -> str:
-    """Return the file for the curl command. Quotes do not stop pasted control characters, nor backslashes in fish."""
+    """Return the file for a command. Quotes do not stop pasted control characters, nor backslashes in fish."""
     return "./" + "".join(each if each.isprintable() and each != "\\" else "_" for each in paths.basename(key))
 
 
