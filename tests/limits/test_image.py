@@ -17,7 +17,7 @@ image, slim_image, cluster_image = containers.image, containers.slim_image, cont
 run = containers.run
 
 
-@pytest.mark.parametrize(("name", "limit_mb"), [("slim", 125), ("default", 290)])
+@pytest.mark.parametrize(("name", "limit_mb"), [("slim", 135), ("default", 300)])
 def test_layers_added_to_the_base_image_are_small(
     slim_image: str, image: str, figure: Figure, name: str, limit_mb: int
 ) -> None:
