@@ -165,7 +165,7 @@ These are all settings of the server. [Configuration](../operate/configuration.m
 [bleepstore.example.yaml](../../bleepstore.example.yaml) has them as a file. In a file, each dot in a name stands for a
 level: `server.tls.cert_file` is `server: {tls: {cert_file: …}}`.
 
-* A *size* is a whole number of bytes, with an optional unit from `KiB` to `TiB` or from `KB` to `TB`.
+* A *size* is a number of bytes, or has a unit from `KiB` to `TiB` or from `KB` to `TB`, as in `1.5 GB`.
 * In a flag or a variable, write a *list* with commas, and *entries* as JSON.
 * A *secret* is masked wherever settings are shown.
 * A *reload* is [what SIGHUP does](../../specs/authentication.md#reloading-the-configuration). It reads files again, but

@@ -20,14 +20,8 @@ HEALTH_PATHS = frozenset(
 # An unsigned GET or HEAD of exactly one of these paths is a service request. A signed request, or any other method,
 # addresses a bucket of that name.
 SERVICE_PATHS = METRICS_PATHS | HEALTH_PATHS | {"/openapi.json", "/docs"}
-_S3_PARAMETERS = (
-    "X-Amz-Signature",
-    "AWSAccessKeyId",
-    "list-type=",
-    "delimiter=",
-    "prefix=",
-    "encoding-type=",
-    "max-keys=",
+_S3_PARAMETERS = frozenset(
+    {"X-Amz-Signature", "AWSAccessKeyId", "list-type", "delimiter", "prefix", "encoding-type", "max-keys"}
 )
 SERVICE_PREFIX = "/.bleepstore/"  # no bucket can be called ".bleepstore"
 # These paths belong to MinIO's admin API if the request is signed without a region (bootstrap/api_dispatch.py).
@@ -69,7 +63,7 @@ def asks_service(environ: dict[str, Any], domains: Sequence[str]) -> bool:
     if path not in SERVICE_PATHS or environ["REQUEST_METHOD"] not in ("GET", "HEAD"):
         return False
     query = environ.get("QUERY_STRING", "")
-    if query and (path == START_PAGE or any(name in query for name in _S3_PARAMETERS)):
+    if query and (path == START_PAGE or any(each.partition("=")[0] in _S3_PARAMETERS for each in query.split("&"))):
         return False
     if not is_bearer(environ.get("HTTP_AUTHORIZATION", "bearer")):
         return False

@@ -87,7 +87,7 @@ def test_strangers_can_list_a_public_bucket_that_is_named_like_a_service_path(st
         client.put_bucket_acl(Bucket=name, ACL="public-read")
         assert all(b"<Key>a/b</Key>" in fetch(server, f"/{name}?{query}")[2] for query in queries)
     assert b"<html" in fetch(server, "/docs")[2]
-    assert b"# HELP" in fetch(server, "/metrics?target=a")[2]
+    assert b"# HELP" in fetch(server, "/metrics?name_prefix=a")[2]
 
 
 @pytest.mark.full

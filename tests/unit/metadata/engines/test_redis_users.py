@@ -36,9 +36,7 @@ def as_user(admin: Any, *further_rules: str) -> Keyspace:
     """Return a keyspace whose user has the manual's ACL."""
     from bleepstore.metadata.engines.redis import RedisKeyspace
 
-    listed = re.search(
-        r"needs the keys `(.+?)`.+? commands:\s+`(.+?)`", (ROOT / "docs/operate/redis.md").read_text()
-    )
+    listed = re.search(r"needs the keys `(.+?)`.+? commands:\s+`(.+?)`", (ROOT / "docs/operate/redis.md").read_text())
     assert listed
     admin.execute_command("ACL", "SETUSER", "app", "on", ">secret", listed[1], *listed[2].split(), *further_rules)
     return RedisKeyspace(f"redis://app:secret@127.0.0.1:{admin.info()['tcp_port']}/1", "bleepstore:")
