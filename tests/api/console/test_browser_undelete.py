@@ -54,6 +54,9 @@ def test_folder_and_selection_are_undeleted(site, new_tab, who):
 def test_read_and_write_undeletes_by_a_copy_and_gets_no_false_warning(site, new_tab):
     bucket, kept = with_deleted(site), {"ServerSideEncryption": "AES256", "Metadata": {"by": "x"}, "ContentType": "a/b"}
     site.s3.put_object(Bucket=bucket, Key="team/a", Body=b"newest", Tagging="t=1", **kept)
+    site.s3.put_object_annotation(
+        Bucket=bucket, Key="team/a", AnnotationName="beyond-the-preset", AnnotationPayload=b"1"
+    )
     tab = new_tab(site.url).log_in(preset_user(site, "write", bucket), at(bucket, "/object", key="team/a"))
     tab.press("Delete")
     tab.see("so you can undelete them later")

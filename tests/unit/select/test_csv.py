@@ -15,6 +15,8 @@ from typing import Any
 
 import pytest
 
+from bleepstore.domain.errors import InvalidRequestParameter, UnsupportedScanRangeInput
+from bleepstore.s3.xml.select import read_select
 from bleepstore.select.query import CSV_ENCODINGS, CsvInput, CsvOutput, Dialect, Query, ScanRange
 from tests.unit.select.engine import ALL, AS_JSON, failure, run, shrink_batches, source_of
 
@@ -184,3 +186,15 @@ def test_text_in_another_than_the_given_encoding_is_refused(encoding: str, data:
     assert failure(ALL, data, CsvInput(encoding=encoding)).startswith(
         f"InvalidTextEncoding: The text is not {encoding}"
     )
+
+
+def test_a_scan_range_needs_utf_8() -> None:
+    request = (
+        b"<SelectRequest><Expression>x</Expression><ExpressionType>SQL</ExpressionType><ScanRange><End>1</End></ScanRange>"
+        b"<InputSerialization><CSV><Encoding>%s</Encoding></CSV></InputSerialization>"
+        b"<OutputSerialization><CSV/></OutputSerialization></SelectRequest>"
+    )
+    assert read_select(request % b"utf-8").input == CsvInput()
+    for encoding, error in ((b"UTF-16", UnsupportedScanRangeInput), (b"rot13", InvalidRequestParameter)):
+        with pytest.raises(error):
+            read_select(request % encoding)
