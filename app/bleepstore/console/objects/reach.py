@@ -89,8 +89,11 @@ def in_folder(bucket: str, prefix: str) -> Reach:
         def may_change(action: str) -> bool:
             return not is_read_only and _may_below(request, action, found, prefix, paths)
 
+        def might_here(action: str) -> bool:
+            return might(action) or access.might_permit(request.principal, action, found)
+
         writes, deletes = may_change("s3:PutObject"), may_change("s3:DeleteObject")
-        restores = writes and may_change("s3:GetObjectVersion")
+        restores = writes and might_here("s3:GetObjectVersion")  # the exact answer depends on each version's owner
         return Reach(
             writes=writes,
             deletes=deletes,
@@ -104,7 +107,7 @@ def in_folder(bucket: str, prefix: str) -> Reach:
             origin_state=_origin_state(found),
             is_outdated=_is_outdated(request, found),
             has_object_lock=object_lock.configuration(found) is not None,
-            might=lambda action: might(action) or access.might_permit(request.principal, action, found),
+            might=might_here,
             is_suspended=found.versioning is Versioning.SUSPENDED,
             keeps_versions=found.versioning is Versioning.ENABLED if deletes else None,
             sees_versions=bool(found.versioning.value) and _may(request, "s3:ListBucketVersions", found, prefix),
