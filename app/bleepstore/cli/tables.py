@@ -8,7 +8,7 @@ from typing import Any
 
 from bleepstore.domain.dates import iso_date
 from bleepstore.observe.terminal import printable
-from bleepstore.util.sizes import binary_size
+from bleepstore.util.sizes import binary_size, exact_size
 
 
 def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> str:
@@ -36,13 +36,16 @@ def record(row: Mapping[str, Any]) -> str:
 
 
 def shown(value: object, name: str = "") -> str:
-    """Format a value for display. A number is shown as a size if its field `name` ends in "_bytes"."""
+    """Format a value for display. A number is shown as a size if its field `name` ends in "_bytes".
+
+    A quota is not rounded.
+    """
     if value is None:
         return "-"
     if isinstance(value, bool):
         return "yes" if value else "no"
     if isinstance(value, int) and name.endswith("_bytes"):
-        return binary_size(value)
+        return exact_size(value) if name == "max_bytes" else binary_size(value)
     if isinstance(value, list):
         value = ", ".join(map(str, value)) or "-"
     text = json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else str(value)

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import json
-from typing import Any, Final
+from typing import Any
 
 import flask
 from markupsafe import Markup
 
 from bleepstore.console.pacing import giving_way
 from bleepstore.domain.dates import iso_date, parse_date
-
-_UNITS: Final = {"TiB": 1 << 40, "TB": 10**12, "GiB": 1 << 30, "GB": 10**9, "MiB": 1 << 20, "MB": 10**6}
+from bleepstore.util.sizes import exact_size as exact_size  # noqa: PLC0414 - until app.py imports it itself
 
 
 def render(template: str, /, **values: Any) -> str:
@@ -40,11 +39,6 @@ def cached_url(endpoint: str, **values: Any) -> str:
 
 def counted(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
-
-
-def exact_size(count: int) -> str:
-    """Return a size for a form, in the largest unit that needs no rounding."""
-    return next((f"{count // each} {name}" for name, each in _UNITS.items() if count % each == 0), str(count))
 
 
 def moment(value: int | str | None, *, is_exact: bool = False) -> Markup:

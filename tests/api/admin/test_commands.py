@@ -106,7 +106,8 @@ def test_commands_report_status_quotas_storage_config_and_metrics(
     status = run("status").out
     assert status.startswith("status   ok\n")
     assert str(administered.data_dir / "metadata.db") in status
-    assert "1.00 MiB" in run("buckets", "quota", name, "--max-size", "1MiB").out
+    assert "1.5 GB" in run("buckets", "quota", name, "--max-size", "1.5GB").out
+    assert "1 MiB" in run("buckets", "quota", name, "--max-size", "1MiB").out
     limits = json.loads(run("buckets", "quota", name, "--max-objects", "7", "--json").out)
     assert (limits["max_bytes"], limits["max_objects"], limits["size_bytes"]) == (1 << 20, 7, 10_240)
     assert json.loads(run("buckets", "quota", name, "--max-size", "none", "--json").out)["max_bytes"] is None
