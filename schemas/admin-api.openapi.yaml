@@ -1461,9 +1461,11 @@ components:
     Status:
       type: object
       additionalProperties: false
-      required: [status, version, region, started, uptime_s, workers, parts, background]
+      required: [status, health, problems, version, region, started, uptime_s, workers, parts, background]
       properties:
-        status: {enum: [ok, error]}
+        status: {enum: [ok, error], description: Whether all `parts` work.}
+        health: {enum: [healthy, degraded, failing], description: 'It is `failing` if a part fails or some objects are unavailable, and `degraded` if there are other `problems`.'}
+        problems: {type: object, additionalProperties: {type: string}, description: 'A sentence for each subject that needs attention, such as `backups`, `space` or `disks`.'}
         version: {type: string}
         region: {type: string}
         started: {type: [string, 'null'], format: date-time}
@@ -1486,6 +1488,16 @@ components:
             last_success: {type: [string, 'null'], format: date-time}
             is_overdue: {type: boolean, description: Whether two intervals and an hour have passed without a success.}
             error: {type: [string, 'null'], description: 'The reason for the last failure, until the next success.'}
+        manual_backup:
+          type: [object, 'null']
+          description: The last backup that `bleepstore backup` made while the store accepted writes. Null if there was none, or if the metadata cannot be read.
+          additionalProperties: false
+          required: [repository, finished, has_objects, damaged]
+          properties:
+            repository: {type: string}
+            finished: {type: string, format: date-time}
+            has_objects: {type: boolean, description: False for a backup of the metadata alone.}
+            damaged: {type: integer, minimum: 0, description: Objects that it left out because they could not be read.}
         safety_copies:
           type: [object, 'null']
           description: The copies of the metadata in the data directory. Null if this server makes none, or if the metadata cannot be read.

@@ -6,20 +6,21 @@ import json
 import math
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import flask
 
 from bleepstore import runtime
-from bleepstore.admin import origins
+from bleepstore.admin import origins, problems
 from bleepstore.admin.call import allowed, call, date
 from bleepstore.admin.errors import NotFound
-from bleepstore.backup import schedule
+from bleepstore.backup import manual, schedule
 from bleepstore.cluster.node.state import Refusal
 from bleepstore.cluster.status.reader import StatusReader
 from bleepstore.config.display import shown
+from bleepstore.config.kinds import chosen
 from bleepstore.config.paths.description import describe_locations
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.integrity import damage
@@ -53,7 +54,7 @@ def get_status() -> dict[str, Any]:
             return read() if has_metadata else None
         return None
 
-    return {
+    status = {
         "status": "ok" if all(each["status"] == "ok" for each in parts.values()) else "error",
         "version": __version__,
         "region": config.server.region,
@@ -69,8 +70,11 @@ def get_status() -> dict[str, Any]:
         "deletes_suspended": from_metadata(lambda: call().store.mode.refusal(Effect.PURGE) or None),
         "is_restore_unconfirmed": from_metadata(lambda: bool(call().store.mode.refusal(Effect.SEND))),
         "backup": from_metadata(_backup) if config.makes_backups else None,
+        "manual_backup": from_metadata(_manual_backup),
         "safety_copies": from_metadata(_safety_copies, OSError) if config.makes_safety_copies else None,
     }
+    cluster = _cluster()
+    return status | problems.verdict(status, cluster, _nearly_full(parts, cluster), has_nodes=config.is_cluster)
 
 
 @bp.get("/config")
@@ -101,15 +105,11 @@ def get_metrics() -> Any:
 def get_storage_status() -> dict[str, Any]:
     """Return the state of the metadata engine and of each backend, with disk usage for those on a local disk."""
     parts = _parts()
-    disks = {name: read_disk(path) for name, path in disks_of(call().server.config).items() if os.path.isdir(path)}
     for name, part in parts.items():
-        disk = disks.get(name)
-        part["disk"] = None if disk is None else {"size_bytes": disk.size_bytes, "free_bytes": disk.free_bytes}
-    store = call().store
-    status = {"parts": parts, "metadata_files": dict(store.metadata.file_bytes())}
-    if read_status := store.features.get(StatusReader):
-        with suppress(Refusal, ServiceUnavailable):  # `parts` reports the outage
-            status["pool"] = read_status()["storage"]
+        part["disk"] = _disk_of(name)
+    status = {"parts": parts, "metadata_files": dict(call().store.metadata.file_bytes())}
+    if cluster := _cluster():
+        status["pool"] = cluster["storage"]
     return status
 
 
@@ -154,6 +154,44 @@ def _backup() -> dict[str, Any]:
         "is_overdue": planned.is_overdue(record, StoreClock(store).peek().steady_ms),
         "error": record.error or None,
     }
+
+
+def _manual_backup() -> dict[str, Any] | None:
+    record = manual.read(call().store)
+    if not record.finished_ms:
+        return None
+    return {
+        "repository": record.repository,
+        "finished": date(record.finished_ms),
+        "has_objects": record.has_objects,
+        "damaged": record.damaged,
+    }
+
+
+def _cluster() -> Mapping[str, Any] | None:
+    """Return the state of the nodes and of the pool of disks, or None if the store has neither."""
+    if read_status := call().store.features.get(StatusReader):
+        with suppress(Refusal, ServiceUnavailable):  # `_parts` reports the outage
+            return read_status()
+    return None
+
+
+def _disk_of(part: str) -> dict[str, int] | None:
+    path = disks_of(call().server.config).get(part)
+    if path is None or not os.path.isdir(path):
+        return None
+    disk = read_disk(path)
+    return {"size_bytes": disk.size_bytes, "free_bytes": disk.free_bytes}
+
+
+def _nearly_full(parts: Mapping[str, Any], cluster: Mapping[str, Any] | None) -> list[str]:
+    """Return the names of the parts, and of the disks in a pool, that have little space left."""
+    # A failing part gives its own reason, and its disk may hang.
+    disks = {f"the {name}": _disk_of(name) for name, part in parts.items() if part["status"] == "ok"}
+    for disk in cluster["storage"]["disks"] if cluster else ():
+        disks[f"{disk['path']} on {disk['node']}" if disk["node"] else disk["path"]] = disk
+    reserve_bytes = chosen(call().server.config.storage.reserve_bytes, None)
+    return [name for name, disk in disks.items() if disk and problems.is_nearly_full(disk, reserve_bytes)]
 
 
 def _safety_copies() -> dict[str, Any]:

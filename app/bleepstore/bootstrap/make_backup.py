@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack, suppress
 from typing import NamedTuple
 
-from bleepstore.backup import lineage, schedule
+from bleepstore.backup import lineage, manual, schedule
 from bleepstore.backup.create import Backup
 from bleepstore.backup.format import Manifest
 from bleepstore.backup.output import BackupOutput, snapshot_warnings
@@ -81,6 +81,10 @@ def back_up(
                 output.warn(f"backup: warning: {warning}")
             known = [*lineage.known_snapshots(store.metadata, target), manifest.id]
             lineage.remember_snapshots(store.metadata, target, known)
+            if not order.is_scheduled:
+                place = target.location if target.url else os.path.abspath(target.location)
+                made = manual.Record(place, store.now_ms(), manifest.has_objects, manifest.damaged)
+                manual.remember(store, made)
             if order.keep and store.mode.refusal(Effect.PURGE):
                 output.deletes_suspended()
             elif order.keep and (refusal := store.mode.refusal(Effect.CHANGE | Effect.SEND)):

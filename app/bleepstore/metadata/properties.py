@@ -37,6 +37,7 @@ MEMBERSHIPS = _declare("session_membership/*", _DATABASE, "the groups of session
 BACKUP_RUNS = _declare("backup_runs", _EXPORTED, "the list of backups")
 BACKUP_SNAPSHOTS = _declare("backup_snapshots/*", _DATABASE, "the list of a repository's snapshots")
 BACKUP_SCHEDULE = _declare("schedule.backup", _DATABASE, "the schedule of backups")
+MANUAL_BACKUP = _declare("manual_backup", _DATABASE, "the record of the last backup by hand")
 SAFETY_COPY_SCHEDULE = _declare("schedule.safety_copy", _NEVER, "the schedule of safety copies")
 KEY_CHECKS = _declare("master_keys", _EXPORTED, "the check values of the master keys")  # every import merges them
 REMOVED_KEYS = _declare("removed_master_keys", _NEVER, "the searches for objects of removed master keys")

@@ -32,7 +32,6 @@ from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.cli.spellings import add_endpoint_url
 from bleepstore.config.display import Shown
 from bleepstore.observe.terminal import print_json, printable, printable_lines
-from bleepstore.util.sqlite_files import DAMAGED
 
 _BUCKET_COLUMNS: Final = ("name", "owner", "objects", "size_bytes", "max_bytes", "versioning", "created")
 
@@ -115,26 +114,18 @@ def _status(client: AdminClient, options: Options) -> None:
     uptime = f"{minutes // 1440} d {minutes // 60 % 24} h {minutes % 60} min"
     general = {name: found[name] for name in ("status", "version", "region", "started")}
     general |= {"uptime": uptime, "workers": len(found["workers"])}
+    if found["health"] != "healthy":
+        general["status"] = found["health"]
     if integrity := found["integrity"]:  # None while the metadata does not answer
         running = " (in progress now)" if integrity["is_scrubbing"] else ""
-        advice = " (`bleepstore scrub` and the log event object.damaged name them)" if integrity["damaged"] else ""
-        general["scrub"] = f"{integrity['last_scrub'] or 'never'}{running}"
-        general["damaged"] = f"{integrity['damaged']}{advice}"
-    if damaged := [name for name, part in found["parts"].items() if DAMAGED in (part.get("detail") or "")]:
-        general["database"] = f"damaged ({', '.join(damaged)}; see docs/operate/integrity.md)"
-    if reason := found.get("read_only"):
-        general["read-only"] = reason
-    if reason := found.get("deletes_suspended"):
-        general["deletes"] = reason
-    if found.get("is_restore_unconfirmed"):
-        general["restore"] = "unconfirmed (replication, events and backups wait for `bleepstore confirm-restore`)"
-    if backup := found.get("backup"):
-        problem = backup["error"] or ("overdue" if backup["is_overdue"] else "")
-        general["backup"] = f"{backup['last_success'] or 'never'}{problem and f' ({problem})'}"
-    if failing := found.get("failing_origins"):
-        general["origins"] = f"{failing} failing (`bleepstore admin origin list` names them)"
-    if problems := found.get("tier_problems"):
-        general["tier"] = f"{', '.join(problems)} (`bleepstore tier status` gives the cause)"
+        general |= {"scrub": f"{integrity['last_scrub'] or 'never'}{running}", "damaged": integrity["damaged"]}
+    if backup := found["backup"]:
+        general["backup"] = f"{backup['last_success'] or 'never'} (scheduled, to {backup['repository']})"
+    if made := found["manual_backup"]:
+        content = "backup" if made["has_objects"] else "backup of the metadata alone"
+        lacking = f", without {made['damaged']} damaged objects" if made["damaged"] else ""
+        general["by hand"] = f"{made['finished']} ({content} to {made['repository']}{lacking})"
+    general |= found["problems"]
     sys.stdout.write(tables.record(general) + "\n")
     parts = [{"part": name, **part} for name, part in found["parts"].items()]
     sys.stdout.write(tables.table(parts, ("part", "status", "engine", "place", "detail")))

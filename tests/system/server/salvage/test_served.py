@@ -81,7 +81,7 @@ def test_damage_shows_on_all_workers_and_after_a_restart_until_a_clean_check(
         server.client().put_object(Bucket=PUBLIC, Key="a")
     assert all(shows_damage(server) for _ in range(5))
     assert "damaged" in ConsoleServer(server).client().get("/overview").text
-    assert re.search(r"^database +damaged \(metadata", command(server, "admin", "status")[0], re.MULTILINE)
+    assert re.search(r"^database .* damaged \(metadata", command(server, "admin", "status")[0], re.MULTILINE)
     assert server.log().count("database.damaged") == 1
     server.kill9()
     assert shows_damage(server.start())
