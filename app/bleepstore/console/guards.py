@@ -11,7 +11,7 @@ from werkzeug import Response
 
 from bleepstore.auth.public_secret import PublicSecret
 from bleepstore.config.values.addresses import is_loopback
-from bleepstore.console.context import browser_request, config, store
+from bleepstore.console.context import Visitor, browser_request, config, store
 from bleepstore.console.errors import Failure
 from bleepstore.console.login import sessions
 
@@ -40,13 +40,13 @@ def admit() -> Response | None:
         _require_own_form(request.cookies.get(sessions.cookie_name("login"), ""))
         return None
     found = sessions.resume()
-    if found is not None:
+    if isinstance(found, Visitor):
         store().features[PublicSecret].require_direct(found.credential.principal, browser_request().headers.values)
         flask.g.visitor = found
     if request.routing_exception is not None:
         raise Failure("The console has no such page. S3 clients must use the S3 port.", 404)
-    if found is None:
-        return _to_login()
+    if isinstance(found, sessions.Ended):
+        return _to_login(found)
     _require_own_form(found.csrf_token)
     return None
 
@@ -90,11 +90,13 @@ def _require_own_form(token: str) -> None:
         raise Failure(f"This form is out of date, or cookies are blocked. {advice} and try again.", 403)
 
 
-def _to_login() -> Response:
+def _to_login(reason: sessions.Ended) -> Response:
     request = flask.request
     wanted = urlsplit(request.url if expects_page() else request.headers.get("HX-Current-URL", ""))
     after = wanted._replace(scheme="", netloc="").geturl()
     url = flask.url_for("login.form", next=None if after == flask.url_for("home.index") else after)
     if CSRF_HEADER in request.headers:
-        return flask.Response("Your session has ended. Log in again.", 401, {"HX-Redirect": url}, "text/plain")
+        return flask.Response(
+            f"{reason or 'Your session has ended.'} Log in again.", 401, {"HX-Redirect": url}, "text/plain"
+        )
     return flask.redirect(url)

@@ -13,6 +13,7 @@ import json
 import secrets
 import time
 from contextlib import suppress
+from enum import StrEnum
 from functools import cache
 from hashlib import sha256
 from typing import Any, Final
@@ -30,7 +31,19 @@ from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 
 SESSION_S: Final = 12 * 3_600
+COOKIE_S: Final = SESSION_S + 7 * 86_400  # it outlasts the session, so that the login page can say why that has ended
 LOGOUTS_MAX: Final = 1_000
+
+
+class Ended(StrEnum):
+    """Why a request has no session, in the words of the login page."""
+
+    UNKNOWN = ""
+    EXPIRED = f"Your session has expired. A session lasts up to {SESSION_S // 3_600} hours."
+    LOGGED_OUT = "You have logged out of this session."
+    KEY_EXPIRED = "Your session has ended, because its access key has expired."
+    KEY_GONE = "Your session has ended, because its access key or its user was disabled or deleted."
+    REVOKED = "Your session was revoked: an administrator has ended it, or has changed its access key or its user."
 
 
 def begin(response: Response, credential: Credential, token: str | None = None) -> None:
@@ -39,27 +52,28 @@ def begin(response: Response, credential: Credential, token: str | None = None) 
             stamps.record_configured(store().identities(), credential.access_key)
     fields = [secrets.token_urlsafe(9), secrets.token_urlsafe(18), int(time.time()) + SESSION_S, credential.access_key]
     value = seal("session", [*fields, _stamp(credential, token)]) + ("" if token is None else f"~{token}")
-    set_cookie(response, "session", value, SESSION_S)
+    set_cookie(response, "session", value, COOKIE_S)
 
 
-def resume() -> Visitor | None:
-    """Return the visitor of the current request, or None if it has no valid session."""
+def resume() -> Visitor | Ended:
+    """Return the visitor of the current request, or why it has no valid session."""
     values = flask.request.cookies.getlist(cookie_name("session"))
     if len(values) != 1:  # a page on another port of this host may have added a cookie of its own
-        return None
+        return Ended.UNKNOWN
     sealed, _, rest = values[0].partition("~")
     fields, token, now_s = unseal("session", sealed), rest or None, time.time()
     if fields is None:
-        return None
+        return Ended.UNKNOWN
     session_id, csrf_token, until_s, access_key, stamp = fields
-    if now_s >= until_s or f'"{session_id}"' in properties.LOGOUTS.read(store().metadata):
-        return None
-    try:
-        credential = store().identities().any_credential(access_key, now_s, token)
-    except InvalidToken, ExpiredToken, SessionEnded:
-        return None
-    if credential is None or stamp != _stamp(credential, token):
-        return None
+    if now_s >= until_s:
+        return Ended.EXPIRED
+    if f'"{session_id}"' in properties.LOGOUTS.read(store().metadata):
+        return Ended.LOGGED_OUT
+    credential = _credential(access_key, token, now_s)
+    if isinstance(credential, Ended):
+        return credential
+    if stamp != _stamp(credential, token):
+        return Ended.REVOKED
     return Visitor(
         credential=credential, session_id=session_id, csrf_token=csrf_token, until_s=until_s, token=token, stamp=stamp
     )
@@ -98,6 +112,20 @@ def unseal(purpose: str, sealed: str) -> list[Any] | None:
 @cache
 def _short_id(metadata: MetadataStore) -> str:
     return sha256(properties.STORE_ID.read(metadata).encode()).hexdigest()[:8]
+
+
+def _credential(access_key: str, token: str | None, now_s: float) -> Credential | Ended:
+    identities = store().identities()
+    try:
+        if credential := identities.any_credential(access_key, now_s, token):
+            return credential
+    except InvalidToken:
+        return Ended.UNKNOWN
+    except ExpiredToken:
+        return Ended.EXPIRED
+    except SessionEnded:
+        return Ended.REVOKED
+    return Ended.KEY_EXPIRED if identities.credential(access_key, now_s=0) else Ended.KEY_GONE
 
 
 def _stamp(credential: Credential, token: str | None) -> str:

@@ -6,6 +6,7 @@ import hmac
 import re
 import secrets
 import time
+from contextlib import suppress
 
 import flask
 from werkzeug import Response
@@ -31,7 +32,7 @@ _LOCAL_PATH = re.compile(r"/(?!/)[^\\\x00-\x20]*")
 @bp.get("/login")
 def form() -> Response:
     if config().auth.enabled:
-        return login_page()
+        return login_page(note=_why_ended())
     root = store().identities().any_credential(config().auth.access_key, time.time())
     assert root is not None
     return welcome(root, forms.exact("next"))
@@ -65,12 +66,13 @@ def log_out() -> Response:
     return flask.redirect(flask.url_for("login.form"), 303)
 
 
-def login_page(problem: str = "", status: int = 200) -> Response:
+def login_page(problem: str = "", status: int = 200, *, note: str = "") -> Response:
     auth = config().auth
     csrf_token = flask.request.cookies.get(sessions.cookie_name("login")) or secrets.token_urlsafe()
     page = render(
         "login",
         problem=problem,
+        note=note,
         csrf_token=csrf_token,
         has_openid=bool(auth.openid_config_url),
         has_default_secret=auth.secret_key == DEFAULT_SECRET_KEY,
@@ -92,6 +94,13 @@ def welcome(credential: Credential, wanted: str, token: str | None = None) -> Re
     sessions.begin(response, credential, token)
     _record("ConsoleLogin", credential.principal)
     return response
+
+
+def _why_ended() -> str:
+    with suppress(S3Error):  # the form must appear while the metadata is unavailable
+        if isinstance(found := sessions.resume(), sessions.Ended):
+            return found
+    return ""
 
 
 def _record(operation: str, principal: Principal, error: S3Error | None = None) -> None:
