@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 
 
 class Failure(Exception):
@@ -22,3 +23,15 @@ def attempt[**P, T](call: Callable[P, T], *args: P.args, **options: P.kwargs) ->
         return call(*args, **options)
     except Failure as failure:
         return failure.with_traceback(None)
+
+
+@contextmanager
+def reworded(messages: Mapping[str, str]) -> Iterator[None]:
+    """Put an API's message into the words of a form. Each key is an error code, or a part of that message."""
+    try:
+        yield
+    except Failure as failure:
+        for sign, message in messages.items():
+            if sign == failure.code or sign in failure.message:
+                raise Failure(message, failure.status, failure.code) from None
+        raise

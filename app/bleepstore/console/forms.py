@@ -15,9 +15,17 @@ from bleepstore.config.kinds import Size
 from bleepstore.console import xml
 from bleepstore.console.errors import Failure
 from bleepstore.domain import past_times
+from bleepstore.domain.errors import InvalidTag
+from bleepstore.domain.names import KEY_MAX_BYTES, broken_bucket_rule, shown
+from bleepstore.domain.tags import TAG_KEY_MAX, TAG_VALUE_MAX, validate_tags
 
 CHANGED: Final = "Someone has changed this since the page was loaded. Reload the page."
 _SIZE: Final = Size(0, 1 << 62)
+_LABELS: Final = {"document": "JSON"}
+_TAG_RULES: Final = (
+    f"Its name has up to {TAG_KEY_MAX} characters and does not begin with aws:, and its value has up to "
+    f"{TAG_VALUE_MAX}. Use letters, digits, spaces and _ . : / = + - @"
+)
 
 
 def exact(name: str) -> str:
@@ -29,10 +37,35 @@ def text(name: str) -> str:
     return exact(name).strip()
 
 
-def required(name: str) -> str:
-    if not text(name):
-        raise Failure(f"{_label(name)} is required.")
+def optional(name: str) -> str:
+    """Like `text`, for a field in which spaces must not count as nothing, because nothing means "all"."""
+    if exact(name).isspace():
+        raise Failure(f"{label(name)} has only spaces.")
     return text(name)
+
+
+def required(name: str) -> str:
+    if not optional(name):
+        raise Failure(f"{label(name)} is required.")
+    return text(name)
+
+
+def bucket_name(name: str) -> str:
+    """Return the name for a new bucket."""
+    if rule := broken_bucket_rule(required(name)):
+        raise Failure(f"{label(name)} is not valid. A bucket's name {rule}.")
+    return text(name)
+
+
+def key_part(name: str) -> str:
+    """Return the prefix or the suffix of the keys that a rule applies to."""
+    if "*" in optional(name):
+        raise Failure(f"{label(name)} takes no wildcards. Leave out the *.")
+    if text(name).startswith("s3://"):
+        raise Failure(f"{label(name)} must be a part of a key, without s3:// and the bucket.")
+    if len(exact(name).encode()) > KEY_MAX_BYTES:
+        raise Failure(f"{label(name)} is longer than any key, which has up to {KEY_MAX_BYTES:,} bytes.")
+    return exact(name)
 
 
 def several(name: str) -> list[str]:
@@ -43,18 +76,20 @@ def words(name: str) -> list[str]:
     return exact(name).replace(",", " ").split()
 
 
-def number(name: str) -> int | None:
-    value = text(name)
-    if value and not (value.isascii() and value.isdigit() and len(value) <= 18):
-        raise Failure(f"{_label(name)} must be a whole number.")
-    return int(value) if value else None
+def number(name: str, allowed: range | None = None) -> int | None:
+    if not (value := text(name)):
+        return None
+    if not (value.isascii() and value.isdigit() and len(value) <= 18 and (allowed is None or int(value) in allowed)):
+        bounds = "" if allowed is None else f" from {allowed[0]} to {allowed[-1]}"
+        raise Failure(f"{label(name)} must be a whole number{bounds}, written in digits only.")
+    return int(value)
 
 
 def size_bytes(name: str) -> int | None:
     try:
         return _SIZE.parse(text(name)) if text(name) else None
     except ValueError:
-        raise Failure(f"{_label(name)} must be a whole number with a unit, such as 500 KiB or 10 GB.") from None
+        raise Failure(f"{label(name)} must be a whole number or a decimal with a unit, such as 1.5 GB.") from None
 
 
 def day_ms(name: str) -> int | None:
@@ -63,7 +98,7 @@ def day_ms(name: str) -> int | None:
         return None
     with suppress(ValueError):
         return int(datetime.strptime(text(name), "%Y-%m-%d").replace(tzinfo=UTC).timestamp() * 1000)
-    raise Failure(f"{_label(name)} must be a date, such as 2030-01-31.")
+    raise Failure(f"{label(name)} must be a date, such as 2030-01-31.")
 
 
 def moment_ms(name: str, now_ms: int) -> int:
@@ -71,7 +106,7 @@ def moment_ms(name: str, now_ms: int) -> int:
     try:
         return past_times.moment_ms(text(name), now_ms) if text(name) else now_ms
     except ValueError as error:
-        raise Failure(f"{_label(name)}: {error}.") from None
+        raise Failure(f"{label(name)}: {error}.") from None
 
 
 def pairs() -> dict[str, str]:
@@ -84,17 +119,32 @@ def pairs() -> dict[str, str]:
     return dict(rows)
 
 
+def tags(count_max: int) -> xml.Element:
+    """Return the Tagging document for a table of names and values."""
+    rows = pairs()
+    if len(rows) > count_max:
+        raise Failure(f"There can be up to {count_max} tags. Remove {len(rows) - count_max}.")
+    for name, value in rows.items():
+        try:
+            validate_tags(((name, value),))
+        except InvalidTag:
+            raise Failure(f'The tag "{shown(name)}" is not valid. {_TAG_RULES}') from None
+    return xml.build("Tagging", TagSet={"Tag": [{"Key": name, "Value": value} for name, value in rows.items()]})
+
+
 def folder(name: str) -> str:
     """Return a typed folder as a prefix: empty, or with a slash at its end."""
     value = exact(name).strip("/")
+    if value.isspace():
+        raise Failure(f"{label(name)} has only spaces.")
     if value.startswith("s3://"):
-        raise Failure(f"{_label(name)} must be a path inside the bucket, such as photos/2026.")
-    return f"{value}/" if value.strip() else ""
+        raise Failure(f"{label(name)} must be a path inside the bucket, such as photos/2026.")
+    return f"{value}/" if value else ""
 
 
-def fingerprint(shown: object) -> str:
+def fingerprint(value: object) -> str:
     """Identify what a page shows: an XML element, or anything that JSON can express."""
-    data = etree.tostring(shown) if isinstance(shown, xml.Element) else json.dumps(shown, sort_keys=True).encode()
+    data = etree.tostring(value) if isinstance(value, xml.Element) else json.dumps(value, sort_keys=True).encode()
     return sha256(data).hexdigest()[:16]
 
 
@@ -104,5 +154,6 @@ def require_unchanged(current: object) -> None:
         raise Failure(CHANGED, 409)
 
 
-def _label(name: str) -> str:
-    return name.replace("_", " ").capitalize()
+def label(name: str) -> str:
+    """Return how forms label a field. Give a new field the name of its label."""
+    return _LABELS.get(name) or name.replace("_", " ").capitalize()

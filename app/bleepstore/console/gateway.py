@@ -24,6 +24,7 @@ from bleepstore.console import xml
 from bleepstore.console.context import region, services, visitor
 from bleepstore.console.errors import Failure
 from bleepstore.core.mode import Effect
+from bleepstore.domain.errors import MalformedXML
 from bleepstore.s3 import internal_client
 from bleepstore.s3.internal_client import Refused, Stream
 from bleepstore.s3.outcome import PLAIN
@@ -39,6 +40,10 @@ from bleepstore.util import xml_reader
 
 HOST: Final = "console"  # without a dot, so that it can never name a bucket or a website
 _PASSED_ON: Final = ("user-agent", "x-forwarded-for", "x-forwarded-proto")
+_PLAINER: Final = {
+    **dict.fromkeys(("Access Denied", "Forbidden"), "Your permissions do not allow this."),
+    MalformedXML.default: "A value in this form is missing or out of range.",
+}
 
 Fields = Mapping[str, str | None]  # query parameters or headers; those that are None are left out
 
@@ -162,6 +167,4 @@ def _handle(incoming: Incoming, routed: Routed | None) -> Stream:
         return internal_client.send(services().pipeline, incoming, routed)
     except Refused as error:
         message = error.reason or HTTPStatus(error.status).phrase
-        if message in ("Access Denied", "Forbidden"):
-            message = "Your permissions do not allow this."
-        raise Failure(message, error.status, error.code, error.key) from None
+        raise Failure(_PLAINER.get(message, message), error.status, error.code, error.key) from None

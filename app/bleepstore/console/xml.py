@@ -5,6 +5,7 @@ from __future__ import annotations
 from lxml import etree
 
 from bleepstore.console.errors import Failure
+from bleepstore.domain.names import shown
 from bleepstore.runtime import paced
 
 Element = etree._Element
@@ -21,5 +22,5 @@ def build(name: str, /, **children: object) -> Element:
                 try:
                     etree.SubElement(element, tag).text = str(value)
                 except ValueError:
-                    raise Failure(f"{tag} must not contain control characters.") from None
+                    raise Failure(f'The text "{shown(str(value))}" must not contain control characters.') from None
     return element

@@ -57,7 +57,7 @@ class Tab:
 
     def fill(self, values: dict[str, str]) -> None:
         for label, value in values.items():
-            field = self._scope().get_by_label(label, exact=True).locator("visible=true").first
+            field = self._field(label)
             if field.evaluate("field => field.tagName") == "SELECT":
                 field.select_option(label=value)
             elif self.keyboard_only:
@@ -73,6 +73,21 @@ class Tab:
         self.fill(values)
         self.press(button)
         self.see(outcome)
+
+    def refusal(self, values: dict[str, str], button: str, confirmation: str = "") -> str:
+        """Fill in a form, submit it, and return its complaint. The fields then get their former values again."""
+        fields = {label: self._field(label) for label in values}
+        shown = "field => field.selectedOptions?.[0].label ?? field.value"
+        former = {label: field.evaluate(shown) for label, field in fields.items()}
+        self.fill(values)
+        with self.page.expect_response(lambda response: response.request.method == "POST") as answer:
+            self.press(button)
+            if confirmation:
+                self.press(confirmation)
+        assert not answer.value.ok, f"{values} was accepted"
+        self.see(message := answer.value.text())
+        self.fill(dict(reversed(former.items())))
+        return message
 
     def upload(self, paths, button: str = "Upload files") -> None:
         with self.page.expect_file_chooser() as chooser:
@@ -108,6 +123,9 @@ class Tab:
 
     def until(self, script: str):
         return wait_until(lambda: self.page.evaluate(script), script)
+
+    def _field(self, label: str):
+        return self._scope().get_by_label(label, exact=True).locator("visible=true").first
 
     def _scope(self):
         return self.page.locator("body, dialog[open]").last

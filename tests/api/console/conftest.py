@@ -60,6 +60,11 @@ def new_tab(chromium):
     assert [fault for tab in tabs for fault in tab.faults] == []
 
 
+@pytest.fixture
+def root_tab(site, new_tab):
+    return new_tab(site.url).log_in(ROOT)
+
+
 class Visit(NamedTuple):
     tab: Tab
     bucket: str

@@ -5,10 +5,11 @@ from __future__ import annotations
 import flask
 
 from bleepstore.console import forms, xml
+from bleepstore.console.access import policy_checks
 from bleepstore.console.access.choices import names_of, page_of
 from bleepstore.console.access.policies import from_preset
 from bleepstore.console.context import may, might, visitor
-from bleepstore.console.errors import attempt
+from bleepstore.console.errors import attempt, reworded
 from bleepstore.console.gateway import admin, iam
 from bleepstore.console.pages import done, render
 from bleepstore.domain.dates import iso_date
@@ -29,14 +30,15 @@ def form() -> str:
 @bp.post("/keys")
 def create() -> str:
     """Create an access key and show its secret, which no later page can show."""
-    expires_ms = forms.day_ms("expires")
+    expires_ms, policy = forms.day_ms("expires"), from_preset()
     fields = {
         "user": forms.required("user"),
         "label": forms.text("label"),
         "expires": None if expires_ms is None else iso_date(expires_ms),
-        "policy": from_preset() or None,
+        "policy": policy or None,
     }
-    return render("access/created_key", key=admin("POST", "credentials", body=fields))
+    with policy_checks.checked(policy), reworded({"has to be in the future": "Expires must be a day after today."}):
+        return render("access/created_key", key=admin("POST", "credentials", body=fields))
 
 
 @bp.post("/key/switch")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import flask
 
 from bleepstore.console import forms
-from bleepstore.console.access import presets
+from bleepstore.console.access import policy_checks, presets
 from bleepstore.console.access.choices import page_of
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.gateway import admin
@@ -34,7 +34,8 @@ def create() -> flask.Response:
     name = forms.required("name")
     if attempt(admin, "GET", "policies", name):
         raise Failure("A policy with this name already exists.", 409)
-    admin("PUT", "policies", name, body=from_preset().encode())
+    with policy_checks.checked(document := from_preset()):
+        admin("PUT", "policies", name, body=document.encode())
     return done(
         f"Created the policy {name}. Attach it to a user or a group.", flask.url_for("policies.page", name=name)
     )
@@ -52,8 +53,10 @@ def page() -> str:
 
 @bp.post("/policy")
 def save() -> flask.Response:
-    forms.require_unchanged(admin("GET", "policies", forms.required("name"))["document"])
-    admin("PUT", "policies", forms.required("name"), body=forms.required("document").encode())
+    name, document = forms.required("name"), forms.required("document")
+    forms.require_unchanged(stored := admin("GET", "policies", name)["document"])
+    with policy_checks.checked(document, stored):
+        admin("PUT", "policies", name, body=document.encode())
     return done("Saved the policy.")
 
 
@@ -75,7 +78,7 @@ def from_preset() -> str:
 
     The JSON in the form counts only if the visitor has edited it. Otherwise it may lag behind the other fields.
     """
-    chosen, bucket, prefix = forms.text("preset"), forms.text("bucket"), forms.folder("folder")
+    chosen, bucket, prefix = forms.text("preset"), forms.optional("bucket"), forms.folder("folder")
     if chosen == "custom":
         return forms.required("document")
     if chosen not in presets.ACTIONS:
@@ -84,6 +87,10 @@ def from_preset() -> str:
         return ""
     if "/" in bucket:
         raise Failure("A bucket's name has no slash. Put the rest into Folder.")
+    if "," in bucket:
+        raise Failure("Bucket takes one name. For several, add their ARNs to the JSON.")
+    if bucket and (warning := policy_checks.bucket_warning(bucket)):
+        raise Failure(f"Bucket: {warning}.")
     if not bucket and (prefix or chosen == "home"):  # the wildcard would also match that folder inside any other
-        raise Failure("Name the bucket that has this folder.")
+        raise Failure("Bucket is required. Name the bucket that has this folder.")
     return pretty(presets.document(chosen, bucket, prefix))

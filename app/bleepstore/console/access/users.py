@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import flask
 
 from bleepstore.console import forms
 from bleepstore.console.access.choices import names_of, page_of
-from bleepstore.console.errors import attempt
+from bleepstore.console.errors import Failure, attempt, reworded
 from bleepstore.console.gateway import admin
 from bleepstore.console.pages import done, render
 
@@ -57,9 +59,16 @@ def delete() -> flask.Response:
 
 @bp.get("/check")
 def check() -> str:
-    decision = None
-    if forms.text("path"):
-        bucket, _, key = forms.exact("path").removeprefix("s3://").lstrip("/").partition("/")
-        query = {"bucket": bucket, "key": key, "action": forms.text("action")}
-        decision = attempt(admin, "GET", "users", forms.required("user"), "access", query=query)
+    decision = attempt(_decision) if forms.exact("path") else None
     return render("access/check", decision=decision, users=names_of("users"))
+
+
+def _decision() -> Any:
+    user, action = forms.required("user"), forms.text("action")
+    bucket, _, key = forms.exact("path").removeprefix("s3://").lstrip("/").partition("/")
+    if not bucket.strip():
+        raise Failure("Path must begin with the name of a bucket.")
+    if not key and action != "s3:ListBucket":
+        raise Failure(f"Path must name an object for this action, as in {bucket}/file.txt.")
+    with reworded({"NoSuchBucket": f"Path begins with {bucket}, but there is no such bucket."}):
+        return admin("GET", "users", user, "access", query={"bucket": bucket, "key": key, "action": action})

@@ -36,6 +36,8 @@ def index() -> str:
 def open_path() -> Response:
     """Go to a bucket, folder or object that no listing leads to."""
     bucket, _, key = forms.required("path").removeprefix("s3://").lstrip("/").partition("/")
+    if not bucket:
+        raise Failure("The path must begin with the name of a bucket, as in photos/2026/.")
     if key and not key.endswith("/"):
         return flask.redirect(flask.url_for("details.page", bucket=bucket, key=key))
     return flask.redirect(flask.url_for("browse.folder", bucket=bucket, prefix=key or None))
@@ -43,7 +45,7 @@ def open_path() -> Response:
 
 @bp.post("/buckets")
 def create() -> flask.Response:
-    name = forms.required("name")
+    name = forms.bucket_name("name")
     if attempt(gateway.s3, "HEAD", gateway.target(name)):  # in us-east-1, CreateBucket would succeed again
         raise Failure("A bucket with this name already exists.", 409)
     gateway.s3(

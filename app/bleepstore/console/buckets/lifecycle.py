@@ -12,11 +12,11 @@ from lxml import etree
 
 from bleepstore.console import forms, gateway, xml
 from bleepstore.console.buckets.rules import Setting
-from bleepstore.console.errors import Failure, attempt
+from bleepstore.console.errors import Failure, attempt, reworded
 from bleepstore.console.forms import fingerprint
 from bleepstore.console.pages import done, render
 from bleepstore.core.lifecycle.preview import NextAction, next_actions
-from bleepstore.domain.config.lifecycle import Action, Configuration, check
+from bleepstore.domain.config.lifecycle import ID_MAX, Action, Configuration, check
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.runtime import paced
 from bleepstore.s3.access.authorize import may
@@ -27,6 +27,7 @@ bp = flask.Blueprint("lifecycle", __name__)
 
 EXAMINED_MAX: Final = 100_000
 EXAMPLES_MAX: Final = 10
+DAYS: Final = range(1, 1 << 31)
 
 
 @dataclass(slots=True)
@@ -74,17 +75,22 @@ def add_rule(bucket: str) -> flask.Response:
     rule = xml.build("Rule", **_new_rule())
     if fingerprint(rule) != forms.text("previewed"):
         raise Failure("The rule has changed since its preview. Choose Preview again.", 409)
-    Setting(bucket, "lifecycle").add(rule)
+    with reworded({"ID must be unique": "Name is taken by another rule of this bucket."}):
+        Setting(bucket, "lifecycle").add(rule)
     return done("Added the lifecycle rule.")
 
 
 def _new_rule() -> dict[str, object]:
-    current, noncurrent, uploads = map(forms.number, ("objects", "old_versions", "incomplete_uploads"))
+    current, noncurrent, uploads = (
+        forms.number(each, DAYS) for each in ("objects", "old_versions", "incomplete_uploads")
+    )
     if current is None and noncurrent is None and uploads is None:
         raise Failure("Give a number of days for objects, old versions or incomplete uploads.")
+    if len(forms.required("name").encode()) > ID_MAX:
+        raise Failure(f"Name is longer than {ID_MAX} bytes.")
     return {
         "ID": forms.required("name"),
-        "Filter": {"Prefix": forms.exact("prefix")},
+        "Filter": {"Prefix": forms.key_part("prefix")},
         "Status": "Enabled",
         "Expiration": None if current is None else {"Days": current},
         "NoncurrentVersionExpiration": None if noncurrent is None else {"NoncurrentDays": noncurrent},

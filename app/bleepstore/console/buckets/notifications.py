@@ -34,7 +34,7 @@ def page(bucket: str) -> str:
 def add_rule(bucket: str) -> flask.Response:
     if not forms.several("event"):
         raise Failure("Choose at least one event.")
-    filters = [{"Name": name, "Value": forms.exact(name)} for name in ("prefix", "suffix") if forms.exact(name)]
+    filters = [{"Name": name, "Value": forms.key_part(name)} for name in ("prefix", "suffix") if forms.exact(name)]
     rule = xml.build(
         "QueueConfiguration",
         Queue=forms.required("target"),

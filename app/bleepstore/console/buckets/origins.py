@@ -24,7 +24,7 @@ def index() -> str:
 
 @bp.post("/origins")
 def attach() -> flask.Response:
-    bucket = forms.required("bucket")
+    bucket = forms.bucket_name("new_bucket")
     if attempt(_report, bucket):  # attaching again would reset its options
         raise Failure("A bucket with this name already exists.", 409)
     _put(bucket)

@@ -10,7 +10,7 @@ import flask
 
 from bleepstore.auth.authz.identity_policies import S3_ARN
 from bleepstore.console import forms, gateway
-from bleepstore.console.access import anonymous
+from bleepstore.console.access import anonymous, policy_checks
 from bleepstore.console.access.anonymous import DOWNLOAD, DOWNLOAD_VERSION, LISTINGS, Anonymous, Exposure
 from bleepstore.console.access.presets import VERSION, literal
 from bleepstore.console.buckets import public_folders
@@ -90,8 +90,8 @@ def switch(bucket: str) -> flask.Response:
 
 @bp.post("/settings/policy")
 def set_policy(bucket: str) -> flask.Response:
-    _unchanged(bucket)
-    _store(bucket, forms.text("policy"))
+    with policy_checks.checked(forms.text("policy"), _unchanged(bucket).document):
+        _store(bucket, forms.text("policy"))
     return done("Saved the policy.")
 
 

@@ -1,6 +1,6 @@
 """Reads and writes the XML documents of a bucket's settings.
 
-Forms add or remove one rule and keep the others as they are, so they never drop an option that another client has set.
+Forms add, edit or remove one rule and keep the others as they are, so they never drop an option that another client has set.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ _ROOTS: Final = {
     "notification": "NotificationConfiguration",
     "object-lock": "ObjectLockConfiguration",
     "replication": "ReplicationConfiguration",
+    "tagging": "Tagging",
     "versioning": "VersioningConfiguration",
     "website": "WebsiteConfiguration",
 }
@@ -69,13 +70,19 @@ class Setting:
         gateway.s3("DELETE", self._path)
 
 
+def requested_rule(document: xml.Element) -> xml.Element:
+    """Return the rule whose fingerprint is in the field `rule`. Raises: Failure if it has changed."""
+    rule = next((each for each in document if fingerprint(each) == forms.text("rule")), None)
+    if rule is None:
+        raise Failure(CHANGED, 409)
+    return rule
+
+
 @bp.post("/settings/<any(cors, lifecycle, notification, replication):name>/remove")
 def remove(bucket: str, name: str) -> flask.Response:
     setting = Setting(bucket, name)
     document = setting.read()
-    rule = next((each for each in document if fingerprint(each) == forms.text("rule")), None)
-    if rule is None:
-        raise Failure(CHANGED, 409)
+    rule = requested_rule(document)
     document.remove(rule)
     if name == "notification" or document.find(rule.tag) is not None:
         setting.write(document)

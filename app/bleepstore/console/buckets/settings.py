@@ -1,4 +1,4 @@
-"""A bucket's general settings: versioning, quota, encryption and Object Lock. It is also deleted here."""
+"""A bucket's general settings: versioning, quota, tags, encryption and Object Lock. It is also deleted here."""
 
 from __future__ import annotations
 
@@ -7,10 +7,12 @@ import flask
 from bleepstore.console import forms, gateway, xml
 from bleepstore.console.buckets.rules import Setting
 from bleepstore.console.context import may
-from bleepstore.console.errors import Failure, attempt
+from bleepstore.console.errors import Failure, attempt, reworded
 from bleepstore.console.objects import reach
 from bleepstore.console.pages import counted, done, render
 from bleepstore.domain.encryption import SSE_KMS, EncryptionSpec
+from bleepstore.domain.object_lock import DAYS_MAX, YEARS_MAX
+from bleepstore.domain.tags import BUCKET_TAGS_MAX
 
 bp = flask.Blueprint("settings", __name__)
 
@@ -22,6 +24,7 @@ def page(bucket: str) -> str:
         bucket=bucket,
         can=reach.in_folder(bucket, ""),
         versioning=attempt(Setting(bucket, "versioning").read),
+        tags=attempt(_tags, bucket),
         encryption=attempt(Setting(bucket, "encryption").read),
         lock=attempt(Setting(bucket, "object-lock").read),
         quota=attempt(gateway.admin, "GET", "buckets", bucket, "quota") if may("admin:GetBucketQuota") else None,
@@ -31,7 +34,8 @@ def page(bucket: str) -> str:
 @bp.post("/settings/versioning")
 def set_versioning(bucket: str) -> flask.Response:
     status = "Enabled" if forms.text("on") else "Suspended"
-    Setting(bucket, "versioning").replace(Status=status)
+    with reworded({"Object Lock": "Versioning cannot be suspended, because this bucket has Object Lock."}):
+        Setting(bucket, "versioning").replace(Status=status)
     return done(f"Versioning is {status.lower()}.")
 
 
@@ -47,6 +51,17 @@ def set_quota(bucket: str) -> flask.Response:
         body={"max_bytes": forms.size_bytes("size"), "max_objects": forms.number("objects")},
     )
     return done("Saved the quota.")
+
+
+@bp.post("/settings/tags")
+def set_tags(bucket: str) -> flask.Response:
+    setting, document = Setting(bucket, "tagging"), forms.tags(BUCKET_TAGS_MAX)
+    forms.require_unchanged(_tags(bucket))
+    if document.find("TagSet/Tag") is None:
+        setting.delete()
+    else:
+        setting.write(document)
+    return done("Saved the tags.")
 
 
 @bp.post("/settings/encryption")
@@ -78,15 +93,17 @@ def set_encryption(bucket: str) -> flask.Response:
 
 @bp.post("/settings/lock")
 def set_lock(bucket: str) -> flask.Response:
-    setting, mode, period = Setting(bucket, "object-lock"), forms.text("mode"), forms.number("period")
+    unit, period_max = ("Year", YEARS_MAX) if forms.text("unit") == "Years" else ("Day", DAYS_MAX)
+    setting, mode = Setting(bucket, "object-lock"), forms.text("mode")
+    period = forms.number("period", range(1, period_max + 1))
     setting.read_unchanged()
     if period and not mode:
-        raise Failure("Choose a mode for this period, or clear the period.")
+        raise Failure("Choose a mode under Default retention, or clear Period.")
     if mode and not period:
-        raise Failure("Say how long new versions are kept.")
-    unit = "Year" if forms.text("unit") == "Years" else "Day"
+        raise Failure("Period is required. Say how long new versions are kept.")
     rule = {"DefaultRetention": {"Mode": mode, f"{unit}s": period}}
-    setting.replace(ObjectLockEnabled="Enabled", Rule=rule if mode else None)
+    with reworded({"Versioning must be": "Object Lock needs versioning. Switch on Versioning first."}):
+        setting.replace(ObjectLockEnabled="Enabled", Rule=rule if mode else None)
     outcome = f"are kept for {counted(period, unit.lower())}" if period else "get no default retention"
     return done(f"Saved Object Lock. New versions {outcome}.")
 
@@ -95,3 +112,8 @@ def set_lock(bucket: str) -> flask.Response:
 def delete(bucket: str) -> flask.Response:
     gateway.s3("DELETE", gateway.target(bucket))
     return done(f"Deleted the bucket {bucket}.", flask.url_for("home.index"))
+
+
+def _tags(bucket: str) -> dict[str, str]:
+    found = Setting(bucket, "tagging").read().iter("Tag")
+    return {each.findtext("Key", ""): each.findtext("Value", "") for each in found}

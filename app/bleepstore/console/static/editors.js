@@ -17,9 +17,11 @@ const isCustom = () => find("#preset-field").value === "custom";
 
 on("input", "form:has(#presets)", (_, { target }) => {
   if (target.matches("textarea")) find("#preset-field").value = "custom";
+  if (isCustom()) htmx.trigger("#presets", "htmx:abort");
   for (const input of document.querySelectorAll("#presets input")) input.disabled = isCustom(); // only the JSON counts
 });
-on("htmx:beforeRequest", "#presets", (_, event) => isCustom() && event.preventDefault());
+// Cancel it this early, because preparing a request clears the form's message.
+on("htmx:confirm", "#presets", (_, event) => isCustom() && event.preventDefault());
 on("htmx:afterRequest", "#presets", (_, { detail }) => {
   if (detail.successful && !isCustom()) find("#document-field").value = detail.xhr.responseText;
 });
