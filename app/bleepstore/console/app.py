@@ -46,7 +46,7 @@ from bleepstore.console.objects import (
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.header_text import text_of
 from bleepstore.s3.wsgi_app import Application, Environ
-from bleepstore.util.sizes import binary_size
+from bleepstore.util.sizes import binary_size, exact_size
 from bleepstore.version import __version__
 
 FORM_MAX_BYTES: Final = 4 << 20
@@ -107,7 +107,7 @@ def _prepare_templates(app: flask.Flask) -> None:
     templates.filters.update(
         size=binary_size, counted=pages.counted, moment=pages.moment, pretty=pages.pretty, grouped="{:,}".format,
         quoted=quote, shell=shlex.quote, icon=kinds.icon, parent=paths.parent, basename=paths.basename,
-        ancestors=paths.ancestors, fingerprint=forms.fingerprint, exact_size=pages.exact_size,
+        ancestors=paths.ancestors, fingerprint=forms.fingerprint, exact_size=exact_size,
         giving_way=pacing.giving_way, header_text=text_of,
     )  # fmt: skip
     for name in templates.list_templates():

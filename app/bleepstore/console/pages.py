@@ -10,7 +10,6 @@ from markupsafe import Markup
 
 from bleepstore.console.pacing import giving_way
 from bleepstore.domain.dates import iso_date, parse_date
-from bleepstore.util.sizes import exact_size as exact_size  # noqa: PLC0414 - until app.py imports it itself
 
 
 def render(template: str, /, **values: Any) -> str:

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from itertools import product
 from pathlib import Path
 
+from bleepstore.console.forms import fingerprint
 from tests.api.console.browser import Tab, launched
 from tests.api.console.history import damaged, unfinished_fork
 from tests.api.console.site import ROOT, ConsoleServer, at, in_folder, settings
@@ -98,6 +99,8 @@ PAGES = {
     "tags": (_object("readings.csv"), lambda tab: tab.press("Edit tags")),
     "share": (_object("ridge.svg"), lambda tab: tab.submit("Share", {}, "Create link", "Anyone with this link")),
     "settings": (at(BUCKET, "/settings"),),
+    "bucket-tags": (at(BUCKET, "/settings"), lambda tab: tab.press("Edit")),
+    "cors-rule": (at(BUCKET, "/settings/web"), lambda tab: tab.press("Edit")),
     **{
         name: (at(BUCKET, f"/settings/{name}"),)
         for name in ("access", "web", "lifecycle", "notifications", "replication")
@@ -216,6 +219,7 @@ def _filled(site: ConsoleServer) -> ConsoleServer:
         "/groups": {"name": "analysts"},
         "/group/members/add": {"group": "analysts", "user": "weather-app"},
         at(BUCKET, "/share/folder"): {"prefix": "published/"},
+        at(BUCKET, "/settings/tags"): {"name": "team", "value": "climate", "seen": fingerprint({})},
         at(BUCKET, "/settings/cors"): {"origins": "https://app.example.com", "method": "GET"},
         at(BUCKET, "/settings/notifications"): {"target": "arn:minio:sqs::hook:webhook", "event": "s3:ObjectCreated:*"},
         at(BUCKET, "/settings/replication"): {

@@ -14,6 +14,7 @@ from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.versions import history_of
 from bleepstore.console.pages import done, render
 from bleepstore.domain.dates import exact_time, iso_date
+from bleepstore.domain.tags import OBJECT_TAGS_MAX
 
 bp = flask.Blueprint("details", __name__)
 
@@ -55,8 +56,7 @@ def page(bucket: str) -> str:
 @bp.post("/object/tags")
 def set_tags(bucket: str) -> flask.Response:
     forms.require_unchanged(copying.tags_of(Address.requested(bucket)))
-    tags = [{"Key": name, "Value": value} for name, value in forms.pairs().items()]
-    gateway.s3("PUT", Address.requested(bucket).target("tagging"), xml.build("Tagging", TagSet={"Tag": tags}))
+    gateway.s3("PUT", Address.requested(bucket).target("tagging"), forms.tags(OBJECT_TAGS_MAX))
     return done("Saved the tags.")
 
 
