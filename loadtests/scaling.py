@@ -34,20 +34,16 @@ Costs = Mapping[str, float]
 
 
 class Source(NamedTuple):
-    """A number in a table of a page. `row` has the first cells of its row, and `position` counts the cell's numbers.
-
-    `corner` is the start of the table's first heading, and is needed only if several tables have that row and column.
-    """
+    """A number in a table of a page. `row` has the first cells of its row, and `position` counts the cell's numbers."""
 
     page: str
     row: tuple[str, ...]
     column: str
     factor: float = 1.0
     position: int = 0
-    corner: str = ""
 
 
-_postgres = partial(Source, "operate/metadata.md", ("`postgres`",), corner="CPU time")
+_postgres = partial(Source, PERFORMANCE, ("`postgres`",))
 SOURCES = {
     "sqlite_put": Source(PERFORMANCE, ("PUT, CPU µs",), "10,000,000"),
     "sqlite_get": Source(PERFORMANCE, ("GET 1 KiB, uncached",), "BleepStore, CPU µs"),
@@ -58,10 +54,10 @@ SOURCES = {
     "cluster_get": Source(PERFORMANCE, ("GET 1 KiB, linearizable", "16"), "BleepStore, CPU ms", 1e3),
     "cluster_put_1mib": Source(PERFORMANCE, ("PUT 1 MiB", "16"), "BleepStore, CPU ms", 1e3),
     "cluster_get_1mib": Source(PERFORMANCE, ("GET 1 MiB", "16"), "BleepStore, CPU ms", 1e3),
-    "postgres_put": _postgres("PUT"),
-    "postgres_get": _postgres("GET"),
-    "postgres_put_database": _postgres("PUT", position=1),
-    "postgres_get_database": _postgres("GET", position=1),
+    "postgres_put": _postgres("PUT, CPU µs"),
+    "postgres_get": _postgres("GET, CPU µs"),
+    "postgres_put_database": _postgres("PUT, CPU µs", position=1),
+    "postgres_get_database": _postgres("GET, CPU µs", position=1),
     "postgres_row": Source("operate/scaling.md", ("`postgres_row`",), "Value"),
     "gateway_put_1mib": Source(PERFORMANCE, ("PUT 1 MiB",), "Through the gateway, ms", 1e3),
     "gateway_get_1mib": Source(PERFORMANCE, ("GET 1 MiB",), "Through the gateway, ms", 1e3),
@@ -149,10 +145,7 @@ def figure(page: str, source: Source) -> float:
     found = [
         row[header.index(source.column)]
         for header, *rows in _tables(page)
-        for row in rows
-        if header[0].startswith(source.corner)
-        and source.column in header
-        and tuple(row[: len(source.row)]) == source.row
+        for row in rows and source.column in header and tuple(row[: len(source.row)]) == source.row
     ]
     numbers = re.findall(r"\d[\d,]*(?:\.\d+)?", found[0]) if len(found) == 1 else []
     if source.position >= len(numbers):
