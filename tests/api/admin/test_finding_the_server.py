@@ -15,6 +15,7 @@ from bleepstore.config import DEFAULT_SECRET_KEY
 from tests import ROOT
 from tests.support.components import require
 from tests.support.ports import free_port
+from tests.support.releases import BEFORE_BLOCKS, unpack_release
 from tests.support.servers import RunningServer
 
 
@@ -101,6 +102,22 @@ def test_default_keys_that_were_accepted_are_not_blamed(tmp_path: Path, capsys: 
     said = capsys.readouterr().err
     assert "read-only" in said
     assert "default keys" not in said
+
+
+@pytest.mark.full
+def test_admin_status_understands_the_oldest_supported_release(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    keys = {"access_key": "bleepstore", "secret_key": DEFAULT_SECRET_KEY}
+    old = unpack_release(BEFORE_BLOCKS, tmp_path / "old")
+    server = RunningServer(tmp_path / "data", environ={"BLEEPSTORE_SERVER_ADMIN_BIND": "auto"}, cwd=old, **keys)
+    try:
+        assert status(server.start().port) == 0
+    finally:
+        server.kill9()
+    said = capsys.readouterr().out
+    assert "0.28.1" in said
+    assert "lists them only in --json" in said
 
 
 def test_the_admin_token_is_not_sent_to_a_guessed_address() -> None:

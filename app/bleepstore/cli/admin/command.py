@@ -114,18 +114,18 @@ def _status(client: AdminClient, options: Options) -> None:
     uptime = f"{minutes // 1440} d {minutes // 60 % 24} h {minutes % 60} min"
     general = {name: found[name] for name in ("status", "version", "region", "started")}
     general |= {"uptime": uptime, "workers": len(found["workers"])}
-    if found["health"] != "healthy":
+    if found.get("health", "healthy") != "healthy":  # a node that is not upgraded yet gives no verdict
         general["status"] = found["health"]
     if integrity := found["integrity"]:  # None while the metadata does not answer
         running = " (in progress now)" if integrity["is_scrubbing"] else ""
         general |= {"scrub": f"{integrity['last_scrub'] or 'never'}{running}", "damaged": integrity["damaged"]}
-    if backup := found["backup"]:
+    if backup := found.get("backup"):
         general["backup"] = f"{backup['last_success'] or 'never'} (scheduled, to {backup['repository']})"
-    if made := found["manual_backup"]:
+    if made := found.get("manual_backup"):
         content = "backup" if made["has_objects"] else "backup of the metadata alone"
         lacking = f", without {made['damaged']} damaged objects" if made["damaged"] else ""
         general["by hand"] = f"{made['finished']} ({content} to {made['repository']}{lacking})"
-    general |= found["problems"]
+    general |= found.get("problems", {"problems": "this release lists them only in --json"})
     sys.stdout.write(tables.record(general) + "\n")
     parts = [{"part": name, **part} for name, part in found["parts"].items()]
     sys.stdout.write(tables.table(parts, ("part", "status", "engine", "place", "detail")))
