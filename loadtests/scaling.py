@@ -145,7 +145,8 @@ def figure(page: str, source: Source) -> float:
     found = [
         row[header.index(source.column)]
         for header, *rows in _tables(page)
-        for row in rows and source.column in header and tuple(row[: len(source.row)]) == source.row
+        for row in rows
+        if source.column in header and tuple(row[: len(source.row)]) == source.row
     ]
     numbers = re.findall(r"\d[\d,]*(?:\.\d+)?", found[0]) if len(found) == 1 else []
     if source.position >= len(numbers):
