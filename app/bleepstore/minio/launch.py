@@ -14,11 +14,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap import data_dir_flag
-from bleepstore.config import Config, ConfigError, load_with_sources
+from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError, load_with_sources
 from bleepstore.config.loading import Implied, is_in_origin
 from bleepstore.config.minio import data_dir as minio_data, options as minio
 from bleepstore.config.minio.taken_over import store_of
-from bleepstore.config.sources.readers import DATA_DIR, data_dir
+from bleepstore.config.sources.readers import DATA_DIR, config_file, data_dir
 from bleepstore.config.values.addresses import AUTO
 from bleepstore.minio import roles
 from bleepstore.observe.terminal import notify
@@ -31,6 +31,8 @@ else:
     certs_dir = LazyModule("bleepstore.minio.certs_dir")
     discovery = LazyModule("bleepstore.minio.discovery")
     record = LazyModule("bleepstore.minio.record")
+
+USUAL_FILE = "bleepstore.yaml"  # the manual's name for a configuration file, which is never read unless it is named
 
 Loaded = tuple[Config, dict[str, str]]  # the configuration, and the source of each setting
 
@@ -166,6 +168,12 @@ class DevLaunch(ServeLaunch):
         self._defaults = {"server.console_bind": AUTO, "server.admin_bind": AUTO}
 
     def _adapt(self, config: Config) -> Config:
+        is_public = config.auth.secret_key == DEFAULT_SECRET_KEY
+        if is_public and not config_file(self._path, os.environ) and os.path.exists(USUAL_FILE):
+            raise ConfigError(
+                f"this directory has {USUAL_FILE}, but without it the store would be served with the public secret "
+                f"key. Add --config {USUAL_FILE}"
+            )
         return replace(config, is_dev=True)
 
 

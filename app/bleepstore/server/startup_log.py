@@ -129,8 +129,7 @@ def announce(config: Config, binds: Sequence[str]) -> None:
     if config.is_dev:
         from bleepstore.server.welcome import welcome
 
-        labelled = {"S3": opened, "Console": console, "Admin API": _for_browser(urls.get("admin_url", ""), config)}
-        welcome(config, {label: url for label, url in labelled.items() if url})
+        welcome(config, opened, console, _for_browser(urls.get("admin_url", ""), config))
 
 
 def _for_browser(url: str, config: Config) -> str:

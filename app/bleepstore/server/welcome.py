@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
 from contextlib import suppress
 
 from bleepstore.config import DEFAULT_SECRET_KEY, Config
@@ -12,11 +11,16 @@ from bleepstore.observe.terminal import printable_lines, shell_word
 from bleepstore.version import __version__
 
 
-def welcome(config: Config, urls: Mapping[str, str]) -> None:
-    """Print the text on standard output, so that the log keeps its format. `urls` has the listeners by label."""
+def welcome(config: Config, s3_url: str, console_url: str, admin_url: str) -> None:
+    """Print the text on standard output, so that the log keeps its format. A URL is "" if nothing listens there."""
     auth, is_public = config.auth, config.auth.secret_key == DEFAULT_SECRET_KEY
-    rows = {**urls, "Objects": describe_locations(config)["storage"]}
-    command = f"aws --endpoint-url {urls['S3']} --region {config.server.region or 'us-east-1'}"
+    rows = {
+        "S3": s3_url,
+        "Console": console_url or _absent(config.server.console_enabled and bool(config.console_address)),
+        "Admin API": admin_url or _absent(bool(config.admin_address)),
+        "Objects": describe_locations(config)["storage"],
+    }
+    command = f"aws --endpoint-url {s3_url} --region {config.server.region or 'us-east-1'}"
     if auth.enabled:
         rows["Access key"] = auth.access_key
         rows["Secret key"] = DEFAULT_SECRET_KEY if is_public else f"your own, from {config.sources['auth.secret_key']}"
@@ -29,5 +33,11 @@ def welcome(config: Config, urls: Mapping[str, str]) -> None:
         f"\nBleepStore {__version__} is running. Ctrl-C stops it.\n\n{table}\n"
         f"To create a bucket, paste this into another terminal:\n\n  {command} s3 mb s3://photos\n\n"
     )
+    if config.server.tls.cert_file:
+        text += "If your system does not trust the certificate, add --ca-bundle with its authority's file.\n\n"
     with suppress(OSError):  # a closed pipe must not stop the server
         os.write(1, printable_lines(text).encode())
+
+
+def _absent(is_wanted: bool) -> str:
+    return "off, because its port is taken" if is_wanted else "off"

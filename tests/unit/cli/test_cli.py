@@ -20,6 +20,7 @@ from bleepstore.metadata.sqlite.connections import open_writer
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.version import __version__
 from tests import ROOT
+from tests.support.ports import free_port
 
 
 def run(*arguments: str, **environ: str) -> tuple[int, str, str]:
@@ -224,7 +225,7 @@ def test_check_names_engines_that_do_not_exist(capsys: pytest.CaptureFixture[str
 
 
 def test_check_warns_of_a_server_without_authentication(capsys: pytest.CaptureFixture[str]) -> None:
-    flags = ["--metadata.engine", "memory", "--storage.backend", "memory"]
+    flags = ["--metadata.engine", "memory", "--storage.backend", "memory", "--port", str(free_port())]
     assert main(["config", "check", *flags]) == 0
     assert capsys.readouterr().err == ""
     assert main(["config", "check", *flags, "--auth.enabled", "false"]) == 0

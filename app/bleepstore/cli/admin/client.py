@@ -62,7 +62,7 @@ def _automatic_address(config: Config) -> str:
             return address
         reason += f", and nothing responds at the usual address, {address}"
     raise ConfigError(
-        f"the address of the administration API is not known: {reason}. {CONFIG_HINT}. The server needs "
-        "--dev or server.admin_bind, for example auto. For any other server, use --endpoint-url http://HOST:PORT or the "
-        f"variable {ENDPOINT_VARIABLE}"
+        f"the address of the administration API is not known: {reason}. {CONFIG_HINT}. If it has "
+        "another S3 port, add --port. The server needs --server.admin_bind auto, which `serve --dev` implies. For any "
+        f"other server, use --endpoint-url http://HOST:PORT or the variable {ENDPOINT_VARIABLE}"
     )

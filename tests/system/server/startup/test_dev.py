@@ -10,10 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.config import DEFAULT_SECRET_KEY
+from bleepstore.config import DEFAULT_SECRET_KEY, ConfigError
+from bleepstore.minio.launch import DevLaunch
 from tests.conftest import StartServer
 from tests.support.components import require_aws_cli
 from tests.support.plain_http import status
+from tests.support.ports import free_port
 from tests.support.servers import SECRET_KEY, RunningServer
 
 pytestmark = pytest.mark.ci
@@ -62,7 +64,22 @@ def test_without_authentication_the_command_is_unsigned(start_server: StartServe
 
 def test_a_setting_overrides_the_default_of_dev(start_server: StartServer) -> None:
     server = start_server("--dev", environ={"BLEEPSTORE_SERVER_CONSOLE_BIND": ""})
-    assert {"Console", "Admin API"} & rows(server).keys() == {"Admin API"}
+    assert (rows(server)["Console"], rows(server)["Admin API"]) == ("off", f"http://127.0.0.1:{server.port + 2}")
+
+
+def test_a_console_whose_port_is_taken_is_reported(start_server: StartServer) -> None:
+    with socket.create_server(("127.0.0.1", (port := free_port()) + 1)):
+        assert rows(start_server("--dev", port=port))["Console"] == "off, because its port is taken"
+
+
+def test_a_forgotten_configuration_file_does_not_bring_back_the_public_key(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "bleepstore.yaml").write_text("auth: {secret_key: a-long-random-text}")
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(ConfigError, match=r"public secret key\. Add --config bleepstore\.yaml"):
+        DevLaunch([], {}, None).read()
+    assert DevLaunch([], {}, "bleepstore.yaml").read()[0].auth.secret_key == "a-long-random-text"
 
 
 def test_plain_serve_opens_one_port_and_only_logs(start_server: StartServer) -> None:
