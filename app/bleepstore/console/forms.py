@@ -89,7 +89,9 @@ def size_bytes(name: str) -> int | None:
     try:
         return _SIZE.parse(text(name)) if text(name) else None
     except ValueError:
-        raise Failure(f"{label(name)} must be a whole number or a decimal with a unit, such as 1.5 GB.") from None
+        raise Failure(
+            f"{label(name)} must be a whole number or a decimal with a unit up to TB, such as 1.5 GB."
+        ) from None
 
 
 def day_ms(name: str) -> int | None:

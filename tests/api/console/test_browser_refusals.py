@@ -40,6 +40,7 @@ def test_new_policies(site, root_tab, path, button):
         ({"Bucket": "a, b"}, "Bucket takes one name"),
         ({"Bucket": " "}, "Bucket has only spaces"),  # which must not mean all buckets
         ({"Bucket": "photos", "Folder": " "}, "Folder has only spaces"),
+        ({"Bucket": "photos", "Folder": "../up"}, '".." cannot be a name'),
         ({"JSON": " "}, "JSON has only spaces"),
         ({"JSON": "{"}, "JSON: Policies must be valid JSON: line 1"),
         ({"JSON": policy("s3:GetObjct")}, "JSON: no request has the action 's3:GetObjct'; did you mean s3:GetObject?"),
@@ -177,3 +178,17 @@ def test_replication_rule(site, root_tab):
         (remote | {"Access key": "nil"}, "does not know this Access key"),
         (remote | {"Secret key": "nil"}, "Secret key is wrong"),
     )
+
+
+@pytest.mark.parametrize("is_answered", [True, False])
+def test_json_that_grants_more_than_the_fields_say_cannot_be_kept(site, new_tab, is_answered):
+    tab, held = new_tab(site.url).log_in(ROOT, "/policies/new"), []
+    editor = tab.page.get_by_label("JSON", exact=True)
+    assert "arn:aws:s3:::*" in editor.input_value()
+    if not is_answered:
+        tab.page.route("**/policies/preset*", lambda route: held.append(route))  # noqa: PLW0108 - it rejects a built-in
+    tab.fill({"Bucket": "Team-A"})
+    if is_answered:
+        tab.see("matches no bucket")
+    editor.press("x")
+    assert editor.input_value() == "x"

@@ -9,6 +9,7 @@ from bleepstore.console.access import policy_checks, presets
 from bleepstore.console.access.choices import page_of
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.gateway import admin
+from bleepstore.console.objects import names
 from bleepstore.console.pages import done, pretty, render
 
 bp = flask.Blueprint("policies", __name__)
@@ -88,9 +89,10 @@ def from_preset() -> str:
     if "/" in bucket:
         raise Failure("A bucket's name has no slash. Put the rest into Folder.")
     if "," in bucket:
-        raise Failure("Bucket takes one name. For several, add their ARNs to the JSON.")
+        raise Failure("Bucket takes one name. For several, name the first here, and add the others to the JSON.")
     if bucket and (warning := policy_checks.bucket_warning(bucket)):
         raise Failure(f"Bucket: {warning}.")
     if not bucket and (prefix or chosen == "home"):  # the wildcard would also match that folder inside any other
         raise Failure("Bucket is required. Name the bucket that has this folder.")
+    names.require_usable_in(bucket, prefix)
     return pretty(presets.document(chosen, bucket, prefix))

@@ -15,13 +15,26 @@ on("click", "[data-removes-pair]", ({ parentElement: pair }) => {
 
 const isCustom = () => find("#preset-field").value === "custom";
 
+/** JSON that lags behind the fields may grant more than they say, so it must not become the visitor's own. */
+function dropOutdated() {
+  const editor = find("#document-field");
+  if ("outdated" in editor.dataset) editor.value = "";
+  delete editor.dataset.outdated;
+}
+
+on("beforeinput", "form:has(#presets) textarea", dropOutdated);
 on("input", "form:has(#presets)", (_, { target }) => {
   if (target.matches("textarea")) find("#preset-field").value = "custom";
-  if (isCustom()) htmx.trigger("#presets", "htmx:abort");
+  if (isCustom()) {
+    htmx.trigger("#presets", "htmx:abort");
+    dropOutdated();
+  } else if (target.closest("#presets")) find("#document-field").dataset.outdated = "";
   for (const input of document.querySelectorAll("#presets input")) input.disabled = isCustom(); // only the JSON counts
 });
 // Cancel it this early, because preparing a request clears the form's message.
 on("htmx:confirm", "#presets", (_, event) => isCustom() && event.preventDefault());
 on("htmx:afterRequest", "#presets", (_, { detail }) => {
-  if (detail.successful && !isCustom()) find("#document-field").value = detail.xhr.responseText;
+  if (isCustom()) return;
+  dropOutdated();
+  find("#document-field").value = detail.successful ? detail.xhr.responseText : "";
 });
