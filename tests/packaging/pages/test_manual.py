@@ -80,7 +80,7 @@ def test_the_entry_leads_to_a_menu_with_the_parts_and_pages_of_the_index(page: A
     page.wait_for_url(f"{address}docs/README.html")
     index, menu = (ROOT / "docs/README.md").read_text(), page.locator(".sidebar-tree")
     parts = re.findall(r"^## (.+)", index, re.MULTILINE)
-    assert len(parts) == 5
+    assert len(parts) == 6
     assert menu.locator(".caption").all_text_contents() == parts
     labels = re.findall(r"^\| \[(.+?)\]", index.replace("`", ""), re.MULTILINE)
     assert menu.locator(".toctree-l1 > a").all_text_contents() == labels
