@@ -9,6 +9,8 @@ import pytest
 
 from bleepstore.console.objects.deleting import DELETE_KEYS
 from tests.api.console.site import ROOT, at
+from tests.support.iam_users import ALLOW_ALL, policy
+from tests.support.jobs import allow
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.full
@@ -109,3 +111,35 @@ def test_folders_are_merged_only_if_the_visitor_agrees(site, new_tab, action, fi
     tab.press(f"{action} and merge")
     tab.page.locator("#notices p").wait_for()
     assert site.contents(bucket)[f"{taken}/x"] == b"1"
+
+
+def test_a_session_that_ends_midway_keeps_the_count(site, new_tab):
+    bucket = with_many(site)
+    user = site.user(ALLOW_ALL)
+    tab = new_tab(site.url).log_in(user, at(bucket))
+
+    def end_before_the_second_step(route):
+        if "after=" in route.request.post_data:
+            assert site.admin.ask("DELETE", f"/admin/credentials/{user.access_key}").status in (200, 204)
+        route.continue_()
+
+    tab.page.route("**/do/*", end_before_the_second_step)
+    tab.press("Select many", "checkbox")
+    tab.press("Delete")
+    tab.find("Delete").click()
+    tab.see("Stopped before the end. Your session has ended, because its access key")
+    tab.see(f"Deleted {DELETE_KEYS} objects.")
+    tab.press("Close")
+    tab.page.get_by_label("Secret key").wait_for()
+
+
+def test_a_rename_says_that_the_policy_stays_and_a_copy_names_a_missing_bucket(site, new_tab):
+    bucket = site.bucket({"site/a": b"1"})
+    public = allow("s3:GetObject", f"arn:aws:s3:::{bucket}/site/*") | {"Principal": "*"}
+    site.s3.put_bucket_policy(Bucket=bucket, Policy=policy(public))
+    tab = new_tab(site.url).log_in(ROOT, at(bucket))
+    tab.press("Select site", "checkbox")
+    tab.press("Rename")
+    tab.see("It does not follow to the new name")
+    tab.press("Close")
+    tab.submit("Copy", {"To bucket": "no-such"}, "Copy", "There is no bucket no-such.")

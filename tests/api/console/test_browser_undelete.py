@@ -119,3 +119,26 @@ def test_versions_of_one_moment_differ_even_on_a_phone(site, new_tab):
         assert f"{version['LastModified']:%H:%M:%S}" in row
         assert version["VersionId"][-8:] in row
     assert ["Shown" in row for row in rows] == [False, True, False]
+
+
+def test_undeleting_a_public_object_says_so(site, new_tab):
+    bucket = site.bucket(versioned=True)
+    site.s3.put_object(Bucket=bucket, Key="a", Body=b"1", ACL="public-read")
+    site.s3.delete_object(Bucket=bucket, Key="a")
+    tab = new_tab(site.url).log_in(ROOT, at(bucket, deleted=1))
+    tab.press("Undelete a")
+    tab.see("The object is back. It is public")
+
+
+def test_an_upload_asks_before_it_replaces_a_deleted_version_for_good(site, new_tab):
+    bucket = site.bucket({"a.txt": b"old"})
+    site.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    site.s3.delete_object(Bucket=bucket, Key="a.txt")
+    site.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Suspended"})
+    tab = new_tab(site.url).log_in(ROOT, at(bucket))
+    tab.upload([{"name": "a.txt", "mimeType": "text/plain", "buffer": b"new"}])
+    tab.see("this would replace a version with this name for good")
+    assert site.s3.get_object(Bucket=bucket, Key="a.txt", VersionId="null")["Body"].read() == b"old"
+    tab.press("Replace")
+    tab.find("a.txt", "link").wait_for()
+    assert site.contents(bucket) == {"a.txt": b"new"}

@@ -13,7 +13,7 @@ from typing import Final
 import flask
 
 from bleepstore.console import forms
-from bleepstore.console.errors import Failure, attempt
+from bleepstore.console.errors import Failure, attempt, reworded
 from bleepstore.console.objects import deleting, paths, publishing, reach, selection, transfers, undeleting
 from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.progress import Progress
@@ -49,6 +49,7 @@ def ask(bucket: str, action: str) -> str:
         sizes = [each.hidden.size_bytes for each in undeleting.histories(affected) if each.hidden]
     else:
         sizes = list(_sizes(bucket, affected))
+    covered = items if action == "undelete" else filter(selection.is_folder, items)
     return render(
         "objects/ask",
         bucket=bucket,
@@ -57,7 +58,7 @@ def ask(bucket: str, action: str) -> str:
         count=len(sizes),
         size_bytes=None if None in sizes else sum(filter(None, sizes)),
         has_more=next(selected, None) is not None,
-        publishes=action == "undelete" and any(can.anonymous.downloads_below(each) for each in giving_way(items)),
+        publishes=any(map(can.anonymous.downloads_below, giving_way(covered))),
         can=can,
     )
 
@@ -68,7 +69,8 @@ def step(bucket: str, action: str) -> str | flask.Response:
     if items == [""] and forms.text("confirmation") != bucket:
         raise Failure("Type the bucket's name to confirm.")
     try:
-        has_more = _advance(bucket, items, progress)
+        with reworded({"NoSuchBucket": f"There is no bucket {forms.text('to_bucket') or bucket}."}):
+            has_more = _advance(bucket, items, progress)
     except _Question as question:
         return render("objects/question", progress=progress, question=question)
     except Failure as failure:

@@ -78,9 +78,17 @@ def transfer_some(plan: Plan, remaining: Iterator[Selected], progress: Progress)
         except Failure as failure:
             if failure.code == "NoSuchBucket":
                 raise
-            progress.fail(each.key, f"{destination.key} already exists." if failure.status == 412 else failure.message)
+            progress.fail(each.key, _reason(failure, destination.key))
 
     return progress.work_through(remaining, transfer)
+
+
+def _reason(failure: Failure, new_key: str) -> str:
+    if failure.status == 412:
+        return f"{new_key} already exists."
+    if "x-amz-object-lock" in failure.message:
+        return "This object is locked, and you may not set that lock under its new name."
+    return failure.message
 
 
 def _has_default_kms_key(bucket: str) -> bool:

@@ -8,18 +8,22 @@ from typing import Final
 import flask
 
 from bleepstore.console import forms, gateway
-from bleepstore.console.errors import Failure, attempt
+from bleepstore.console.errors import Failure, attempt, reworded
 from bleepstore.console.objects import copying, names
 from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.properties import to_header
 from bleepstore.core.buckets import quotas
-from bleepstore.domain.errors import QuotaExceeded
+from bleepstore.domain.errors import PreconditionFailed, QuotaExceeded
 from bleepstore.domain.quotas import counted
+from bleepstore.domain.types import NULL_VERSION
 from bleepstore.s3.request import S3Request
 
 bp = flask.Blueprint("uploads", __name__)
 
 DISCARD_MAX_BYTES: Final = 16 << 20  # the usual size of a part
+
+_EXISTS: Final = "An object with this name exists. Without versioning, replacing it is final."
+_CONFLICT: Final = {PreconditionFailed.code: _EXISTS}
 
 
 @bp.put("/upload")
@@ -31,8 +35,9 @@ def send(bucket: str) -> dict[str, str]:
     wire = flask.request.environ["bleepstore.body"]
     try:
         if "upload" not in query:
-            names.require_usable_in(bucket, query["key"])
-        return {"etag": gateway.s3("PUT", path, wire, headers).headers["etag"]}
+            _check_name(Address(bucket, query["key"]))
+        with reworded(_CONFLICT):
+            return {"etag": gateway.s3("PUT", path, wire, headers).headers["etag"]}
     except Failure as failure:
         # A browser or proxy that is still sending would report a lost connection instead of this error.
         while 0 < (wire.length or 0) <= DISCARD_MAX_BYTES and wire.receive(1 << 18):
@@ -48,9 +53,9 @@ def begin_or_complete(bucket: str) -> dict[str, str]:
     if upload:
         _complete(address, upload)
         return {}
-    names.require_usable_in(bucket, address.key)
+    _check_name(address)
     if _condition() and attempt(address.head):  # ask now, and not after the last part
-        raise Failure("This object already exists.", 412)
+        raise Failure(_EXISTS, 412)
     _require_room(address, forms.number("size") or 0)
     return {
         "upload": gateway.s3("POST", address.target("uploads"), headers=_content_type()).document.findtext(
@@ -63,6 +68,14 @@ def begin_or_complete(bucket: str) -> dict[str, str]:
 def abort(bucket: str) -> dict[str, str]:
     gateway.s3("DELETE", Address.requested(bucket).target(uploadId=forms.required("upload")))
     return {}
+
+
+def _check_name(address: Address) -> None:
+    """Raise Failure for an unusable name, or to ask before a version is lost that If-None-Match does not protect."""
+    names.require_usable_in(address.bucket, address.key)
+    is_at_risk = _condition() and flask.request.args.get("suspended") == "true"
+    if is_at_risk and attempt(address._replace(version=NULL_VERSION).head):
+        raise Failure("Versioning is suspended, so this would replace a version with this name for good.", 412)
 
 
 def _require_room(address: Address, size_bytes: int) -> None:
@@ -79,7 +92,8 @@ def _require_room(address: Address, size_bytes: int) -> None:
 
 def _complete(address: Address, upload: str) -> None:
     try:
-        copying.complete(address, upload, forms.several("etag"), _condition())
+        with reworded(_CONFLICT):
+            copying.complete(address, upload, forms.several("etag"), _condition())
     except Failure as failure:
         if failure.code != QuotaExceeded.code:
             raise

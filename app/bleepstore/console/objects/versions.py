@@ -8,7 +8,8 @@ from itertools import takewhile
 import flask
 
 from bleepstore.console import forms, gateway
-from bleepstore.console.errors import Failure
+from bleepstore.console.access import anonymous
+from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects import copying, listing, locks, paths, reach, selection, undeleting
 from bleepstore.console.objects.address import Address
 from bleepstore.console.pages import done
@@ -45,6 +46,8 @@ def undelete(bucket: str) -> flask.Response:
     if history is None:
         raise Failure("No version of this object is left.", 404)
     undeleting.undelete(bucket, history, reach.in_folder(bucket, paths.parent(key)))
+    if attempt(anonymous.of_object, Address(bucket, key)):
+        return done("The object is back. It is public, so it can be downloaded without a key.", is_warning=True)
     return done("The object is back.")
 
 

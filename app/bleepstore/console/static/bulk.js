@@ -13,6 +13,14 @@ async function finish(dialog) {
 
 on("submit", "#bulk", (dialog) => (dialog.dataset.started = "true"));
 
+// An ended session would lead straight to the login page, and the count would be lost.
+on("htmx:beforeOnLoad", "#bulk:has([data-if-stopped])", (dialog, event) => {
+  if (event.detail.xhr.status !== 401) return;
+  event.preventDefault();
+  dialog.querySelector(".busy")?.remove();
+  dialog.querySelector(".problem").textContent = `Stopped before the end. ${event.detail.xhr.responseText}`;
+});
+
 // The server completes a step that has begun, so the dialog waits for that step's count. No further step follows.
 on("close", "#bulk", (dialog) => dialog.querySelector(".htmx-request") || finish(dialog));
 on("htmx:beforeRequest", "#bulk:not([open])", (_, event) => event.preventDefault());

@@ -86,10 +86,6 @@ function drawRow(upload, tray) {
   }
   const row = rows.get(upload);
   const share = upload.sentBytes / (upload.file.size || 1);
-  const texts = {
-    waiting: "Waiting",
-    exists: "An object with this name exists. Without versioning, replacing it is final.",
-  };
   row.querySelector("bdi").textContent = upload.key;
   Object.assign(row.querySelector("progress"), {
     value: share,
@@ -97,7 +93,7 @@ function drawRow(upload, tray) {
     hidden: upload.state !== "sending",
   });
   Object.assign(row.querySelector("small"), {
-    textContent: texts[upload.state] ?? (upload.problem || `${Math.floor(100 * share)} %`),
+    textContent: upload.state === "waiting" ? "Waiting" : upload.problem || `${Math.floor(100 * share)} %`,
     className: upload.state === "failed" ? "bad" : "",
   });
   setButtons(row, ACTIONS[upload.state], [upload]);

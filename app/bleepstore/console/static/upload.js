@@ -86,7 +86,7 @@ export class Upload {
     const xhr = new XMLHttpRequest();
     xhr.open(
       method,
-      `${this.url}?${new URLSearchParams({ key: this.key, type: this.#type, replace: this.replaces, ...query })}`,
+      `${this.url}&${new URLSearchParams({ key: this.key, type: this.#type, replace: this.replaces, ...query })}`,
     );
     xhr.setRequestHeader("X-CSRF-Token", csrfToken());
     const abort = () => xhr.abort();
