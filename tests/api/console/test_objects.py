@@ -41,7 +41,7 @@ def test_transfer_overwrites_nothing_and_never_enters_its_source(site, root, act
 
 def test_later_step_that_fails_keeps_the_count(site, root):
     outcome = root.bulk(site.bucket({"a/y": b""}), "copy", "a/", to_bucket="removed-since", after="a/x", succeeded="7")
-    assert all(each in outcome for each in ("Copied 7 objects.", "stopped before its end", "bucket does not exist"))
+    assert all(each in outcome for each in ("Copied 7 objects.", "stopped before its end", "no bucket removed-since"))
 
 
 def test_copy_keeps_encryption_tags_and_metadata(site, root):
