@@ -49,7 +49,8 @@ def ask(bucket: str, action: str) -> str:
         sizes = [each.hidden.size_bytes for each in undeleting.histories(affected) if each.hidden]
     else:
         sizes = list(_sizes(bucket, affected))
-    covered = items if action == "undelete" else filter(selection.is_folder, items)
+    moved_folders = filter(selection.is_folder, items) if action in ("move", "rename") else ()
+    covered = items if action == "undelete" else moved_folders
     return render(
         "objects/ask",
         bucket=bucket,
