@@ -36,7 +36,7 @@ class AdminConnection:
 
     def __init__(self, config: Config, url: str, tls: ssl.SSLContext | None = None, hint: str = "") -> None:
         self._url, self._hint, self._auth = url, hint, config.auth
-        self._region = config.server.region or "us-east-1"
+        self._region = config.server.signing_region
         parts = urlsplit(url)
         host = parts.hostname or ""
         self._connection = (

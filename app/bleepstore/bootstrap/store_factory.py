@@ -46,8 +46,6 @@ if TYPE_CHECKING:
     from bleepstore.keys.base import MasterKeys
     from bleepstore.keys.ring import KeyRing
 
-DEFAULT_REGION = "us-east-1"
-
 
 def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, is_command: bool = False) -> Store:
     """Build the store for a configuration, without opening its metadata engine or storage backends.

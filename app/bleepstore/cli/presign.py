@@ -11,7 +11,6 @@ from bleepstore.admin_client.endpoint import endpoint as endpoint_of
 from bleepstore.auth.canonical import encode_path
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import presign
-from bleepstore.bootstrap.store_factory import DEFAULT_REGION
 from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.cli.spellings import add_endpoint_url, whole_seconds
 from bleepstore.cli.tables import short_date
@@ -65,7 +64,7 @@ def run(invocation: Invocation) -> int:
             url,
             Credential(access_key, secret_key, Principal(id="")),
             expires_s=options.expires,
-            region=config.server.region or DEFAULT_REGION,
+            region=config.server.signing_region,
             now_s=time.time(),
         )
     except ValueError as error:

@@ -19,7 +19,6 @@ from bleepstore.backup.restore import restored_notes
 from bleepstore.bootstrap.command_store import exclusive_use
 from bleepstore.bootstrap.failures import print_error
 from bleepstore.bootstrap.lost_database import require_database
-from bleepstore.bootstrap.store_factory import DEFAULT_REGION
 from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
@@ -94,7 +93,7 @@ def _database_of(config: Config) -> str:
 
 
 def _salvage(config: Config, path: str) -> None:
-    region, tell = config.server.region or DEFAULT_REGION, partial(print, "…", file=sys.stderr, flush=True)
+    region, tell = config.server.signing_region, partial(print, "…", file=sys.stderr, flush=True)
     report = procedure.salvage(path, procedure.Options(is_intact, partial(_notes, config), region, tell))
     if report is None:
         print(f"salvage: {path} is not damaged. Nothing was changed")

@@ -105,4 +105,4 @@ def s3_url() -> str:
 
 
 def region() -> str:
-    return config().server.region or "us-east-1"
+    return config().server.signing_region

@@ -127,7 +127,7 @@ def _settings_of(config: Config, limits: WireLimits) -> Settings:
     server, tls = config.server, config.server.tls
     return Settings(
         bind=grpc_bind(config),
-        region=server.region or "us-east-1",  # a server without a region accepts any
+        region=server.signing_region,
         log_level=server.log_level,
         log_format=server.log_format,
         connections_max=limits.connections_max,

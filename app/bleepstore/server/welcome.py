@@ -20,7 +20,7 @@ def welcome(config: Config, s3_url: str, console_url: str, admin_url: str) -> No
         "Admin API": admin_url or _absent(bool(config.admin_address)),
         "Objects": describe_locations(config)["storage"],
     }
-    command = f"aws --endpoint-url {s3_url} --region {config.server.region or 'us-east-1'}"
+    command = f"aws --endpoint-url {s3_url} --region {config.server.signing_region}"
     if auth.enabled:
         rows["Access key"] = auth.access_key
         rows["Secret key"] = DEFAULT_SECRET_KEY if is_public else f"your own, from {config.sources['auth.secret_key']}"

@@ -180,7 +180,7 @@ def _destination(config: Config, options: argparse.Namespace) -> tuple[Service, 
         raise ConfigError(str(error).replace(ENDPOINT_URL, "--to-admin")) from None
     admin.wait_up_to(ADMIN_WAIT_MAX_S)
     keys, tls = (config.auth.access_key, config.auth.secret_key), trusting(cert_file, config.client)
-    client = Client(url, "", config.server.region or "us-east-1", *keys, tls=tls)
+    client = Client(url, "", config.server.signing_region, *keys, tls=tls)
     hint = DEFAULT_KEYS_HINT if config.auth.secret_key == DEFAULT_SECRET_KEY else ""
     return Service("BleepStore", client, keys_hint=hint), admin
 

@@ -178,3 +178,8 @@ class Server:
         "what a take-over of MinIO's volume may leave out, such as sse-c; if the server refuses to start, its "
         "message names the value to add",
     )
+
+    @property
+    def signing_region(self) -> str:
+        """The region for which a client signs. A server without a region accepts any."""
+        return self.region or "us-east-1"

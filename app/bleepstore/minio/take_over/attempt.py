@@ -207,7 +207,7 @@ class _Attempt:
         admin = AdminConnection(private, f"http://{private.admin_address}")
         admin.wait_up_to(ADMIN_WAIT_MAX_S)
         keys = private.auth.access_key, private.auth.secret_key
-        here = Client(endpoint(private), "", private.server.region or "us-east-1", *keys)
+        here = Client(endpoint(private), "", private.server.signing_region, *keys)
         source, volume = self._source(report)
         try:
             migration.migrate(source, store := Service("the new store", here), admin, plan, report)
