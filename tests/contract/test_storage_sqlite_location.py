@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import shutil
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import apsw
@@ -16,6 +18,7 @@ import pytest
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.storage.base import PlaceGone
 from bleepstore.storage.sqlite.backend import SqliteStorage
+from bleepstore.storage.sqlite.wal_check import WalGuard
 from bleepstore.util import sqlite_files
 from tests import ROOT
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all
@@ -201,6 +204,31 @@ def test_a_killed_servers_own_wal_is_replayed(path: Path, count: int) -> None:
     for _ in range(3):
         refs |= write_and_die(path, count)
     assert blobs_in(path) == refs
+
+
+@pytest.mark.parametrize("count", [1, 127, 32_767])
+def test_a_checkpoint_that_a_power_cut_has_torn_is_not_taken_for_a_replaced_file(tmp_path: Path, count: int) -> None:
+    """R-06: the next count needs a longer row, so the page's header and its row change, in different sectors."""
+    path, torn = tmp_path / "objects.db", tmp_path / "torn.db"
+    with closing(apsw.Connection(str(path))) as writer:
+        writer.pragma("journal_mode", "wal")
+        guard = WalGuard(str(path))
+        guard.checkpoint(writer)
+        writer.execute("UPDATE checkpoints SET number = ?", (count - 1,))
+        guard.checkpoint(writer)
+        before = path.read_bytes()
+        shutil.copy(f"{path}.state", f"{torn}.state")
+        guard.checkpoint(writer)
+        after = path.read_bytes()
+        shutil.copy(f"{path}-wal", f"{torn}-wal")
+    changed = [at for at in range(0, len(after), 512) if before[at : at + 512] != after[at : at + 512]]
+    assert len(changed) > 1
+    for sources in itertools.product((before, after), repeat=len(changed)):
+        content = bytearray(before)
+        for at, source in zip(changed, sources, strict=True):
+            content[at : at + 512] = source[at : at + 512]
+        torn.write_bytes(content)
+        WalGuard(str(torn)).require()
 
 
 @pytest.mark.ci

@@ -105,7 +105,7 @@ def _difference(connection: apsw.Connection, expected: Content) -> str | None:
         return "it is a copy from before the last start, or belongs to another store"
     if int(connection.execute("PRAGMA schema_version").get) != expected.schema:
         return "it is a copy with another layout"
-    sequence = int(connection.execute("SELECT sequence FROM plan").get)
-    if sequence < expected.sequence:
+    sequence = connection.execute("SELECT sequence FROM plan").get
+    if isinstance(sequence, int) and sequence < expected.sequence:  # in a file without checksums, a torn row is NULL
         return f"it ends with change {sequence}, but should contain at least change {expected.sequence}"
     return None

@@ -19,7 +19,6 @@ import errno
 import os
 import secrets
 from contextlib import closing, suppress
-from typing import Any
 
 import apsw
 
@@ -147,5 +146,7 @@ def _difference(found: Position | None, expected: Position) -> str | None:
 def _position(connection: apsw.Connection) -> Position | None:
     if not connection.execute("SELECT count(*) FROM sqlite_master WHERE name = 'checkpoints'").get:
         return None
-    found: Any = connection.execute("SELECT history, number FROM checkpoints").fetchall()
-    return str(found[0][0]), int(found[0][1])
+    match connection.execute("SELECT history, number FROM checkpoints").get:
+        case str(history), int(number):
+            return history, number
+    raise apsw.CorruptError("the row is torn")  # pages have no checksum, so SQLite does not notice that itself
