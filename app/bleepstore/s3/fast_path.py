@@ -19,7 +19,7 @@ from bleepstore.s3.routing.service_paths import SERVICE_PATHS, SERVICE_PREFIX
 HOT_OPERATIONS = frozenset(
     {
         "GetObject", "HeadObject", "PutObject", "DeleteObject", "CopyObject", "DeleteObjects", "GetObjectAttributes",
-        "GetObjectTagging", "PutObjectTagging", "DeleteObjectTagging",
+        "PostObject", "SelectObjectContent", "GetObjectTagging", "PutObjectTagging", "DeleteObjectTagging",
         "HeadBucket", "GetBucketLocation", "ListObjects", "ListObjectsV2", "ListObjectVersions",
         "CreateMultipartUpload", "UploadPart", "UploadPartCopy", "CompleteMultipartUpload", "AbortMultipartUpload",
         "ListParts", "ListMultipartUploads",

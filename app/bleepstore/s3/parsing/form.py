@@ -7,11 +7,11 @@ Source: "POST Object", AWS S3 API reference.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
 from werkzeug.http import parse_options_header
-from werkzeug.sansio import multipart
 
 from bleepstore.domain.errors import (
     EntityTooLarge,
@@ -24,11 +24,17 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.names import shown
 from bleepstore.domain.payload import Expected, Payload
+from bleepstore.runtime import Yielder
+from bleepstore.s3.parsing.form_parts import Parts
 from bleepstore.s3.parsing.headers import FORM_TYPE, is_form
 
-FIELDS_MAX_BYTES = 20 * 1024  # for everything before the file; AWS has the same limit
+FIELDS_MAX_BYTES = 20 * 1024  # for the names and values before the file; AWS has the same limit
+BEFORE_FILE_MAX_BYTES = 2 * FIELDS_MAX_BYTES  # with their boundaries and headers
 BOUNDARY_MAX_CHARS = 200
-CHUNK_MAX_BYTES = 1 << 18
+SEARCHED_MAX_BYTES = 1 << 18  # in one step, so that they stay in the CPU's cache
+
+_BLANK_LINE = re.compile(rb"\n\r?\n")
+_DISPOSITION = re.compile(rb"^content-disposition[ \t]*:(.*(?:\n[ \t].*)*)", re.IGNORECASE | re.MULTILINE)
 
 
 class Form(NamedTuple):
@@ -50,67 +56,73 @@ def read_form(payload: Payload, content_type: str | None) -> Form:
             f"Bucket POST must be of the enclosure-type {FORM_TYPE}", Condition="Bucket POST must be of that type"
         )
     boundary = parse_options_header(content_type)[1].get("boundary", "")
-    if not 1 <= len(boundary) <= BOUNDARY_MAX_CHARS or not boundary.isascii():
+    if not (1 <= len(boundary) <= BOUNDARY_MAX_CHARS and boundary.isascii() and boundary.isprintable()):
         raise MalformedPOSTRequest("The form has no boundary.")
-    decoder = multipart.MultipartDecoder(boundary.encode())
-    return _Reader(payload, decoder).read()
+    return _Reader(payload, Parts(boundary.encode())).read()
 
 
 class _Reader:
-    def __init__(self, payload: Payload, decoder: multipart.MultipartDecoder) -> None:
+    def __init__(self, payload: Payload, parts: Parts) -> None:
         self._payload = payload
-        self._decoder = decoder
-        self._fields: dict[str, str] = {}
-        self._name: str | None = None
-        self._value = bytearray()
-        self._received_bytes = 0
-        self._kept_chars = 0  # names and values together
+        self._parts = parts
+        self._part = bytearray()  # what has arrived of the current part
+        self._allowed_bytes = BEFORE_FILE_MAX_BYTES
 
     def read(self) -> Form:
+        fields: dict[str, str] = {}
+        kept_chars = 0
+        self._rest_of_part()  # the preamble
+        while self._parts.begin_next():
+            self._part = bytearray(self._parts.take())
+            options = self._disposition()
+            name = options.get("name", "").lower()
+            if name == "file":
+                file = FilePayload(self._payload, self._parts, bytes(self._part))
+                return Form(fields, options.get("filename", ""), file)
+            if name in fields:
+                raise MalformedPOSTRequest(f"The field {shown(name)} is given twice.")
+            try:
+                fields[name] = value = self._rest_of_part().decode()
+            except UnicodeDecodeError:
+                raise MalformedPOSTRequest(f"The field {shown(name)} is not valid UTF-8.") from None
+            kept_chars += len(name) + len(value)
+            if kept_chars > FIELDS_MAX_BYTES:
+                raise MaxPostPreDataLengthExceeded
+        raise _no_file()
+
+    def _disposition(self) -> dict[str, str]:
+        """Remove the headers from the current part, and return the options of its Content-Disposition."""
+        part, searched = self._part, 0
+        while not (blank := _BLANK_LINE.search(part, searched)) and not self._parts.has_part_ended:
+            searched = max(0, len(part) - 2)
+            self._receive()
+        end = blank.end() if blank else len(part)  # an empty part needs no blank line
+        found = _DISPOSITION.search(part[:end])
+        del part[:end]
+        if found is None:
+            raise MalformedPOSTRequest
         try:
-            while True:
-                event = self._decoder.next_event()
-                if isinstance(event, multipart.NeedData):
-                    self._receive()
-                elif isinstance(event, multipart.Field | multipart.File):
-                    name = (event.name or "").lower()
-                    if name == "file":
-                        filename = event.filename if isinstance(event, multipart.File) else ""
-                        return Form(self._fields, filename or "", FilePayload(self._payload, self._decoder))
-                    self._name = name
-                elif isinstance(event, multipart.Data):
-                    self._value += event.data
-                    if not event.more_data:
-                        self._store_field()
-        except ValueError:
+            return parse_options_header(b"".join(found[1].splitlines()).decode())[1]
+        except UnicodeDecodeError:
             raise MalformedPOSTRequest from None
 
-    def _receive(self) -> None:
-        received = self._payload.receive(FIELDS_MAX_BYTES)
-        if not received:
-            raise InvalidArgument.about("file", "0", "POST requires exactly one file upload per request.")
-        self._received_bytes += len(received)
-        # The last chunk received may include the start of the file, so allow one chunk more than the limit here.
-        # `_store_field` applies the exact limit.
-        if self._received_bytes > 2 * FIELDS_MAX_BYTES:
-            raise MaxPostPreDataLengthExceeded
-        self._decoder.receive_data(self._payload.decode(received))
+    def _rest_of_part(self) -> bytearray:
+        while not self._parts.has_part_ended:
+            self._receive()
+        return self._part
 
-    def _store_field(self) -> None:
-        name, self._name = self._name, None
-        try:
-            value = self._value.decode()
-        except UnicodeDecodeError:
-            raise MalformedPOSTRequest(f"The field {shown(name or '')} is not valid UTF-8.") from None
-        self._value = bytearray()
-        if name is None:
-            return
-        if name in self._fields:
-            raise MalformedPOSTRequest(f"The field {shown(name)} is given twice.")
-        self._fields[name] = value
-        self._kept_chars += len(name) + len(value)
-        if self._kept_chars > FIELDS_MAX_BYTES:
+    def _receive(self) -> None:
+        if self._allowed_bytes <= 0:
             raise MaxPostPreDataLengthExceeded
+        received = self._payload.receive(self._allowed_bytes)
+        if not received:
+            raise _no_file()
+        self._allowed_bytes -= len(received)
+        self._part += self._parts.take(self._payload.decode(received))
+
+
+def _no_file() -> InvalidArgument:
+    return InvalidArgument.about("file", "0", "POST requires exactly one file upload per request.")
 
 
 class FilePayload:
@@ -119,17 +131,14 @@ class FilePayload:
     is_held_back = False  # the client has already sent the fields, so it is not waiting for "100 Continue"
     size_bytes: int | None = None
 
-    def __init__(self, payload: Payload, decoder: multipart.MultipartDecoder) -> None:
+    def __init__(self, payload: Payload, parts: Parts, first: bytes) -> None:
         self.expected = Expected()
         self.min_bytes = 0
         self.max_bytes: int | None = None
         self._payload = payload
-        self._decoder = decoder
-        self._ready = bytearray()
-        self._decoded_bytes = 0
-        self._has_ended = False
-        self._scratch: memoryview | None = None
-        self._take_events()
+        self._parts = parts
+        self._ready = memoryview(first)
+        self._decoded_bytes = len(first)
 
     @property
     def is_ended(self) -> bool:
@@ -140,12 +149,14 @@ class FilePayload:
         return self._payload.is_whole and not self._ready
 
     def receive(self, max_bytes: int) -> bytes:
+        pace = Yielder()  # let other requests run, because any amount of input may follow the file
         while not self._ready:
             received = self._payload.receive(max_bytes)
             if not received:
                 return b""
             self._feed(self._payload.decode(received))
-        return self._take(max_bytes)
+            pace.pause()
+        return bytes(self._take(max_bytes))
 
     def decode(self, received: bytes) -> bytes:
         return received
@@ -155,12 +166,10 @@ class FilePayload:
 
     def read_into(self, room: memoryview) -> int | None:
         if not self._ready:
-            if self._scratch is None:
-                self._scratch = memoryview(bytearray(CHUNK_MAX_BYTES))
-            count = self._payload.read_into(self._scratch)
-            if count is None:
+            count = self._payload.read_into(room[:SEARCHED_MAX_BYTES])
+            if count is None or self._parts.has_part_ended:  # input after the file must not occupy a thread
                 return None
-            self._feed(bytes(self._scratch[:count]))
+            self._feed(room[:count])
         chunk = self._take(len(room))
         room[: len(chunk)] = chunk
         return len(chunk)
@@ -171,7 +180,7 @@ class FilePayload:
         Raises: IncompleteBody (the form is truncated), EntityTooSmall.
         """
         self._payload.finish()
-        if not self._has_ended:
+        if not self._parts.has_part_ended:
             raise IncompleteBody
         if self._decoded_bytes < self.min_bytes:
             raise EntityTooSmall(ProposedSize=str(self._decoded_bytes), MinSizeAllowed=str(self.min_bytes))
@@ -182,30 +191,16 @@ class FilePayload:
         self.min_bytes, self.max_bytes = min_bytes, max_bytes
         self._check_size()
 
-    def _feed(self, data: bytes) -> None:
-        if self._has_ended:
-            return
-        self._decoder.receive_data(data)
-        self._take_events()
-        self._check_size()
+    def _feed(self, data: bytes | memoryview) -> None:
+        if not self._parts.has_part_ended:
+            self._ready = self._parts.take(data)
+            self._decoded_bytes += len(self._ready)
+            self._check_size()
 
-    def _take_events(self) -> None:
-        try:
-            while not self._has_ended:
-                event = self._decoder.next_event()
-                if isinstance(event, multipart.NeedData):
-                    return
-                if isinstance(event, multipart.Data):
-                    self._ready += event.data
-                    self._decoded_bytes += len(event.data)
-                    self._has_ended = not event.more_data
-        except ValueError:
-            raise MalformedPOSTRequest from None
-
-    def _take(self, max_bytes: int) -> bytes:
-        chunk = bytes(self._ready[:max_bytes])
-        del self._ready[:max_bytes]
-        return chunk
+    def _take(self, max_bytes: int) -> memoryview:
+        ready = self._ready
+        self._ready = ready[max_bytes:] or memoryview(b"")  # an empty slice would keep all the bytes in memory
+        return ready[:max_bytes]
 
     def _check_size(self) -> None:
         if self.max_bytes is not None and self._decoded_bytes > self.max_bytes:

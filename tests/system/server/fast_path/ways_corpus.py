@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from typing import Any
 from urllib.parse import quote
 
+from tests.api.s3.forms import BOUNDARY, form
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer
 from tests.support.signing import (
     STREAMING,
@@ -207,8 +208,25 @@ def writes() -> Iterator[Case]:
     yield case(400, "PUT", "/plain/put", body=LARGE, by=sign, payload_hash="0" * 64, name="other hash of a large body")
     yield case(200, "PUT", "/plain/put", body=SMALL, by=sign, payload_hash=UNSIGNED, name="unsigned payload")
     yield case(400, "PUT", "/plain/put", body=SMALL, by=sign, payload_hash="x", name="no hash")
+    yield from posts()
     yield from deletes()
     yield from streams()
+
+
+def posts() -> Iterator[Case]:
+    """Yield form uploads, and queries of S3 Select."""
+    is_form = f"Content-Type: multipart/form-data; boundary={BOUNDARY}"
+    for data in (b"", SMALL, LARGE):
+        yield case(204, "POST", "/open", is_form, body=form([("key", "posted")], data), by=anonymous)
+    yield case(403, "POST", "/plain", is_form, body=form([("key", "posted")]), by=anonymous)
+    yield case(400, "POST", "/open", is_form, body=form([("key", "posted")], None), by=anonymous)
+    for key, sql, status in (("-", "SELECT * FROM S3Object", 200), ("-", "SELECT", 400), ("absent", "SELECT", 404)):
+        query = (
+            f"<SelectObjectContentRequest><Expression>{sql}</Expression><ExpressionType>SQL</ExpressionType>"
+            "<InputSerialization><CSV/></InputSerialization><OutputSerialization><CSV/></OutputSerialization>"
+            "</SelectObjectContentRequest>"
+        )
+        yield case(status, "POST", f"/plain/{key}?select&select-type=2", body=query.encode(), by=sign)
 
 
 def deletes() -> Iterator[Case]:
